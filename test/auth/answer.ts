@@ -1,14 +1,14 @@
-/** What a member says about the rights of whoever asked. What else it says does not count here. */
+/** Reduces a member's response to its authorization verdict. All other errors are ignored. */
 import type { Failure } from '@quorate/proto/quorate/v1/session.js';
 import type { CallStatus, StatusName } from '../../client/transport/transport.js';
 
-/** `let in`: refused for nothing that has to do with who asks. */
+/** `allowed`: the call passed authorization, even if it then failed. `malformed denial`: the code or text is wrong. */
 export type Verdict = 'let in' | 'denied' | 'unnamed' | 'login ended' | 'not served' | 'refused oddly';
 
 export interface Answer {
   readonly verdict: Verdict;
   readonly said: string;
-  /** The first message. */
+  /** The first response message. */
   readonly message?: Uint8Array | undefined;
 }
 
@@ -18,7 +18,7 @@ const REFUSALS = [
   { text: 'etcdserver: invalid auth token', name: 'UNAUTHENTICATED', verdict: 'login ended' },
 ] as const;
 
-/** etcd's lock and election services lose the code of what their calls fail with. */
+/** As in etcd, the lock and election services report every error with the code UNKNOWN. */
 const UNTYPED = /^\/v3(lock|election)pb\./;
 
 export function answerOf(path: string, { name, text }: Pick<CallStatus, 'name' | 'text'>): Answer {
@@ -30,13 +30,13 @@ export function answerOf(path: string, { name, text }: Pick<CallStatus, 'name' |
   return { verdict: isRight ? refusal.verdict : 'refused oddly', said };
 }
 
-/** Watches say it in their first answer, in the words of etcd's own gRPC. */
+/** Classifies the cancel reason in a watch's first response, which has the format of a grpc-go error. */
 export function answerOfReason(reason: string): Answer {
   const refusal = REFUSALS.find((one) => reason.endsWith(` desc = ${one.text}`));
   return { verdict: refusal?.verdict ?? 'let in', said: reason };
 }
 
-/** Sessions say it by a code of their own. */
+/** Classifies a session failure, which carries Quorate's own error code. */
 export function answerOfFailure(failure: Failure | undefined): Answer {
   const { code = '', message = '' } = failure ?? {};
   return answerOf('', { name: NAMES.get(code) ?? 'FAILED_PRECONDITION', text: message });

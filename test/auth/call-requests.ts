@@ -1,6 +1,6 @@
 /**
- * A request for each RPC, drawn. All are valid, and where a rule lets the caller do what would change the cluster, the
- * request asks for something that is not there.
+ * Generates a random request for each RPC. Where an authorized call would reconfigure the cluster, the request is made
+ * harmless, for example by naming a member that does not exist.
  */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
@@ -48,9 +48,9 @@ const AUTH = AuthDefinition.methods;
 
 const nothing = (): Record<string, never> => ({});
 
-/** A member that there is; for root one that there is not. */
+/** Returns an existing member's ID, except for root, whose call would otherwise take effect. */
 const memberId = ({ actor }: Draw): bigint => (actor.rights.isRoot ? 99n : 3n);
-/** Root's are refused. */
+/** Returns peer URLs. Those for root are invalid, so that the call has no effect. */
 const urls = ({ actor }: Draw): string[] => [actor.rights.isRoot ? 'no url' : 'http://127.0.0.1:1'];
 
 const leadership = (draw: Draw): { name: Buffer; key: Buffer; rev: bigint; lease: bigint } => {
@@ -71,7 +71,7 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(KVDefinition, KV.txn, kv.txn),
   request(KVDefinition, KV.compact, () => ({ revision: 1n })),
   request(WatchDefinition, WatchDefinition.methods.watch, (draw) => {
-    // Without a key a watch begins at the first one.
+    // A watch with an empty key starts at the first key.
     const span = draw.below(8) === 0 ? { key: '', rangeEnd: draw.pick(['', OPEN_END, 'b']) } : draw.span();
     const value = { ...kv.spanToWire(span), prevKv: draw.flag(), startRevision: draw.pick([0n, 1n]) };
     return { requestUnion: { $case: 'createRequest', value } };
@@ -81,7 +81,7 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(LeaseDefinition, LEASE.leaseKeepAlive, (draw) => ({ ID: draw.lease() })),
   request(LeaseDefinition, LEASE.leaseTimeToLive, (draw) => ({ ID: draw.lease(), keys: draw.flag() })),
   request(LeaseDefinition, LEASE.leaseLeases, (draw) => {
-    // For the list to show or not.
+    // Create some leases, which the list must show or hide.
     for (let count = 0; count < 3; count += 1) draw.lease();
     return {};
   }),
@@ -102,7 +102,7 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   request(CoordinationDefinition, COORDINATION.force, (draw) => ({ name: bytesFrom(draw.name()), token: 1n })),
   request(CoordinationDefinition, COORDINATION.describe, (draw) => {
     const { key, rangeEnd } = draw.span();
-    // A range without names tells nothing to anybody.
+    // An empty range would reveal nothing to any user, so request a single name instead.
     const isRange = rangeEnd === OPEN_END || rangeEnd > key;
     const order = draw.pick([GrantOrder.NAME, GrantOrder.OLDEST, GrantOrder.MOST_AWAITED]);
     return { name: bytesFrom(key), rangeEnd: bytesFrom(isRange ? rangeEnd : ''), order };

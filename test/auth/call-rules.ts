@@ -1,6 +1,6 @@
 /**
- * The model: who may make which call. Written from etcd's rules and those of our own API, with no look at the product.
- * A call that a rule lets in may still fail for what it asks.
+ * The authorization model: which user may make which call. It follows the rules of etcd and of Quorate's own API, and
+ * is independent of the server's code. An authorized call may still fail for other reasons.
  */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
@@ -30,21 +30,21 @@ import { byteStringFrom as text } from '../../server/lib/bytes.js';
 import { keysIn, OPEN_END, type Span } from './key-space.js';
 import type { Hanging, Rights } from './rights.js';
 
-/** Somebody who has logged in. */
+/** An authenticated user. */
 export interface Caller {
   readonly name: string;
   readonly roles: readonly string[];
   readonly rights: Rights;
 }
 
-/** What the cluster holds that rights depend on. */
+/** The cluster state that authorization depends on. */
 export interface Holdings {
   readonly leases: ReadonlyMap<bigint, Hanging>;
-  /** The names of each attempt to get a grant. */
+  /** The lock names of each acquire attempt. */
   readonly attempts: ReadonlyMap<string, readonly string[]>;
 }
 
-/** `everybody`: also whoever has not logged in. */
+/** The authorization rule of an RPC. `everybody` includes unauthenticated callers. */
 export type Rule = 'everybody' | ((caller: Caller, request: Uint8Array, holdings: Holdings) => boolean);
 
 const anyUser = (): boolean => true;
@@ -90,7 +90,7 @@ function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): bool
   }
 }
 
-/** Both branches count, whichever is taken. */
+/** Both branches of a transaction must be authorized, whichever one runs. */
 function mayTransact(caller: Caller, { compare, success, failure }: TxnRequest, holdings: Holdings): boolean {
   return (
     compare.every((each) => mayCompare(caller, each)) &&
@@ -116,20 +116,20 @@ function maySeeLease(
   return !keys || rights.reads(...hangingOn(holdings, ID).keys);
 }
 
-/** etcd's recipe writes a key below the name, on the caller's lease, and reads all keys there to see whose turn it is. */
+/** etcd's lock recipe puts a key under the name's prefix with the caller's lease, and then reads the whole prefix. */
 function mayQueue({ rights }: Caller, name: string, lease: bigint, holdings: Holdings): boolean {
-  // Without a lease the member chooses one: a hexadecimal number, whichever.
+  // Without a lease, the member grants one, so the key ends in an arbitrary hexadecimal ID.
   const key = `${name}/${lease === 0n ? '1' : BigInt.asUintN(64, lease).toString(16)}`;
   return rights.readsNames([name]) && rights.writes(key) && rights.writesHanging(hangingOn(holdings, lease));
 }
 
-/** Compares the key, then writes it. */
+/** Proclaim and Resign compare the leader key and then write it. */
 function mayMoveLeader({ rights }: Caller, leader: LeaderKey | undefined): boolean {
   const key = text(leader?.key ?? Buffer.alloc(0));
   return rights.reads(key) && rights.writes(key);
 }
 
-/** Every key may be a name. Of a range of names its own keys count, too: that is stricter by the first of them. */
+/** Describing a range of names requires read access to the range itself and to the prefix of every name in it. */
 function mayDescribe({ rights }: Caller, { name, rangeEnd }: GrantDescribeRequest): boolean {
   const asked = spanOf({ key: name, rangeEnd });
   if (asked.key !== '' && asked.rangeEnd === '') return rights.readsNames([asked.key]);
@@ -250,7 +250,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
 
 export type Asked = NonNullable<Request['request']>;
 
-/** The same of what a session asks for. */
+/** Returns whether the caller may make this session request. */
 export function mayAsk(caller: Caller, asked: Asked, holdings: Holdings): boolean {
   const { rights } = caller;
   switch (asked.$case) {
@@ -283,7 +283,7 @@ export function mayAsk(caller: Caller, asked: Asked, holdings: Holdings): boolea
   }
 }
 
-/** Of the leases that there are, those that a list of them shows. */
+/** Returns the leases that LeaseLeases must show to the caller. */
 export function listedLeases({ rights }: Caller, { leases }: Holdings): readonly bigint[] {
   return [...leases].filter(([, { keys }]) => rights.reads(...keys)).map(([id]) => id);
 }

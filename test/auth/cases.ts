@@ -1,4 +1,4 @@
-/** One case of the matrix: a user, what it asks, and whether the answer is that of the model. */
+/** One case of the authorization matrix: a user, a request, and the comparison of the response with the model. */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { LeaseDefinition, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
 import { compareBigints } from '../../server/lib/bytes.js';
@@ -27,30 +27,30 @@ export interface Asked {
 
 const LIST = pathOf(LeaseDefinition, LeaseDefinition.methods.leaseLeases);
 const DISABLE = pathOf(AuthDefinition, AuthDefinition.methods.authDisable);
-/** Whose answer depends on keys in many ways: asked more often. */
+/** The request kinds whose verdict depends on keys in many ways. They are drawn more often. */
 const RICH = SUBJECTS.filter(({ name }) =>
   /KV\/(Range|Put|Txn|DeleteRange)$|Describe$|session (read|put|txn|grantAcquire)$/.test(name),
 );
-/** Always through the log. */
+/** The request kinds that always go through the Raft log. */
 const WRITES = SUBJECTS.filter(({ name }) =>
   /(KV\/Put|DeleteRange|LeaseRevoke|Lock|Acquire|Release|session (put|deleteRange|leaseRevoke|grant(Acquire|Release)))$/.test(
     name,
   ),
 );
 
-/** Every second one in turn, so that each user makes every request. */
+/** Draws a case. Even-numbered cases iterate over all pairs of user and request kind, and odd ones are random. */
 export function drawCase(random: Random, { actors }: Cast, number: number): Case {
   const turn = Math.floor(number / 2);
   const isInTurn = number % 2 === 0;
   const actor = (isInTurn ? actors[turn % actors.length] : undefined) ?? pick(random, actors);
   const inTurn = SUBJECTS[Math.floor(turn / actors.length) % SUBJECTS.length];
   const subject = (isInTurn ? inTurn : undefined) ?? pick(random, RICH);
-  // Nobody would count after that.
+  // AuthDisable by root would turn off authorization for all later cases.
   const isEnd = subject.name === DISABLE && actor.rights.isRoot;
   return caseOf(random, actor, isEnd ? pick(random, RICH) : subject, number);
 }
 
-/** What users without the role root write. */
+/** Draws a write by an authenticated user without the root role. */
 export function drawWrite(random: Random, { actors }: Cast, number: number): Case {
   const users = actors.filter(({ login, rights }) => login === 'valid' && !rights.isRoot);
   return caseOf(random, pick(random, users), pick(random, WRITES), number);
@@ -61,7 +61,7 @@ function caseOf(random: Random, actor: Actor, subject: Subject, number: number):
   return { number, actor, subject, draw, question: subject.question(draw) };
 }
 
-/** What the verdict of one depends on is touched by no other one of the same group: each group is asked at once. */
+/** Splits cases into groups that can be sent concurrently, because no case affects another's verdict in its group. */
 export function groupsOf(cases: readonly Case[]): readonly (readonly Case[])[] {
   const isList = ({ subject }: Case): boolean => subject.name === LIST;
   return [
@@ -76,17 +76,17 @@ export const ask = (one: Case, line: Line): Asked => ({ one, line, asking: one.q
 export interface Finding {
   readonly expected: Verdict;
   readonly isServed: boolean;
-  /** For people; undefined: it is as the model says. */
+  /** A description of the mismatch, or undefined if the response agrees with the model. */
   readonly mismatch: string | undefined;
 }
 
-/** `actor`: with the rights that count by now. */
+/** Compares a response with the model. Pass `actor` if the user's permissions changed after the case was drawn. */
 export function findingOf({ one, line, asking }: Asked, held: Holdings, actor = one.actor): Finding {
   const { subject, question } = one;
   const answer: Answer = asking.answer ?? { verdict: 'let in', said: 'nothing' };
   const expected = verdictOf(question, actor.login, actor, held);
   const isServed = answer.verdict !== 'not served';
-  const who = actor.name === '' ? 'nobody' : actor.name;
+  const who = actor.name === '' ? 'an anonymous user' : actor.name;
   const title = `case ${one.number}, ${who} asks member ${line.member} for ${subject.name}`;
   const mismatch = (text: string) => ({ expected, isServed, mismatch: `${title} ${question.text()}: ${text}` });
   if (isServed && answer.verdict !== expected) return mismatch(`${expected}, but ${answer.verdict}: ${answer.said}`);

@@ -1,4 +1,4 @@
-/** The calls that make a cast: for members in memory, and for etcd. */
+/** The Auth calls that create a run's users and roles, on in-memory members or on etcd. */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { bytesFrom } from '../../server/lib/bytes.js';
@@ -27,7 +27,7 @@ export const authCall = <Message>(
   request: Parameters<Method<Message>['requestType']['fromPartial']>[0],
 ): EncodedCall => callOf(AuthDefinition, method, request);
 
-/** From no users at all to the moment in which they count. */
+/** Returns the calls that create all roles and users, and then enable authentication. */
 export function castCalls({ roles, actors }: Cast): readonly EncodedCall[] {
   const ofRoles = [...roles].flatMap(([name, permissions]) => [
     authCall(methods.roleAdd, { name }),
@@ -53,7 +53,7 @@ export function loginCall({ name }: Actor): EncodedCall {
   return authCall(methods.authenticate, { name, password: passwordOf(name) });
 }
 
-/** Of the logins that are to end. */
+/** The calls that invalidate the tokens of the `DELETED` and `CHANGED` users. */
 export const ENDING_CALLS: readonly EncodedCall[] = [
   authCall(methods.userDelete, { name: DELETED }),
   authCall(methods.userChangePassword, { name: CHANGED, password: 'another' }),

@@ -1,4 +1,4 @@
-/** The users of one run, and what their roles allow: drawn, so that ranges end and meet in other places each time. */
+/** The users and roles of one run. Permissions are random, so that their ranges end and touch at different keys. */
 import type { Random } from '../../server/lib/random.js';
 import { pick } from '../sim/plan/draws.js';
 import type { Caller } from './call-rules.js';
@@ -6,21 +6,21 @@ import { MARKS, OPEN_END, type Span } from './key-space.js';
 import { type Permission, Rights } from './rights.js';
 
 export interface Actor extends Caller {
-  /** `none`: never logs in. `ended`: had a login that no longer counts. */
+  /** `none`: the user never authenticates. `ended`: the user's token has been invalidated. */
   readonly login: 'none' | 'valid' | 'ended';
 }
 
 export interface Cast {
-  /** What each is granted, in this order. */
+  /** The permissions of each role, in the order in which they are granted. */
   readonly roles: ReadonlyMap<string, readonly Permission[]>;
   readonly actors: readonly Actor[];
 }
 
-/** Logged in before they were deleted, and before they got another password. */
+/** Users who are deleted, or whose password is changed, after they have authenticated. */
 export const DELETED = 'deleted';
 export const CHANGED = 'changed';
 
-/** Whom and what administrators change. */
+/** The user and the role that administrative calls modify. */
 export const SPARE = 'spare';
 export const SPARE_ROLE = 'spare role';
 
@@ -59,7 +59,7 @@ export function drawCast(random: Random): Cast {
       actor('writer', ['writer']),
       actor('both', ['reader', 'writer']),
       actor('adjacent', ['left', 'right']),
-      // All but one key.
+      // The two ranges leave a gap of exactly one key.
       actor('apart', ['left', 'beyond']),
       actor('upward', ['upward', 'reader']),
       actor('mixed', ['first', 'second']),
@@ -71,7 +71,7 @@ export function drawCast(random: Random): Cast {
   };
 }
 
-/** Of two permissions for the same range the later one counts. */
+/** Returns the effective permissions. A later permission replaces an earlier one for the same range. */
 function inForce(granted: readonly Permission[]): readonly Permission[] {
   return granted.filter(
     ({ key, rangeEnd }, place) =>
@@ -79,7 +79,9 @@ function inForce(granted: readonly Permission[]): readonly Permission[] {
   );
 }
 
-/** Ascending. Half of them are whole letters, so that what lies below a name is often covered. */
+/**
+ * Draws three ascending range boundaries. Half of the draws use single letters, so that ranges cover whole prefixes.
+ */
 function threeMarks(random: Random): readonly [string, string, string] {
   const marks = random.below(2) === 0 ? MARKS : MARKS.filter((mark) => mark.length === 1);
   const from = random.below(marks.length - 2);

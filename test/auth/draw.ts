@@ -1,4 +1,6 @@
-/** What requests are made of: keys and ranges that stand in every relation to the rights of whoever makes them. */
+/**
+ * Draws the keys and ranges of requests, so that they fall inside, outside and on the edges of the user's permissions.
+ */
 import type { Random } from '../../server/lib/random.js';
 import { pick } from '../sim/plan/draws.js';
 import type { Actor } from './cast.js';
@@ -10,13 +12,13 @@ export interface Attempt {
   readonly lease: bigint;
 }
 
-/** Draws one request. What the request refers to is kept here: it has to be there before. */
+/** Draws the arguments of one request, and records the leases and attempts that must exist before it is sent. */
 export class Draw {
   readonly actor: Actor;
   readonly leases = new Map<bigint, Hanging>();
   readonly attempts = new Map<string, Attempt>();
   readonly #random: Random;
-  /** Of the request: makes what it refers to its own. */
+  /** The case number, which makes the request's lease IDs and names unique. */
   readonly #number: number;
   #deletesRange = false;
 
@@ -26,7 +28,7 @@ export class Draw {
     this.#number = number;
   }
 
-  /** Also what hangs on leases of others may be gone afterwards. */
+  /** True if the request deletes a range, which may remove keys attached to other cases' leases. */
   get deletesRange(): boolean {
     return this.#deletesRange;
   }
@@ -43,7 +45,7 @@ export class Draw {
     return pick(this.#random, items);
   }
 
-  /** Its own in the whole run. */
+  /** Returns a name that is unique within the run. */
   fresh(kind: string): string {
     return `${kind}-${this.#number}`;
   }
@@ -77,7 +79,7 @@ export class Draw {
     }
   }
 
-  /** To delete. */
+  /** Draws a range to delete. */
   doomed(): Span {
     const span = this.leases.size === 0 ? this.span() : { key: this.key(), rangeEnd: '' };
     this.#deletesRange ||= span.rangeEnd !== '';
@@ -88,7 +90,7 @@ export class Draw {
     return this.pick(NAMES);
   }
 
-  /** One of its own, with something on it or not. */
+  /** Returns a new lease for this request, possibly with keys and a lock attached. */
   lease(): bigint {
     const id = BigInt(this.#number * 10 + 1_000_000 + this.leases.size);
     const keys = Array.from({ length: this.below(3) }, (_, place) => `${this.key()}\0\u0001${id}.${place}`);
@@ -100,7 +102,7 @@ export class Draw {
     return this.flag() && !this.#deletesRange ? this.lease() : 0n;
   }
 
-  /** One that holds or waits. */
+  /** Returns a new acquire attempt, which will be holding or waiting when the request is sent. */
   attempt(): string {
     const attempt = this.fresh('attempt');
     const names = this.flag() ? [this.name()] : [this.name(), 'a'];
@@ -118,13 +120,13 @@ export class Draw {
     return MARKS[Math.min(Math.max(place, 0), MARKS.length - 1)] ?? '';
   }
 
-  /** Where one of the caller's permissions begins. */
+  /** Returns the index in `MARKS` at which a random permission of the user starts. */
   #begin(): number {
     const { key } = this.#permission();
     return MARKS.indexOf(key);
   }
 
-  /** Where one of them ends, maybe another. */
+  /** Returns the index in `MARKS` at which a random permission of the user ends. */
   #end(): number {
     const { key, rangeEnd } = this.#permission();
     if (rangeEnd === '') return MARKS.indexOf(key) + 1;

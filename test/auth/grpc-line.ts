@@ -1,4 +1,4 @@
-/** A connection of gRPC behind the port of the client, which also carries streams of one direction. */
+/** Adapts a grpc-js client to the SDK's `Connection` interface, including server-streaming calls. */
 import { type Client, type ClientDuplexStream, type ClientReadableStream, Metadata, status } from '@grpc/grpc-js';
 import type {
   CallStatus,
@@ -12,7 +12,7 @@ import type {
 import { servedServices } from '../../server/rpc/client-services.js';
 import { pathOf } from './call-rules.js';
 
-/** Of one request. */
+/** The paths of the server-streaming RPCs. */
 const ONE_WAY = new Set(
   servedServices.flatMap((service) =>
     Object.values(service.methods)

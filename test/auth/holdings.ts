@@ -1,4 +1,4 @@
-/** What requests refer to: leases with keys and names on them, and attempts to get a grant. Root puts it there. */
+/** Creates, as root, the state that requests refer to: leases with attached keys and locks, and acquire attempts. */
 import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { bytesFrom } from '../../server/lib/bytes.js';
@@ -9,7 +9,7 @@ import type { SessionLine } from './session-line.js';
 
 const OPS_MAX = 128;
 
-/** Waits until something holds. */
+/** Waits until the predicate is true. */
 export type Until = (holds: () => boolean) => Promise<void>;
 
 export async function placeHoldings(
@@ -28,7 +28,7 @@ export async function placeHoldings(
   return { leases, attempts: new Map([...attempts].map(([attempt, { names }]) => [attempt, names])) };
 }
 
-/** As many at a time as a transaction takes. */
+/** Returns transactions that attach the keys to their leases, with at most `OPS_MAX` puts each. */
 function hangKeys(leases: ReadonlyMap<bigint, Hanging>): readonly Asked[] {
   const puts = [...leases].flatMap(([lease, { keys }]) =>
     keys.map((key) => ({ request: { $case: 'requestPut', value: { key: bytesFrom(key), lease } } }) as const),

@@ -1,25 +1,27 @@
 /**
- * A few keys that stand for all: whatever ranges begin and end at `MARKS`, one of `KEYS` tells any two of them apart.
- * Keys are byte strings, as in server/lib/bytes.ts.
+ * A small key space that represents all keys: any two different ranges with boundaries in `MARKS` differ in some key of
+ * `KEYS`. Keys are byte strings, as in server/lib/bytes.ts.
  */
 
-/** Where a range ends that has no end. */
+/** The range end that means "no upper bound". */
 export const OPEN_END = '\0';
 
-/** Short names of locks and elections; the last one lies in the space of the one before. */
+/** Names of locks and elections. `d/m` lies under the prefix of `d`. */
 export const NAMES = ['b', 'c', 'd', 'd/m'] as const;
 
-/** In order. Each letter has a space of names below it, from `/` to `0`, which another name divides. */
+/**
+ * The range boundaries, sorted. They include each letter's prefix range, from `/` to `0`, and a nested name within it.
+ */
 export const MARKS: readonly string[] = ['a', 'b', 'c', 'd', 'e'].flatMap((letter) =>
   ['', '\0', '/', '/m', '/m/', '/m0', '0'].map((rest) => letter + rest),
 );
 
-/** The first key; each mark, the key right after it, and one that no range can name alone. */
+/** The lowest key, each boundary, its immediate successor, and a key that no range selects on its own. */
 export const KEYS: readonly string[] = ['\0', ...MARKS.flatMap((mark) => [mark, `${mark}\0`, `${mark}\0\u0001`])];
 
 export interface Span {
   readonly key: string;
-  /** As in a range: empty for the single key, `OPEN_END` for all from `key` on. */
+  /** As in etcd: empty selects only `key`, and `OPEN_END` selects all keys from `key` on. */
   readonly rangeEnd: string;
 }
 
@@ -28,13 +30,13 @@ export function isIn({ key, rangeEnd }: Span, candidate: string): boolean {
   return candidate >= key && (rangeEnd === OPEN_END || candidate < rangeEnd);
 }
 
-/** A range without keys counts as the key that it names. */
+/** Returns the representative keys in a range. An empty range is treated as its start key. */
 export function keysIn(span: Span): readonly string[] {
   const keys = KEYS.filter((key) => isIn(span, key));
   return keys.length === 0 ? [span.key] : keys;
 }
 
-/** What lies below a name: the keys that etcd's locks of that name use. Two of them are in no other space. */
+/** Returns representative keys under the prefix `name/`, which etcd's locks use. Two belong to no nested name. */
 export function keysOfName(name: string): readonly string[] {
   const below = KEYS.filter((key) => key.startsWith(`${name}/`));
   return [...below, `${name}/`, `${name}/\0\u0001`];

@@ -1,4 +1,6 @@
-/** Requests for keys and grants, which sessions make too, with every flag that asks for more rights. */
+/**
+ * Generates key-value and acquire requests for RPCs and sessions, with every flag that needs additional permissions.
+ */
 import {
   type Compare,
   Compare_CompareResult as Result,
@@ -38,7 +40,7 @@ export function acquire(draw: Draw): GrantAcquireRequest {
   return GrantAcquireRequest.fromPartial({ attempt, names: names.map(bytesFrom), lease: draw.lease() });
 }
 
-/** One operation or comparison decides; it stands in a branch that is taken or not, at any depth. */
+/** Draws a transaction with one operation or comparison, nested at a random depth in a taken or untaken branch. */
 export function txn(draw: Draw): TxnRequest {
   let inner = draw.below(4) === 0 ? comparing(draw) : branch(draw, operation(draw));
   for (let depth = draw.below(3); depth > 0; depth -= 1) {
@@ -55,7 +57,7 @@ function comparing(draw: Draw): TxnRequest {
   return TxnRequest.fromPartial({ compare: [{ result: Result.EQUAL, ...compare }] });
 }
 
-/** Without a comparison the first branch is taken. */
+/** Wraps an operation in a random branch. Without comparisons, the success branch runs. */
 function branch(draw: Draw, operation: RequestOp): TxnRequest {
   return TxnRequest.fromPartial(draw.flag() ? { success: [operation] } : { failure: [operation] });
 }

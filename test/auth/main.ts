@@ -1,4 +1,4 @@
-/** One run of the matrix as a program, up to its first finding: `main.ts SEED CASES`. Prints it and leaves with 1. */
+/** Runs the authorization matrix as a program: `main.ts SEED CASES`. Prints the first mismatch and exits with 1. */
 import { Matrix } from './matrix.js';
 
 const [seed = 1, cases = 2_000] = process.argv.slice(2).map(Number);

@@ -1,6 +1,6 @@
 /**
- * Users times requests times keys: asks all members of whole clusters in memory, and compares what they say of the
- * caller's rights with the model. Everything follows from the seed.
+ * The authorization matrix of users, requests and keys. It sends each case to every member of an in-memory cluster and
+ * compares the verdicts with the model. A run is fully determined by its seed.
  */
 import { streamOf } from '../sim/plan/draws.js';
 import type { Verdict } from './answer.js';
@@ -14,23 +14,23 @@ import { Stage } from './stage.js';
 import type { Line } from './subjects.js';
 
 export interface MatrixResult {
-  /** How often the model said what. */
+  /** How often the model expected each verdict. */
   readonly verdicts: ReadonlyMap<Verdict, number>;
-  /** What members do not offer. */
+  /** The request kinds for which members returned UNIMPLEMENTED. */
   readonly notServed: ReadonlySet<string>;
 }
 
 type Lines = ReadonlyMap<Actor, readonly Line[]>;
 
-/** Each has a cast of its own. */
+/** The number of cases per cluster. Each cluster has its own users and roles. */
 const CASES_A_CLUSTER = 2_000;
-/** Asked at once. */
+/** The number of cases whose leases and attempts are set up together. */
 const CASES_A_WAVE = 250;
-/** Whoever is told nothing for so long waits for something else than the verdict. In virtual time. */
+/** A call with no response after this much virtual time counts as authorized and blocked, for example on a lock. */
 const PATIENCE_MS = 30;
-/** In each cluster, besides the others. */
+/** The number of additional cases per cluster that are sent to a lagging member. */
 const LATE_CASES = 100;
-/** What was lost on the way is asked again after an election timeout. */
+/** The timeout of the lagging member's cases, whose lost messages are resent only after an election timeout. */
 const LATE_PATIENCE_MS = 2_000;
 
 export class Matrix {
@@ -39,7 +39,7 @@ export class Matrix {
   readonly #verdicts = new Map<Verdict, number>();
   readonly #notServed = new Set<string>();
 
-  /** `tell` hears of each answer that the model does not expect. */
+  /** `report` is called for each response that differs from the model. */
   constructor(seed: number, tell: (mismatch: string) => void) {
     this.#seed = seed;
     this.#tell = tell;
@@ -79,7 +79,9 @@ export class Matrix {
     }
   }
 
-  /** Of a member that does not know yet that all roles were taken away: what it lets through must fail in the log. */
+  /**
+   * Sends writes to a member that has not yet applied the revocation of all roles. They must be denied at apply time.
+   */
   async #runLate(stage: Stage, lines: Lines, wave: readonly Case[]): Promise<void> {
     const held = await placeHoldings(stage.until, rootOf(lines), wave);
     const leader = (await stage.nodes.untilLeader()).node.id;

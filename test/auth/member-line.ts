@@ -1,4 +1,4 @@
-/** Calls of one member by whoever has a token or none, each with what became of it. */
+/** Sends an RPC to one member, with or without a token, and records its verdict. */
 import { WatchDefinition, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import type { Connection, Metadata } from '../../client/transport/transport.js';
 import { ServerFrame, SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
@@ -9,9 +9,9 @@ const WATCH = pathOf(WatchDefinition, WatchDefinition.methods.watch);
 export const SESSION = pathOf(SessionDefinition, SessionDefinition.methods.exchange);
 
 export interface Asking {
-  /** Undefined: nothing was said yet. */
+  /** Undefined until the first response arrives. */
   answer: Answer | undefined;
-  /** Ends what goes on. */
+  /** Cancels the call. */
   giveUp(): void;
 }
 

@@ -1,14 +1,14 @@
-/** What a user's roles allow, asked key by key. Deliberately naive: nothing here knows that ranges can be merged. */
+/** A naive model of a user's permissions. It checks key by key and never merges ranges. */
 import { isIn, keysOfName, keysIn, type Span } from './key-space.js';
 
 export interface Permission extends Span {
   readonly right: 'read' | 'write' | 'readWrite';
 }
 
-/** What hangs on a lease. */
+/** The keys and locks attached to a lease. */
 export interface Hanging {
   readonly keys: readonly string[];
-  /** Of locks and elections of our own API. */
+  /** The names of the locks and elections (Quorate's own API) that use the lease. */
   readonly names: readonly string[];
 }
 

@@ -1,4 +1,4 @@
-/** Requests of one user in a session with one member; begins a new one when the member has ended the last. */
+/** Sends one user's session requests to one member, and opens a new session if the member ended the previous one. */
 import { ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import type { Connection, Stream } from '../../client/transport/transport.js';
 import { openFrame, request, requestsFrame } from '../server/rpc/session-client.js';
@@ -47,7 +47,7 @@ export class SessionLine {
     this.#stream?.send(requestsFrame([request(this.#number, sent.asked, sent.sequence)], BigInt(this.#settled)));
   }
 
-  /** Every write up to it has its answer, or is not wanted any more. */
+  /** The sequence number up to which every write has been answered or abandoned. */
   get #settled(): number {
     const open = [...this.#asked.values()].flatMap(({ sequence }) => (sequence > 0 ? [sequence] : []));
     return Math.min(this.#sequence + 1, ...open) - 1;
@@ -72,7 +72,7 @@ export class SessionLine {
       const sent = this.#asked.get(number);
       this.#asked.delete(number);
       if (sent === undefined) continue;
-      // A write before it was refused, and takes its number a little later.
+      // An earlier write was denied and consumes its sequence number only a little later, so retry.
       if (reply?.$case === 'failure' && reply.value.code === 'SEQUENCE_GAP') this.#send(sent);
       else sent.answer = reply?.$case === 'failure' ? answerOfFailure(reply.value) : DONE;
     }

@@ -1,4 +1,4 @@
-/** A request for each kind that a session knows, drawn. */
+/** Generates a random request for each kind of session request. */
 import { GrantProclaimRequest, GrantReleaseRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import type { Read } from '@quorate/proto/quorate/v1/session.js';
 import { bytesFrom } from '../../server/lib/bytes.js';
@@ -37,7 +37,7 @@ const VALUES: { readonly [K in Kind]: (draw: Draw) => ValueOf<K> } = {
 export const KINDS = Object.keys(VALUES) as readonly Kind[];
 
 export function askedOf(kind: Kind, draw: Draw): Asked {
-  // TypeScript does not see that the value is that of its kind.
+  // TypeScript cannot infer that the value matches its kind.
   return { $case: kind, value: VALUES[kind](draw) } as Asked;
 }
 
@@ -50,7 +50,7 @@ function consistency(draw: Draw): Read['consistency'] {
   ]);
 }
 
-/** Which requests count in the order of a session's writes. */
+/** Returns whether the request takes a sequence number in its session. */
 export function isWrite({ $case }: Asked): boolean {
   return !['read', 'leaseKeepAlive', 'leaseTimeToLive', 'cancel', 'grantAwait'].includes($case);
 }

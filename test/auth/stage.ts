@@ -1,4 +1,4 @@
-/** Three members in memory whose users are those of a cast, each logged in as far as it may be. */
+/** An in-memory cluster with a run's users and roles, and a token for each user who authenticates. */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import type { Connection } from '../../client/transport/transport.js';
 import { SdkCluster } from '../client/sdk-cluster.js';
@@ -12,7 +12,7 @@ import { call } from './member-line.js';
 const { methods } = AuthDefinition;
 
 export class Stage extends SdkCluster {
-  /** By user. */
+  /** Keyed by user name. */
   readonly tokens = new Map<string, string>();
 
   readonly until: Until = (holds) => this.nodes.until(holds);
@@ -32,14 +32,14 @@ export class Stage extends SdkCluster {
     for (const each of ENDING_CALLS) await this.#manage(each);
   }
 
-  /** Takes all their roles away. */
+  /** Revokes all roles of these users. */
   async dismiss(users: Iterable<Caller>): Promise<void> {
     for (const { name, roles } of new Set(users)) {
       for (const role of roles) await this.#manage(authCall(methods.userRevokeRole, { name, role }));
     }
   }
 
-  /** By the leader; as root once users count. */
+  /** Sends an Auth call to the leader, as root once root has a token. Throws if the call fails. */
   async #manage({ path, request }: EncodedCall): Promise<Answer> {
     const { node } = await this.nodes.untilLeader();
     const asking = call(this.connectionTo(node.id), { path, isStream: false, request }, this.tokens.get('root'));

@@ -1,4 +1,4 @@
-/** Everything that a member can be asked: each RPC of each service, and each request of a session. */
+/** The request kinds of the matrix: every RPC of every service, and every session request. */
 import { servedServices } from '../../server/rpc/client-services.js';
 import type { Connection } from '../../client/transport/transport.js';
 import type { Verdict } from './answer.js';
@@ -9,7 +9,7 @@ import { type Asking, call } from './member-line.js';
 import type { SessionLine } from './session-line.js';
 import { askedOf, KINDS } from './session-requests.js';
 
-/** How one user reaches one member. */
+/** One user's connection and session to one member. */
 export interface Line {
   readonly member: bigint;
   readonly connection: Connection;
@@ -20,7 +20,7 @@ export interface Line {
 export interface Question {
   readonly rule: 'everybody' | ((caller: Caller, holdings: Holdings) => boolean);
   readonly ask: (line: Line) => Asking;
-  /** For people. */
+  /** Formats the request for failure messages. */
   readonly text: () => string;
 }
 
@@ -38,7 +38,7 @@ function callsOf(service: (typeof servedServices)[number]): readonly Subject[] {
       name: path,
       question: (draw) => {
         const [rule, drawRequest] = [RULES.get(path), REQUESTS.get(path)];
-        if (rule === undefined) throw new Error(`${path}: say in test/auth/call-rules.ts who may call it`);
+        if (rule === undefined) throw new Error(`${path}: add its authorization rule to test/auth/call-rules.ts`);
         if (drawRequest === undefined) throw new Error(`${path}: test/auth/call-requests.ts has no request for it`);
         const request = drawRequest(draw);
         return {
@@ -85,7 +85,7 @@ function readable(message: unknown): string {
   });
 }
 
-/** What JSON makes of a Buffer. */
+/** Recognizes the JSON form of a Buffer. */
 function isBytes(value: unknown): value is { readonly data: number[] } {
   return typeof value === 'object' && value !== null && 'type' in value && value.type === 'Buffer' && 'data' in value;
 }

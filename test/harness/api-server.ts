@@ -1,4 +1,4 @@
-/** The API server of Kubernetes, which keeps all its objects in the cluster that it is given, and a caller of it. */
+/** Runs a real Kubernetes API server that stores its objects in the given cluster, and provides a client for it. */
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { Agent, request, type RequestOptions } from 'node:https';
@@ -46,7 +46,10 @@ export class ApiServer {
     this.#options = options;
   }
 
-  /** `endpoints`: host:port of the members. `folder`: for keys and the log, and there already. */
+  /**
+   * Starts kube-apiserver on the members at `endpoints` (host:port). `folder` must exist, and receives keys and the
+   * log.
+   */
   static async start(
     endpoints: readonly string[],
     folder: string,
@@ -74,7 +77,7 @@ export class ApiServer {
       ),
       'service-account-key-file': await file('sa.pub', publicKey.export({ type: 'spki', format: 'pem' }).toString()),
       'token-auth-file': await file('tokens.csv', `${TOKEN},admin,admin,system:masters\n`),
-      // Nobody makes the account that it would ask for.
+      // No controller runs to create the default service account that this plugin requires.
       'disable-admission-plugins': 'ServiceAccount',
     };
     const args = [...Object.entries(flags).map(([name, value]) => `--${name}=${value}`), ...extraArgs];
@@ -104,11 +107,11 @@ export class ApiServer {
     return { status, body: JSON.parse(text) as KubeAnswer['body'] };
   }
 
-  /** Ends with the connection, and ends it when nobody listens any more. */
+  /** Yields the events of a watch until the connection ends. Ending the iteration closes the connection. */
   async *watch(path: string): AsyncGenerator<KubeEvent> {
     const { status, answer } = await this.#open('GET', path);
     if (status !== 200) throw new Error(`${status}: ${await textOf(answer)}`);
-    // Whoever has heard enough hangs up.
+    // Destroying the response early raises an error, which is expected.
     answer.on('error', () => undefined);
     try {
       for await (const line of createInterface({ input: answer })) yield JSON.parse(line) as KubeEvent;

@@ -1,18 +1,18 @@
-/** Certificates for tests, made with openssl on the spot: none is ever too old. */
+/** Generates test certificates with openssl at run time, so that no checked-in certificate can expire. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export interface IssueOptions {
-  /** The common name. Default: the name of the files. */
+  /** The common name. Default: the certificate's file name. */
   readonly cn?: string;
-  /** Names and IP addresses. Default: those of this machine for itself. */
+  /** The subject alternative names, in openssl syntax. Default: localhost and the loopback addresses. */
   readonly san?: string;
-  /** In days from now. Default: a day ago, and in a year. */
+  /** The start and end of the validity period, in days from now. Defaults: -1 and 365. */
   readonly fromDays?: number;
   readonly toDays?: number;
-  /** Default: a P-256 key. */
+  /** Whether to generate an RSA key instead of a P-256 key. */
   readonly isRsa?: boolean;
 }
 
@@ -32,14 +32,14 @@ process.on('exit', () => {
   for (const folder of folders) rmSync(folder, { recursive: true, force: true });
 });
 
-/** All files are in its folder, until this process ends. */
+/** A certificate authority. Its files are in a temporary directory that is removed when this process exits. */
 export class Authority {
   readonly folder: string;
   readonly certFile: string;
-  /** Empty at first. */
+  /** The certificate revocation list, which starts empty. */
   readonly crlFile: string;
 
-  /** With `parent`, this is an intermediate CA. */
+  /** Creates a root CA, or an intermediate CA if `parent` is given. */
   constructor(name = 'authority', days = 3_650, parent?: Authority) {
     this.folder = mkdtempSync(join(tmpdir(), 'quorate-certificates-'));
     folders.push(this.folder);
@@ -72,7 +72,7 @@ export class Authority {
     return { ...paths, cert: readFileSync(paths.certFile, 'utf8'), key: readFileSync(paths.keyFile, 'utf8') };
   }
 
-  /** Puts it on the list in `crlFile`. */
+  /** Adds the certificate to the revocation list in `crlFile`. */
   revoke({ certFile }: Issued): void {
     this.#openssl('ca', '-revoke', certFile);
     this.#publish();

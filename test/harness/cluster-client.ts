@@ -1,6 +1,6 @@
 /**
- * One connection to one member, for suites that kill members: no retries, no fail-over, own deadlines, quick
- * reconnection, and errors that say whether the call may have happened. Keys and values are text here.
+ * A gRPC client of one member, for suites that kill members. It never retries or fails over, and its errors state
+ * whether the call may have taken effect. Keys and values are strings.
  */
 import { type ChannelOptions, Client, credentials, type ServiceError } from '@grpc/grpc-js';
 import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
@@ -17,7 +17,7 @@ import type { OpAnswer, RangeAnswer as RangeContents, Txn } from '../checkers/op
 import { CallError, outcomeOf } from './cluster-outcome.js';
 import { opAnswerFrom, rangeAnswerFrom, rangeRequestFrom, txnRequestFrom } from './kv-codec.js';
 
-/** A restarted member is found again within about 100 ms, so that what suites measure is the cluster. */
+/** Reconnects within about 100 ms, so that suites measure the cluster's recovery and not the client's backoff. */
 const options: ChannelOptions = {
   'grpc.enable_retries': 0,
   'grpc.initial_reconnect_backoff_ms': 50,
@@ -44,16 +44,16 @@ export interface TxnAnswer extends Answer {
 
 export interface RangeQuery {
   readonly key: string;
-  /** Exclusive; absent: one key. */
+  /** The exclusive end of the range. Without it, only `key` is read. */
   readonly rangeEnd?: string;
-  /** 0 or absent: the current one. */
+  /** The revision to read at. Default: the current revision. */
   readonly revision?: number;
   readonly limit?: number;
   readonly serializable?: boolean;
 }
 
 export interface StatusAnswer extends Answer {
-  /** 0n: none known. */
+  /** The leader's ID, or 0n if the member knows no leader. */
   readonly leader: bigint;
   readonly raftIndex: number;
   readonly appliedIndex: number;
@@ -91,7 +91,7 @@ const hashKv: Codec<HashKVRequest, HashKVResponse> = {
   response: HashKVResponse,
 };
 
-/** Every call rejects with CallError only. */
+/** A client of one member. A gRPC error rejects the call with a `CallError`. */
 export class MemberClient {
   readonly #client: Client;
 

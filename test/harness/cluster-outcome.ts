@@ -1,7 +1,7 @@
 /**
- * What the error of a call says about its outcome. A call `failed` only when it surely did not and will never happen;
- * everything that leaves a doubt is `unknown`. Judging an unknown call as failed would make checkers cry wolf; judging
- * too many failed calls as unknown would blind them.
+ * Classifies gRPC errors for the history. A call is `failed` only if it definitely did not and will not take effect,
+ * and `unknown` (indeterminate) otherwise. A wrong `failed` causes false alarms in the checkers, and too many `unknown`
+ * outcomes weaken them.
  */
 import { type ServiceError, status } from '@grpc/grpc-js';
 
@@ -17,11 +17,11 @@ export class CallError extends Error {
   }
 }
 
-/** A member of Quorate names its own code in this trailer, and promises that all but one code are definite. */
+/** The trailer in which Quorate sends its own error code. Every code except OUTCOME_UNKNOWN is a definite failure. */
 const codeTrailer = 'quorate-code';
 const unknownCode = 'OUTCOME_UNKNOWN';
 
-/** etcd's refusals that come before anything is proposed, besides those for bad input. */
+/** etcd's errors that occur before a request is proposed, apart from validation errors. */
 const refusals = ['etcdserver: too many requests', 'etcdserver: no leader', 'raft proposal dropped'];
 const badInput: readonly number[] = [status.INVALID_ARGUMENT, status.FAILED_PRECONDITION, status.OUT_OF_RANGE];
 
@@ -34,7 +34,7 @@ export function outcomeOf({ code, details, metadata }: CallFault): 'failed' | 'u
   return badInput.includes(code) && details.startsWith('etcdserver: ') ? 'failed' : 'unknown';
 }
 
-/** What grpc-js says when the call never had a connection to go out on. */
+/** Recognizes the errors that grpc-js returns when it never had a connection to send the call on. */
 function wasNeverSent(code: number, details: string): boolean {
   if (code === status.UNAVAILABLE) return details.startsWith('No connection established');
   return code === status.DEADLINE_EXCEEDED && details.includes('Waiting for LB pick');

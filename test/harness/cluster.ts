@@ -1,6 +1,6 @@
 /**
- * A cluster of real processes that a suite may hurt: members are killed, paused, stopped and started again on the same
- * data. Owns the processes, their folders and one connection to each; judges nothing.
+ * A cluster of real processes for fault tests: members can be killed, paused, stopped and restarted on the same data.
+ * It owns the processes, their directories and one connection to each member, and makes no assertions.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,35 +15,35 @@ const statusTimeoutMs = 500;
 const hashTimeoutMs = 60_000;
 export const settleTimeoutMs = 60_000;
 
-/** Asks again and again until there is an answer. Rejects with `what` when there is none in time. */
-export async function until<T>(what: string, timeoutMs: number, ask: () => Promise<T | undefined>): Promise<T> {
+/** Calls `poll` until it returns a defined value. After `timeoutMs`, it rejects with an error that names `what`. */
+export async function until<T>(what: string, timeoutMs: number, poll: () => Promise<T | undefined>): Promise<T> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
-    const answer = await ask();
+    const answer = await poll();
     if (answer !== undefined) return answer;
-    if (performance.now() > deadline) throw new Error(`waited ${timeoutMs} ms in vain for ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}`);
     await delay(pollPauseMs);
   }
 }
 
 export interface ClusterOptions {
   readonly program: Program;
-  /** Members; 3 when absent. */
+  /** The number of members. Default: 3. */
   readonly size?: number;
-  /** Flags of the program, for every member. */
+  /** Additional flags for every member. */
   readonly extraArgs?: readonly string[];
-  /** Those of one member: they count more than any other. */
+  /** Additional flags for one member, which override all others. */
   readonly argsOf?: (spec: MemberSpec) => readonly string[];
-  /** Quorate's `main.js`, of another release; today's when absent. */
+  /** The entry script of the Quorate release to run. Default: the current build. */
   readonly main?: string;
-  /** Flags of Node.js itself, for Quorate's members. */
+  /** Node.js flags for Quorate members. */
   readonly nodeArgs?: readonly string[];
-  /** Variables for Quorate's members, beside those of this process. */
+  /** Environment variables for Quorate members, in addition to those of this process. */
   readonly env?: Readonly<Record<string, string>>;
   readonly detours?: Detours;
 }
 
-/** One member; its process comes and goes, its data stays. */
+/** One member, whose data directory persists across restarts of its process. */
 export class ClusterMember {
   readonly client: MemberClient;
   readonly #options: ClusterOptions;
@@ -71,7 +71,9 @@ export class ClusterMember {
     return this.#process;
   }
 
-  /** Starts it on whatever data it has, with the `main.js` of any release; it may not serve yet. */
+  /**
+   * Starts the process on the member's existing data, optionally with another release. It does not wait for readiness.
+   */
   async start(main = this.#options.main ?? quorateMain): Promise<void> {
     const { program, extraArgs = [], argsOf, nodeArgs = [], env } = this.#options;
     const flags = [...memberArguments(this.spec), ...extraArgs, ...(argsOf?.(this.spec) ?? [])];
@@ -87,7 +89,7 @@ export class ClusterMember {
           });
   }
 
-  /** kill -9. Returns the monotonic time, in ms, just before the signal was sent, at once; the process ends soon. */
+  /** Sends SIGKILL without waiting for the exit. Returns `performance.now()` from just before the signal. */
   kill(): number {
     const now = performance.now();
     this.process.signal('SIGKILL');
@@ -108,13 +110,13 @@ export class ClusterMember {
     this.#isPaused = false;
   }
 
-  /** SIGTERM; resolves when the process has ended, at once when there is none. */
+  /** Sends SIGTERM and resolves when the process has exited, or immediately if it was never started. */
   async stop(): Promise<ProcessExit | undefined> {
     if (this.#isPaused) this.resume();
     return this.#process?.stop();
   }
 
-  /** Ends whatever runs, without leave. The data stays. */
+  /** Closes the client and kills the process. The data directory remains. */
   async destroy(): Promise<void> {
     this.client.close();
     this.#process?.signal('SIGKILL');
@@ -125,7 +127,7 @@ export class ClusterMember {
     return this.#process?.logTail(lines) ?? 'never started';
   }
 
-  /** Undefined when it does not answer. */
+  /** Returns the member's status, or undefined if it does not respond. */
   status(): Promise<StatusAnswer | undefined> {
     return this.client.status(statusTimeoutMs).catch(() => undefined);
   }
@@ -148,7 +150,7 @@ export class Cluster {
     this.#root = root;
   }
 
-  /** Founds a cluster and waits until its members agree on a leader and have applied all that it has. */
+  /** Bootstraps a cluster and waits until its members agree on a leader and have caught up. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const root = await mkdtemp(join(tmpdir(), `quorate-cluster-${options.program}-`));
     const specs = await planMembers(options.size ?? 3, root, options.detours);
@@ -168,7 +170,7 @@ export class Cluster {
     return this.members.filter((member) => member.isRunning);
   }
 
-  /** Undefined as long as the running members do not agree on a running leader and its term. */
+  /** Returns the leader and its term, or undefined unless all running members agree on a running leader. */
   async leadership(): Promise<Leadership | undefined> {
     const { running } = this;
     const statuses = await Promise.all(running.map((member) => member.status()));
@@ -184,7 +186,7 @@ export class Cluster {
     return until('one leader', timeoutMs, () => this.leadership());
   }
 
-  /** Waits until all members run, agree on a leader, and have applied what any of them had applied before. */
+  /** Waits until all members are running, agree on a leader, and have reached the highest revision among them. */
   async untilSettled(timeoutMs = settleTimeoutMs): Promise<Leadership> {
     const deadline = performance.now() + timeoutMs;
     const leadership = await until('all members to agree on a leader', timeoutMs, async () =>
@@ -194,7 +196,7 @@ export class Cluster {
     return leadership;
   }
 
-  /** The newest revision that any running member has applied. */
+  /** Returns the highest revision that any running member has applied. */
   async lastRevision(): Promise<number> {
     const statuses = await Promise.all(this.running.map((member) => member.status()));
     return Math.max(0, ...statuses.map((status) => status?.revision ?? 0));
@@ -208,7 +210,7 @@ export class Cluster {
     });
   }
 
-  /** HashKV of every running member, by name, at one revision: the newest one at the time of the call. */
+  /** Returns each running member's HashKV, by name, at the highest revision at the time of the call. */
   async hashes(): Promise<{ readonly revision: number; readonly hashes: Readonly<Record<string, number>> }> {
     const revision = await this.lastRevision();
     await this.untilRevision(revision);
@@ -222,7 +224,7 @@ export class Cluster {
     return this.members.map((member) => `--- log of ${member.name}\n${member.logTail(lines)}`).join('\n');
   }
 
-  /** Ends all processes and removes the data; with `keep` the data stays and is named on stderr. */
+  /** Kills all processes and removes their data. With `keep`, the data remains and its path is printed to stderr. */
   async end(options: { readonly keep: boolean } = { keep: false }): Promise<void> {
     await Promise.all(this.members.map((member) => member.destroy()));
     if (options.keep) console.error(`data and logs kept in ${this.#root}`);
@@ -230,13 +232,13 @@ export class Cluster {
   }
 }
 
-/** Rejects when the process ends: whoever waits for it would wait in vain. */
+/** Rejects when the member's process exits, so that a wait for it fails early. */
 async function refuseToEnd(member: ClusterMember): Promise<never> {
   const { code, signal } = await member.exited();
   throw new Error(`${member.name} ended with ${code ?? signal}`);
 }
 
-/** Runs `use` on a fresh cluster and ends it; when `use` fails, the logs are printed and the data is kept. */
+/** Runs `use` on a new cluster and then shuts it down. If `use` throws, the logs are printed and the data is kept. */
 export async function withCluster<T>(options: ClusterOptions, use: (cluster: Cluster) => Promise<T>): Promise<T> {
   const cluster = await Cluster.start(options);
   let isDone = false;

@@ -1,6 +1,6 @@
 /**
- * Delaying proxies in a process of their own: a busy test must not hold up what members say to each other. This file is
- * both ends: imported it starts the process, and as that process it carries the bytes.
+ * Runs latency proxies in a child process, so that a busy test process cannot delay peer traffic further. This module
+ * is both the controller and, when forked, the child process.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { FaultProxy } from './fault-proxy.js';
 
 type Order =
   | { readonly kind: 'open'; readonly target: string }
-  /** `place`: in the order of their opening. */
+  /** `place` is the proxy's index in the order of opening. */
   | { readonly kind: 'delay'; readonly place: number; readonly delayMs: number };
 
 const marker = 'delayed-links';
@@ -21,14 +21,16 @@ export class DelayedLinks {
     this.#process = fork(fileURLToPath(import.meta.url), [marker], { execArgv: ['--import', 'tsx'] });
   }
 
-  /** Something before `target`, host:port, that passes everything at once until it is told otherwise. One at a time. */
+  /**
+   * Opens a proxy for `target` (host:port), initially without delay, and returns its address. Calls must not overlap.
+   */
   async open(target: string): Promise<string> {
     this.#send({ kind: 'open', target });
     const [endpoint] = await once(this.#process, 'message');
     return String(endpoint);
   }
 
-  /** What comes to the one that was opened as number `place`, from 0, is that late from now on. */
+  /** Sets the latency toward the member of the `place`-th opened proxy, counting from 0. */
   delay(place: number, delayMs: number): void {
     this.#send({ kind: 'delay', place, delayMs });
   }
@@ -57,7 +59,7 @@ function serve(): void {
     if (proxy !== undefined) proxy.requestDelayMs = order.delayMs;
   };
   process.on('message', (order: Order) => void obey(order));
-  // Nobody is there to stop it any more.
+  // Exit when the parent is gone, because nothing else would stop this process.
   process.on('disconnect', () => process.exit());
 }
 

@@ -1,11 +1,11 @@
-/** What DNS servers of tests hear and say: one question, and records of its name. */
+/** A minimal DNS codec for test servers: a query with one question, and a response with records for that name. */
 
 const HEADER_BYTES = 12;
 const CLASS_IN = 1;
-/** A response to a recursive question, by a server that recurses. */
+/** The header flags of a response with "recursion desired" and "recursion available" set. */
 const ANSWER = 0x8180;
 const NO_SUCH_NAME = 3;
-/** Stands for the name of the question. */
+/** A compression pointer to the name in the question. */
 const SAME_NAME = 0xc00c;
 
 export interface DnsQuestion {
@@ -22,7 +22,7 @@ export function questionIn(message: Buffer): DnsQuestion {
   return { name: labels.join('.'), type: message.readUInt16BE(end - 4) };
 }
 
-/** `records`: the data of each, of the type that was asked for. Undefined: there is no such name. */
+/** Builds the response to a query from the RDATA of each record. Undefined `records` yield NXDOMAIN. */
 export function answerTo(message: Buffer, records: readonly Buffer[] | undefined): Buffer {
   const end = endOfQuestion(message);
   const header = Buffer.alloc(HEADER_BYTES);
@@ -39,7 +39,7 @@ function endOfQuestion(message: Buffer): number {
   return message.indexOf(0, HEADER_BYTES) + 5;
 }
 
-/** Nobody may keep the record. */
+/** Builds a record's header. Its TTL is 0, so that resolvers do not cache the record. */
 function headOf(type: number, data: Buffer): Buffer {
   const head = Buffer.alloc(12);
   head.writeUInt16BE(SAME_NAME, 0);

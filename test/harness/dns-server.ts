@@ -1,4 +1,4 @@
-/** A DNS server on loopback that knows SRV records and nothing else. */
+/** A DNS server on loopback that serves only SRV records. */
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { answerTo, questionIn } from './dns-message.js';
@@ -6,12 +6,12 @@ import { answerTo, questionIn } from './dns-message.js';
 const TYPE_SRV = 33;
 
 export class DnsServer {
-  /** By name: "host:port" of each record. */
+  /** Maps each name to the host:port targets of its SRV records. */
   readonly records = new Map<string, readonly string[]>();
   readonly asked: string[] = [];
   readonly #socket: Socket = createSocket('udp4');
 
-  /** Answers with its address. */
+  /** Starts the server and returns its host:port. */
   async listen(): Promise<string> {
     this.#socket.on('message', (question, { port, address }) => {
       this.#socket.send(this.#answer(question), port, address);
@@ -36,7 +36,7 @@ export class DnsServer {
 function dataOf(target: string): Buffer {
   const [host = '', port] = target.split(':');
   const labels = host.split('.').map((label) => Buffer.concat([Buffer.of(label.length), Buffer.from(label)]));
-  // Priority and weight come first, and are of no interest.
+  // Priority and weight come first and are left at 0.
   const head = Buffer.alloc(6);
   head.writeUInt16BE(Number(port), 4);
   return Buffer.concat([head, ...labels, Buffer.of(0)]);

@@ -1,6 +1,6 @@
 /**
- * Members of a cluster as real processes on loopback: Quorate's or, with the very same flags, real etcd's. Owns the
- * folders and logs of what it started and nothing else; what is sent to the members is the suites' business.
+ * Starts cluster members as real processes on loopback: either Quorate or, with the same flags, etcd. It manages only
+ * the processes, their directories and their logs.
  */
 import { accessSync, constants, existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -14,30 +14,32 @@ import { RawClient } from './raw-client.js';
 
 export type Program = 'etcd' | 'quorate';
 
-/** What the conformance suites test. QUORATE_TARGET=etcd runs them against etcd itself: a control of the suites. */
+/**
+ * The program that the conformance suites test. QUORATE_TARGET=etcd selects etcd, to validate the suites themselves.
+ */
 export const targetProgram: Program = process.env['QUORATE_TARGET'] === 'etcd' ? 'etcd' : 'quorate';
 
-/** Of the release under test, as the package has it. */
+/** The bundled server entry point of the current build, as it is published. */
 export const quorateMain: string = resolve(import.meta.dirname, '../../dist/server/quorate.cjs');
 const servingTimeoutMs = 60_000;
 const retryPauseMs = 20;
 const startTimeoutMs = servingTimeoutMs + 30_000;
 
-/** Range of the key "health": the smallest request that only a member with a leader answers. */
+/** An encoded linearizable Range request for the key "health", which succeeds only if the member has a leader. */
 const healthRange = Buffer.from('\x0a\x06health', 'latin1');
 
 const cacheFolder = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate');
-/** Where `scripts/newer-etcdctl.sh` puts the etcdctl of a newer Debian release. */
+/** The directory where `scripts/newer-etcdctl.sh` installs the etcdctl of a newer Debian release. */
 export const newerEtcdctlFolder = join(cacheFolder, 'etcdctl-3.5');
-/** Where `scripts/kubernetes-server.sh` puts the API server of Kubernetes. */
+/** The directory where `scripts/kubernetes-server.sh` installs kube-apiserver. */
 export const kubernetesFolder = join(cacheFolder, 'kubernetes-1.34');
 
-/** What a suite needs besides Node: a peer project's program, or Quorate itself, built. */
+/** An external program, or the built Quorate, that a suite requires. */
 export type Needed = Program | 'etcdctl' | 'etcdctl 3.5' | 'kube-apiserver' | 'promtool' | 'strace';
 
 /**
- * Whether everything named is there. Under QUORATE_CI=1 a missing one throws, so that no suite is skipped unseen;
- * elsewhere use it as `describe.skipIf(!requirePeer('etcd'))('the suite', ...)`.
+ * Returns whether all named programs are installed, for `describe.skipIf(!requirePeer('etcd'))`. With QUORATE_CI=1 it
+ * throws for a missing program instead, so that CI never skips a suite silently.
  */
 export function requirePeer(...names: readonly Needed[]): boolean {
   const missing = names.filter((name) => !isInstalled(name));
@@ -73,18 +75,18 @@ export interface MemberSpec {
   readonly name: string;
   readonly dataDir: string;
   readonly logFile: string;
-  /** host:port, as clients write it. */
+  /** The host:port on which the member listens for clients. */
   readonly endpoint: string;
-  /** Where clients are told to find it: the same, unless something stands in between. */
+  /** The advertised client host:port, which differs from `endpoint` only behind a proxy. */
   readonly advertised: string;
   readonly peerListenUrl: string;
-  /** Where the other members are told to find it: the same, unless something stands in between. */
+  /** The advertised peer URL, which differs from `peerListenUrl` only behind a proxy. */
   readonly peerUrl: string;
-  /** name=peerUrl,... of the founding members. */
+  /** The value of --initial-cluster: name=peerUrl for each initial member. */
   readonly initialCluster: string;
 }
 
-/** Puts something before each member: given where that listens, as host:port, says where others are told to find it. */
+/** Hooks that put a proxy in front of each member. Each maps the listening host:port to the one to advertise. */
 export interface Detours {
   readonly forClients?: (endpoint: string) => Promise<string>;
   readonly forPeers?: (endpoint: string) => Promise<string>;
@@ -92,7 +94,7 @@ export interface Detours {
 
 const straight = async (endpoint: string): Promise<string> => endpoint;
 
-/** Names, ports and folders for `count` founding members under `root`; starts nothing but the detours. */
+/** Allocates names, ports and directories under `root` for `count` initial members. It starts only their proxies. */
 export async function planMembers(
   count: number,
   root: string,
@@ -119,7 +121,7 @@ export async function planMembers(
   }));
 }
 
-/** The flags that etcd and Quorate share. */
+/** Returns the member's command-line flags, which are the same for etcd and Quorate. */
 export function memberArguments(spec: MemberSpec): readonly string[] {
   return Object.entries({
     name: spec.name,
@@ -135,7 +137,7 @@ export function memberArguments(spec: MemberSpec): readonly string[] {
   }).flatMap(([flag, value]) => [`--${flag}`, value]);
 }
 
-/** Starts the process; it may not serve yet. Also restarts a member on its data. */
+/** Starts or restarts a member's process, without waiting for readiness. */
 export function startMember(
   program: Program,
   spec: MemberSpec,
@@ -147,7 +149,7 @@ export function startMember(
   return startProcess({ command: process.execPath, args: [quorateMain, ...flags], logFile });
 }
 
-/** Resolves when the member answers a linearizable read; rejects with the end of its log when it does not. */
+/** Resolves when the member serves a linearizable read. On exit or timeout, it rejects with the end of the log. */
 export async function untilServing(member: RunningProcess, endpoint: string): Promise<void> {
   const client = new RawClient(endpoint);
   const deadline = Date.now() + servingTimeoutMs;
@@ -176,17 +178,17 @@ export interface Member {
 
 export interface Members {
   readonly program: Program;
-  /** In the order of their names. A restarted member is another object with the same spec. */
+  /** Sorted by name. A restart replaces the member's element with a new object that has the same spec. */
   readonly members: readonly Member[];
-  /** host:port of every member. */
+  /** The client host:port of every member. */
   readonly endpoints: readonly string[];
-  /** Kills the member with SIGKILL, starts it on its data and resolves when it serves again. `index` counts from 0. */
+  /** Kills the member at the zero-based `index` with SIGKILL, restarts it on its data, and waits until it serves. */
   restart(index: number): Promise<void>;
-  /** Ends the processes and removes logs and data; with `keep` they stay and stderr says where. */
+  /** Stops the processes and removes logs and data. With `keep`, they remain and their path is printed to stderr. */
   stop(options?: { readonly keep: boolean }): Promise<void>;
 }
 
-/** Founds a cluster of `count` members and waits until every one of them serves. */
+/** Bootstraps a cluster of `count` members and waits until all of them serve requests. */
 export async function startMembers(
   program: Program,
   count: number,
@@ -226,7 +228,7 @@ export async function startMembers(
   };
 }
 
-/** One cluster for all tests of the calling suite: started before them, stopped after them, logs and data kept on a failure. */
+/** Registers hooks that run one cluster for all tests of the calling suite. Logs and data are kept if a test fails. */
 export function useMembers(program: Program, count: number, extraArgs: readonly string[] = []): () => Members {
   let cluster: Members | undefined;
   let hasFailure = false;
@@ -240,7 +242,7 @@ export function useMembers(program: Program, count: number, extraArgs: readonly 
     await cluster?.stop({ keep: hasFailure });
   }, startTimeoutMs);
   return () => {
-    if (cluster === undefined) throw new Error('the members start in beforeAll: ask for them inside a test');
+    if (cluster === undefined) throw new Error('the members start in beforeAll: access them only inside a test');
     return cluster;
   };
 }

@@ -1,4 +1,4 @@
-/** Runs before every test file: the properties of fast-check draw from the seed that all random tests begin with. */
+/** A setup file that gives fast-check the same seed as all other random tests. */
 import fc from 'fast-check';
 import { firstSeed, runs } from './seed.js';
 import './worker-end.js';

@@ -1,4 +1,4 @@
-/** Ranges and transactions as the checkers write them, to and from the wire. */
+/** Converts ranges and transactions between the checkers' history format and etcd's protobuf messages. */
 import {
   Compare_CompareResult,
   Compare_CompareTarget,
@@ -42,7 +42,7 @@ export function txnRequestFrom({ compares, success, failure }: Txn): TxnRequest 
   });
 }
 
-/** Throws on an answer that is no answer to a put, a range or a delete. */
+/** Converts one result of a transaction. Throws unless it is a put, range or delete response. */
 export function opAnswerFrom({ response }: ResponseOp): OpAnswer {
   switch (response?.$case) {
     case 'responsePut':

@@ -1,7 +1,7 @@
 /**
- * Loopback ports for the processes that tests start. Picks at random above 20000 and below the range that the kernel hands out for
- * outgoing connections. A member listens only seconds after it was given its ports, so each one is noted in a folder that all
- * test processes of this user share.
+ * Allocates loopback ports for test processes, at random between 20000 and the kernel's ephemeral range. A member may
+ * bind its ports only seconds later, so each port is reserved by a file in a directory that all of the user's test
+ * processes share.
  */
 import { randomInt } from 'node:crypto';
 import { closeSync, mkdirSync, openSync, rmSync, statSync } from 'node:fs';
@@ -12,7 +12,7 @@ import { join } from 'node:path';
 const portMin = 20_001;
 const portMax = 32_767;
 const attemptsMax = 100;
-/** No port of a test is unused for longer: whoever noted it has ended without a word. */
+/** A reservation older than this is stale: the process that made it must have crashed. */
 const notedMs = 600_000;
 const notes = join(tmpdir(), `quorate-ports-${userInfo().uid}`);
 const handedOut = new Set<number>();
@@ -21,7 +21,7 @@ process.on('exit', () => {
   for (const port of handedOut) rmSync(noteOf(port), { force: true });
 });
 
-/** A port that nobody listens on now, and that no other test has been given. */
+/** Returns a port that is currently free and that no other test has reserved. */
 export async function freePort(): Promise<number> {
   mkdirSync(notes, { recursive: true });
   for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
@@ -37,7 +37,7 @@ function noteOf(port: number): string {
   return join(notes, String(port));
 }
 
-/** False: somebody has it already. */
+/** Reserves the port, or returns false if it is already reserved. */
 function note(port: number): boolean {
   try {
     closeSync(openSync(noteOf(port), 'wx'));

@@ -1,6 +1,6 @@
 import { setPriority } from 'node:os';
 
-/** Whether threads may raise their priority here: only root may, and whoever has a limit that lets them. */
+/** Returns whether this process may raise its priority, which requires root or a sufficient RLIMIT_NICE. */
 export function mayRaisePriority(): boolean {
   try {
     setPriority(-10);
@@ -11,5 +11,7 @@ export function mayRaisePriority(): boolean {
   }
 }
 
-/** Nice value of a measuring process. It is ahead of the members, so that it does not measure its own wait for a CPU. */
+/**
+ * The nice value of a measuring process. It outranks the members, so that it does not measure its own wait for a CPU.
+ */
 export const MEASURING_PRIORITY = -15;

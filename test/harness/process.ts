@@ -1,7 +1,4 @@
-/**
- * A child process under test: its output goes to a log file, it is ended by its own pid, and it never outlives the
- * test process. Knows nothing about what the program does.
- */
+/** Runs a child process under test. Its output goes to a log file, and it is killed when the test process exits. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
@@ -15,9 +12,11 @@ process.on('exit', () => {
 export interface ProcessOptions {
   readonly command: string;
   readonly args: readonly string[];
-  /** Receives stdout and stderr; appended to, so that a restarted process continues the same log. */
+  /**
+   * Receives stdout and stderr. The file is opened for appending, so that a restarted process continues the same log.
+   */
   readonly logFile: string;
-  /** Added to PATH and HOME, which are all that is inherited: nothing from outside may configure the program. */
+  /** The child's environment. Only PATH and HOME are inherited, so that outside settings cannot affect the program. */
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -29,19 +28,19 @@ export interface ProcessExit {
 export interface RunningProcess {
   readonly pid: number;
   readonly logFile: string;
-  /** Resolves when the process has ended, for whatever reason; never rejects. */
+  /** Resolves when the process has exited for any reason. It never rejects. */
   readonly exited: Promise<ProcessExit>;
-  /** Undefined while it runs. */
+  /** Returns how the process exited, or undefined while it is running. */
   exit(): ProcessExit | undefined;
-  /** For SIGKILL, SIGSTOP, SIGCONT. Does nothing once the process has ended. */
+  /** Sends a signal, unless the process has already exited. */
   signal(signal: NodeJS.Signals): void;
-  /** SIGTERM, then SIGKILL after ten seconds; resolves when the process has ended. Safe to call again. */
+  /** Sends SIGTERM, and SIGKILL after ten seconds. Resolves when the process has exited. Safe to call repeatedly. */
   stop(): Promise<ProcessExit>;
-  /** The last lines of the log, for failure messages. */
+  /** Returns the last lines of the log, for failure messages. */
   logTail(lines?: number): string;
 }
 
-/** Throws when the program cannot be started at all. */
+/** Spawns the process, and rejects if the spawn itself fails. */
 export async function startProcess(options: ProcessOptions): Promise<RunningProcess> {
   const log = openSync(options.logFile, 'a');
   const child = spawn(options.command, options.args, {

@@ -1,6 +1,6 @@
 /**
- * Unary gRPC calls in plain bytes: what goes out and what comes back is exactly what stands on the wire. The codecs are
- * the caller's business, so malformed and oversized messages can be sent too.
+ * A unary gRPC client that sends and returns raw message bytes. The caller does the encoding, so tests can also send
+ * malformed and oversized messages.
  */
 import { type ChannelOptions, Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 
@@ -8,7 +8,7 @@ const options: ChannelOptions = {
   'grpc.max_receive_message_length': -1,
   'grpc.max_send_message_length': -1,
   'grpc.use_local_subchannel_pool': 1,
-  // A restarted member is found again at once, and a call waits for that instead of failing.
+  // A short backoff, so that the client reconnects quickly to a restarted member.
   'grpc.initial_reconnect_backoff_ms': 50,
   'grpc.min_reconnect_backoff_ms': 50,
   'grpc.max_reconnect_backoff_ms': 100,
@@ -20,7 +20,7 @@ export type RawAnswer =
       readonly ok: false;
       readonly code: number;
       readonly text: string;
-      /** Only over the JSON gateway. */
+      /** Set only for calls through the JSON gateway. */
       readonly httpStatus?: number;
     };
 
@@ -32,7 +32,7 @@ export class RawClient {
     this.#client = new Client(endpoint, credentials.createInsecure(), options);
   }
 
-  /** Never rejects: a gRPC error is an answer too. `method` is the full path, such as /etcdserverpb.KV/Range. */
+  /** Calls `method`, a full path such as /etcdserverpb.KV/Range. A gRPC error is returned as a result, never thrown. */
   call(method: string, message: Uint8Array, timeoutMs = 30_000, token?: string): Promise<RawAnswer> {
     const metadata = new Metadata();
     if (token !== undefined) metadata.set('token', token);
@@ -49,7 +49,7 @@ export class RawClient {
     });
   }
 
-  /** Resolves once the connection stands; rejects when `deadline` passes first. */
+  /** Resolves when the connection is ready, or rejects at `deadline`. */
   connect(deadline: Date): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#client.waitForReady(deadline, (error) => (error === undefined ? resolve() : reject(error)));

@@ -1,4 +1,4 @@
-/** One watcher of one member, over a connection of its own and with nothing of the client's: what it is told, as it comes. */
+/** A single watcher on its own gRPC connection, which bypasses the SDK and passes on each response as it arrives. */
 import { once } from 'node:events';
 import { Client, credentials } from '@grpc/grpc-js';
 import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
@@ -9,7 +9,7 @@ export interface RawWatch {
   end(): void;
 }
 
-/** Resolves once the watcher stands: nothing that happens from then on is missed. */
+/** Creates a watcher and resolves once the member has confirmed it, so that no later event is missed. */
 export async function startRawWatch(
   endpoint: string,
   request: Parameters<typeof WatchCreateRequest.fromPartial>[0],
@@ -30,7 +30,7 @@ export async function startRawWatch(
   };
 }
 
-/** The first key behind all that begin with `prefix`. */
+/** Returns the range end that selects all keys with `prefix`. */
 export function prefixEnd(prefix: string): Buffer {
   const end = Buffer.from(prefix);
   end[end.length - 1] = (end.at(-1) ?? 0) + 1;

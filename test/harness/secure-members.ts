@@ -1,11 +1,11 @@
-/** Flags with which a member speaks TLS on both of its ports, and wants a certificate from everybody. */
+/** Configures a member for mutual TLS on its client and peer ports. */
 import { join } from 'node:path';
 import type { Authority } from './certificates.js';
 import type { MemberSpec } from './etcd.js';
 
 /**
- * The files are `member.pem` and `member.key` in the folder of `authority`. `clientUrls`: where clients are served; among them may be one
- * without TLS.
+ * Returns the TLS flags. The certificate and key must be `member.pem` and `member.key` in the authority's directory.
+ * `clientUrls` may include a plaintext URL.
  */
 export function secureArgs(
   spec: MemberSpec,

@@ -1,7 +1,6 @@
 /**
- * Where random tests begin and how long they go on. By default every run of a test is the same, so that what gates a
- * change fails for a reason alone. QUORATE_EXPLORE=1 (`npm run explore` sets it) draws a new seed each time and goes on
- * for longer; QUORATE_SEED and QUORATE_RUNS repeat what that found.
+ * The seed and length of random tests. By default they are fixed, so that CI is deterministic. QUORATE_EXPLORE=1, which
+ * `npm run explore` sets, uses a new seed and more runs. QUORATE_SEED and QUORATE_RUNS reproduce a failure.
  */
 export const isExploring = process.env['QUORATE_EXPLORE'] === '1';
 
@@ -11,7 +10,7 @@ export function firstSeed(): number {
   return isExploring ? Date.now() % 1_000_000_000 : 1;
 }
 
-/** How many runs, calls or cuts a random test makes. */
+/** Returns the number of iterations of a random test: `always` by default, and `exploring` in exploration mode. */
 export function runs({ always, exploring }: { readonly always: number; readonly exploring: number }): number {
   return Number(process.env['QUORATE_RUNS'] ?? (isExploring ? exploring : always));
 }

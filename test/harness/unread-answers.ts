@@ -1,7 +1,9 @@
-/** A client that asks and does not read what it gets. */
+/** A slow-consumer client, which sends requests and never reads the responses. */
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2';
 
-/** A Range of which it reads the first bytes at most. `statuses` gets those of refusals. */
+/**
+ * Sends a Range request without reading the response body. The gRPC status of a rejection is appended to `statuses`.
+ */
 export function askWithoutReading(
   session: ClientHttp2Session,
   message: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * Vitest ends its workers by SIGTERM, and a process that nobody has told otherwise then ends without an `exit`: what tests remove there,
- * folders and processes, would stay.
+ * Vitest stops its workers with SIGTERM, which by default skips the `exit` event. This handler emits the event, so that
+ * tests still clean up their directories and child processes.
  */
 process.once('SIGTERM', () => {
   process.emit('exit', 0);

@@ -1,23 +1,26 @@
-/** What a search may do, and how often: together they make the space finite. */
+/** The limits on the events of a search, which make its state space finite. */
 import type { ConfChange } from '../../../server/raft/membership.js';
 
 export interface Bounds {
-  /** Members of the first configuration: ids from 1 on. */
+  /** The number of initial voters, whose IDs start at 1. */
   readonly voters: number;
-  /** Members with the next ids, which wait with an empty disk to be added. */
+  /** The number of additional members, which start with an empty disk and wait to be added. */
   readonly spares: number;
-  /** `empty`: nobody was ever elected. `led`: member 1 leads, and everybody has its first entry and knows that it is committed. */
+  /**
+   * The initial state. `empty`: no election has happened. `led`: member 1 leads, and all have committed its first
+   * entry.
+   */
   readonly opening: 'empty' | 'led';
-  /** `preVote`: as after a timeout. `forced`: without pre-votes and against live leaders, as when leadership is transferred. */
+  /** `preVote`: elections start as after a timeout. `forced`: as in a leadership transfer, despite a live leader. */
   readonly elections: 'preVote' | 'forced';
-  /** How often a member starts an election, in all, after the opening. */
+  /** The total number of elections that members may start after the initial state. */
   readonly campaigns: number;
-  /** Accepted proposals, in all. */
+  /** The total number of accepted proposals. */
   readonly proposals: number;
-  /** In all, but no member crashes twice. */
+  /** The total number of crashes. No member crashes twice. */
   readonly crashes: number;
-  /** Deliveries, in all, that leave the message under way, so that it arrives again. */
+  /** The total number of deliveries that leave a duplicate of the message in the network. */
   readonly duplicates: number;
-  /** The first accepted change is one of the first list, the second one of the second list. */
+  /** The allowed configuration changes. The n-th accepted change is chosen from the n-th list. */
   readonly confChanges: readonly (readonly ConfChange[])[];
 }

@@ -1,9 +1,9 @@
-/** What a run has used up of its bounds, packed into one number. */
+/** The counts of the bounded events on a path, packed into one number. */
 
-/** What using one of each adds. */
+/** The increment for one event of each kind. */
 export const USED = { campaign: 1, proposal: 1 << 4, change: 1 << 8, duplicate: 1 << 12 } as const;
 const COUNT_MASK = 0b1111;
-/** One bit for each member from here on: no member crashes twice. */
+/** The position of the crash flags, one bit per member. */
 const CRASHES_AT = 16;
 
 export function countOf(used: number, what: keyof typeof USED): number {

@@ -1,4 +1,4 @@
-/** What members are made of: the real thing, and the real thing with one fault in it, for the search to find. */
+/** The member implementations to search: the real one, and mutants with one bug each that the search must find. */
 import type { Ready } from '../../../server/raft/ready.js';
 import { Raft } from '../../../server/raft/raft.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
@@ -12,10 +12,10 @@ export const SOUND: Build = {
   judgesPromises: true,
 };
 
-/** The driver sends votes and acknowledgements without waiting for the disk. */
+/** A mutant driver that sends votes and acknowledgements without waiting for the disk. */
 export const HASTY_DRIVER: Build = { ...SOUND, waitsForDisk: false };
 
-/** Reports a sync that it did not do. */
+/** A mutant disk that reports syncs without performing them. */
 class LyingDisk extends FakeDisk {
   override save(save: DiskSave): void {
     super.save({ ...save, mustSync: false });
@@ -24,7 +24,7 @@ class LyingDisk extends FakeDisk {
 
 export const LYING_DISK: Build = { ...SOUND, createDisk: (image) => new LyingDisk(image) };
 
-/** Keeps the term, but not who was voted for. */
+/** A mutant disk that persists the term but not the vote. */
 class ForgetfulDisk extends FakeDisk {
   override save(save: DiskSave): void {
     const { hardState } = save;
@@ -34,7 +34,7 @@ class ForgetfulDisk extends FakeDisk {
 
 export const FORGETFUL_DISK: Build = { ...SOUND, createDisk: (image) => new ForgetfulDisk(image) };
 
-/** Counts its own log before that is durable. */
+/** A mutant leader that counts its own entries toward the quorum before they are durable. */
 class EagerRaft extends Raft {
   override ready(options?: { readonly canApply: boolean }): Ready | undefined {
     const ready = super.ready(options);
@@ -48,7 +48,7 @@ export const EAGER_LEADER: Build = {
   createRaft: (config, init, random) => new EagerRaft(config, init, random),
 };
 
-/** Counts acknowledgements of earlier terms. */
+/** A mutant leader that counts acknowledgements from earlier terms. */
 class CredulousRaft extends Raft {
   override step(message: Message): void {
     const isOld = message.type === 'appendResponse' && message.term < this.term;
@@ -61,7 +61,7 @@ export const CREDULOUS_LEADER: Build = {
   createRaft: (config, init, random) => new CredulousRaft(config, init, random),
 };
 
-/** Counts every vote twice. */
+/** A mutant candidate that counts every vote twice. */
 class DoubleCountingRaft extends Raft {
   override step(message: Message): void {
     super.step(message);
@@ -76,7 +76,7 @@ export const DOUBLE_COUNTING_CANDIDATE: Build = {
   createRaft: (config, init, random) => new DoubleCountingRaft(config, init, random),
 };
 
-/** Goes on where a broken promise would end the search, to what comes of it. */
+/** Disables the durability check on sent messages, so that the search continues to the resulting safety violation. */
 export function withoutPromises(build: Build): Build {
   return { ...build, judgesPromises: false };
 }

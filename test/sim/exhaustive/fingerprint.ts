@@ -1,9 +1,8 @@
 /**
- * Everything that decides what a member will do, as one text: equal texts, equal futures. Save ids are counted from the
- * newest one backwards, since only their order matters.
+ * Serializes everything that determines a member's behavior, so that equal fingerprints mean equivalent states. Save
+ * IDs are relative to the newest one, because only their order matters.
  *
- * Some of it is only learnt by a question that changes the member. It is asked all the same: a member whose fingerprint
- * was taken is of no further use.
+ * Reading some of that state mutates the member, so the member must not be used afterward.
  */
 import type { Core } from '../../../server/raft/core.js';
 import { describeConf, describeEntry, describeHardState, describeMessage } from '../../server/raft/describe.js';
@@ -39,7 +38,7 @@ function describeCore(core: Core): string {
   ].join(' ');
 }
 
-/** Configurations need no line of their own: they are those of the first one and the entries. */
+/** Configurations are omitted, because they follow from the initial one and the entries. */
 function describeLog({ log }: Core): string {
   const { startIndex, appliedIndex, commitIndex, stableIndex, handedIndex } = log;
   const entries = describeEntries(log.slice(startIndex + 1, Infinity));

@@ -1,10 +1,10 @@
-/** States that wait to be expanded: rows of numbers of any length, first in, first out. */
+/** The FIFO queue of states that await expansion. Each state is a variable-length row of integers. */
 const CHUNK = 2 ** 20;
 const END = -1;
 
 export class Frontier {
   #chunks: Int32Array[] = [];
-  /** Where the next row goes in the last chunk. */
+  /** The offset of the next row in the last chunk. */
   #end = CHUNK;
   #length = 0;
 
@@ -25,7 +25,7 @@ export class Frontier {
     this.#length += 1;
   }
 
-  /** Visits every row and gives its memory back on the way. The row is only valid during the visit. */
+  /** Visits rows until `visit` returns false, freeing memory as it goes. A row is valid only during its visit. */
   drain(visit: (row: Int32Array) => boolean): void {
     const chunks = this.#chunks;
     this.#chunks = [];

@@ -1,6 +1,6 @@
 /**
- * What a cluster has been through as far as later states are judged by it: who led which term, and what was committed.
- * Part of a cluster's state, or else a crash would make it forgotten. Each step of a member is checked against it here.
+ * The history variables of the model check: the leader of each term and the committed entries. They are part of the
+ * cluster state, so that they survive crashes. This module checks Raft's safety properties against them at every step.
  */
 import { assert } from '../../../server/lib/assert.js';
 import { quorumSize } from '../../../server/raft/quorum.js';
@@ -10,15 +10,15 @@ import type { MemberState, Step } from './member-graph.js';
 
 interface CommittedEntry {
   readonly entry: string;
-  /** Of whoever knew it first. */
+  /** The term of the first member that saw the entry committed. */
   readonly inTerm: Term;
 }
 
 export interface History {
   readonly number: number;
-  /** By term. */
+  /** The leader of each term. */
   readonly leaders: ReadonlyMap<Term, NodeId>;
-  /** Place i holds index i + 1. */
+  /** Element i is the entry at log index i + 1. */
   readonly committed: readonly CommittedEntry[];
 }
 
@@ -32,7 +32,7 @@ export class Histories {
     this.#keep(new Map(), []);
   }
 
-  /** Nobody led and nothing was committed. */
+  /** The initial history, without leaders or committed entries. */
   get first(): History {
     return this.history(0);
   }
@@ -43,14 +43,14 @@ export class Histories {
     return history;
   }
 
-  /** The most terms with a leader, and the most committed entries, that any history holds. */
+  /** Returns the highest numbers of terms with a leader and of committed entries in any history. */
   richest(): { readonly termsLed: number; readonly committed: number } {
     const most = (of: (history: History) => number) =>
       this.#histories.reduce((max, each) => Math.max(max, of(each)), 0);
     return { termsLed: most(({ leaders }) => leaders.size), committed: most(({ committed }) => committed.length) };
   }
 
-  /** The history after one member has taken `step` from its state `before`. Throws when that must not happen. */
+  /** Returns the history after a member has taken `step` from the state `before`. Throws on a safety violation. */
   after(history: History, before: MemberState, step: Step, others: readonly MemberState[]): History {
     const { to } = step;
     if (to.log !== before.log || to.durable.log !== before.durable.log) this.#checkLogs(to, others);
@@ -108,7 +108,7 @@ export class Histories {
   }
 }
 
-/** Whoever commits something first is a leader that counted: count again, on disks. */
+/** Checks that an entry that a leader has just committed is durable on a quorum of voters. */
 function checkDurable(leader: MemberState, others: readonly MemberState[], place: number): void {
   const entry = leader.log.entries[place];
   const { voters } = leader;

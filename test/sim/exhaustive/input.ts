@@ -1,19 +1,19 @@
-/** What can happen to one member. */
+/** The events that a member can receive. */
 import { describeMessage } from '../../server/raft/describe.js';
 import type { ConfChange } from '../../../server/raft/membership.js';
 import type { Message } from '../../../server/raft/types.js';
 
 export type LivingInput =
-  /** `isForced`: it does not ask first, nor does it respect a live leader. */
+  /** A forced campaign skips the pre-vote and ignores a live leader. */
   | { readonly kind: 'campaign'; readonly isForced: boolean }
   | { readonly kind: 'propose'; readonly data: Uint8Array }
   | { readonly kind: 'change'; readonly change: ConfChange }
-  /** `isLate`: before, the member heard nothing of its leader for an election timeout. */
+  /** With `isLate`, an election timeout without contact from the leader elapses before the delivery. */
   | { readonly kind: 'deliver'; readonly message: Message; readonly isLate: boolean }
-  /** The oldest batch under way is durable. */
+  /** The oldest pending write batch becomes durable. */
   | { readonly kind: 'save' };
 
-/** The process dies and starts again with what was synced. What was not is lost. */
+/** The process crashes, loses all unsynced writes, and restarts. */
 export interface Crash {
   readonly kind: 'crash';
 }
@@ -23,7 +23,7 @@ export type Input = LivingInput | Crash;
 export function describeInput(input: Input): string {
   switch (input.kind) {
     case 'campaign':
-      return input.isForced ? 'starts an election without asking first' : 'starts an election';
+      return input.isForced ? 'starts an election without a pre-vote' : 'starts an election';
     case 'propose':
       return `is asked to propose "${String.fromCharCode(...input.data)}"`;
     case 'change':

@@ -1,16 +1,16 @@
-/** Logs, each kept once: equal logs are the same object. */
+/** Interns Raft logs, so that equal logs are the same object. */
 import { describeEntry } from '../../server/raft/describe.js';
 import type { Entry, Term } from '../../../server/raft/types.js';
 
 export interface Log {
   readonly number: number;
-  /** Place i holds index i + 1. */
+  /** Element i is the term of log index i + 1. */
   readonly terms: readonly Term[];
-  /** Of each entry: term, index and content. */
+  /** Each entry's term, index and content as a string. */
   readonly entries: readonly string[];
 }
 
-/** More logs than this never meet in one search. */
+/** An upper bound on the number of distinct logs in one search. */
 const LOGS_MAX = 2 ** 24;
 
 export class Logs {
@@ -27,7 +27,9 @@ export class Logs {
     return log;
   }
 
-  /** Log matching, Raft §5.3: an entry of one index and term in both means that they are equal up to there. */
+  /**
+   * Checks Log Matching (Raft §5.3): if both logs have an entry with the same index and term, they are equal up to it.
+   */
   match(one: Log, other: Log): boolean {
     if (one === other) return true;
     const key = Math.min(one.number, other.number) * LOGS_MAX + Math.max(one.number, other.number);

@@ -2,7 +2,7 @@
  * node --import tsx test/sim/exhaustive/main.ts [--states N] [--only elections|forced|succession|membership]
  *
  * Searches each space of searches.ts until it is exhausted or N states were seen (default 12,000,000; 60 bytes of
- * memory each). The last line holds the totals. Leaves with 1 when an invariant broke, after the shortest story of how.
+ * memory each). The last line has the totals. On a violation, it prints the shortest counterexample and exits with 1.
  */
 import { parseArgs } from 'node:util';
 import { SOUND } from './builds.js';

@@ -1,8 +1,7 @@
 /**
- * Every state in which a member was seen, and what each input made of it. Members meet in nothing but messages, so
- * whatever a cluster does is one walk of each member through this graph. It is drawn on demand with the real core: a
- * fresh member is given the inputs that first led to a state, then the new one. However often a search comes by, each
- * step of the core is taken once.
+ * The memoized transition graph of a single member. Members interact only through messages, so a cluster's execution is
+ * one path per member through this graph. A transition is computed on demand with the real Raft core, by replaying on a
+ * new member the inputs that first led to the state and then applying the new input.
  */
 import { createHash } from 'node:crypto';
 import { InvariantError, assert } from '../../../server/lib/assert.js';
@@ -24,22 +23,22 @@ export interface MemberState {
   readonly voters: readonly NodeId[];
   readonly log: Log;
   readonly isSaving: boolean;
-  /** What a crash would leave. */
+  /** The state that would survive a crash. */
   readonly durable: { readonly log: Log; readonly term: Term; readonly vote: NodeId };
-  /** How to get there: a start from `image`, then `last` and what led to its state. */
+  /** To rebuild this state, start from `image` and replay the chain of inputs that ends with `last`. */
   readonly image: DiskImage;
   readonly last: { readonly from: MemberState; readonly input: LivingInput } | undefined;
-  /** By number of the input. */
+  /** The known transitions, keyed by input number. */
   readonly steps: Map<number, Step>;
 }
 
 export interface Step {
   readonly to: MemberState;
-  /** Numbers of messages. */
+  /** The sent messages, as indexes into `MemberGraph.messages`. */
   readonly sent: readonly number[];
-  /** The terms in which the member led on the way. */
+  /** The terms in which the member was leader during the step. */
   readonly led: readonly Term[];
-  /** The invariant that broke. Then nothing else here means anything. */
+  /** The violated invariant, if any. The other fields are then meaningless. */
   readonly failure: string | undefined;
 }
 
@@ -48,7 +47,7 @@ export class MemberGraph {
   readonly states: MemberState[] = [];
   readonly messages: Message[] = [];
   readonly inputs: Input[] = [];
-  /** How many steps of the core are drawn. */
+  /** The number of transitions computed so far. */
   stepsDrawn = 0;
   readonly #build: Build;
   readonly #byFingerprint = new Map<string, MemberState>();
@@ -94,7 +93,7 @@ export class MemberGraph {
     return message;
   }
 
-  /** What `inputs` make of a fresh member: played, not looked up. */
+  /** Applies `inputs` to a new member, bypassing the memoized transitions, and returns the resulting state. */
   play(id: NodeId, image: DiskImage, inputs: readonly LivingInput[]): MemberState {
     const member = this.#played(id, image, inputs);
     return this.#keep(member, image, undefined);
@@ -122,7 +121,7 @@ export class MemberGraph {
     return member;
   }
 
-  /** The state of `member`, which is of no further use. */
+  /** Interns the state of `member`, which must not be used afterward. */
   #keep(member: Member, image: DiskImage, last: MemberState['last']): MemberState {
     const { term, role, commitIndex, conf } = member.status;
     const { durable } = member.disk;
@@ -143,7 +142,7 @@ export class MemberGraph {
       last,
       steps: new Map(),
     };
-    // 128 bits instead of a kilobyte of text: no two of a few million states will share them.
+    // Store a 128-bit hash instead of a kilobyte of text. Collisions are negligible for a few million states.
     const fingerprint = createHash('md5').update(takeFingerprint(member)).digest('base64');
     const known = this.#byFingerprint.get(fingerprint);
     if (known !== undefined) return known;
@@ -153,7 +152,7 @@ export class MemberGraph {
   }
 }
 
-/** What a member was given since its start to get into `state`. */
+/** Returns the inputs that lead from the member's last start to `state`. */
 export function inputsTo(state: MemberState): readonly LivingInput[] {
   const inputs: LivingInput[] = [];
   for (let { last } = state; last !== undefined; last = last.from.last) inputs.push(last.input);

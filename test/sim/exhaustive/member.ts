@@ -1,7 +1,7 @@
 /**
- * One member: the real core, its disk, and what a driver does between them (the contract in ready.ts). Everything that
- * can be judged by looking at one member alone is judged here, after every call. What needs no synced write is done at
- * once: doing it later could only hold messages back, and the network holds them back as well.
+ * One member of the model check: the real Raft core, a fake disk, and a driver that follows the contract in ready.ts.
+ * It checks all single-member invariants after every call. Work that needs no sync happens immediately, because
+ * delaying it could only delay messages, which the network model already does.
  */
 import { assert } from '../../../server/lib/assert.js';
 import type { RaftConfig } from '../../../server/raft/config.js';
@@ -15,7 +15,7 @@ import type { DiskImage, FakeDisk } from '../../server/raft/fake-disk.js';
 import type { LivingInput } from './input.js';
 import { type CreateRaft, openRaft } from './open-raft.js';
 
-/** Limits that are never reached: other tests reach them, and here they would only multiply the states. */
+/** The size limits are never reached. Other tests cover them, and here they would only multiply the states. */
 const SETTINGS: Omit<RaftConfig, 'id' | 'boot'> = {
   electionTicks: 2,
   heartbeatTicks: 1,
@@ -28,17 +28,17 @@ const SETTINGS: Omit<RaftConfig, 'id' | 'boot'> = {
   pendingReadsMax: 1,
 };
 
-/** What members are made of. A search for a planted fault exchanges a part. */
+/** The components of a member. A mutant replaces one of them. */
 export interface Build {
   readonly createRaft: CreateRaft;
   readonly createDisk: (image: DiskImage) => FakeDisk;
-  /** False is a fault: what promises something durable leaves before it is. */
+  /** False injects a bug: votes and acknowledgements are sent before the state behind them is durable. */
   readonly waitsForDisk: boolean;
-  /** False: a promise that is not durable is let pass, so that a search goes on to what comes of it. */
+  /** False disables the durability check on sent messages, so that the search continues to the consequences. */
   readonly judgesPromises: boolean;
 }
 
-/** One batch under way to the disk, and the messages that leave when it is there. */
+/** A write batch that is not yet durable, and the messages to send once it is. */
 export interface PendingSave {
   readonly saveId: number;
   readonly hardState: HardState | undefined;
@@ -51,15 +51,15 @@ export class Member {
   readonly raft: Raft;
   readonly core: Core;
   readonly disk: FakeDisk;
-  /** Oldest first. */
+  /** The pending write batches, oldest first. */
   readonly saving: PendingSave[] = [];
-  /** The newest hard state that the core handed out, and the newest that it was told to be durable. */
+  /** The newest hard state that the core has emitted. `durableHardState` is the newest one confirmed as saved. */
   handedHardState: HardState;
   durableHardState: HardState;
   lastSaveId = 0;
-  /** What the last input made this member send. */
+  /** The messages sent in response to the last input. */
   sent: Message[] = [];
-  /** The terms in which it led at some moment of the last input. */
+  /** The terms in which the member was leader while handling the last input. */
   readonly led = new Set<Term>();
   readonly #build: Build;
   readonly #checks: ClusterChecks;
@@ -69,7 +69,7 @@ export class Member {
     this.#build = build;
     this.disk = build.createDisk(image);
     this.#checks = new ClusterChecks((member) => (member === id ? this.disk.durable : undefined));
-    // Boots only number the tokens of reads, and nobody reads here.
+    // The boot number only distinguishes read requests, which this search does not make.
     const { raft, core } = openRaft(build.createRaft, { ...SETTINGS, id, boot: 1 }, image);
     this.raft = raft;
     this.core = core;
@@ -83,7 +83,7 @@ export class Member {
     return this.#status;
   }
 
-  /** Does one thing to this member, and then whatever follows at once. Throws when an invariant breaks. */
+  /** Applies one input and all its immediate consequences. Throws if an invariant is violated. */
   take(input: LivingInput): void {
     this.sent = [];
     this.led.clear();
@@ -113,7 +113,7 @@ export class Member {
     return { type: 'timeoutNow', from: id === 1n ? 2n : 1n, to: id, term };
   }
 
-  /** As long as this member protects its leader without hearing of it. */
+  /** Ticks until the member no longer considers its leader alive, so that it may grant votes again. */
   #letTimePass(): void {
     assert(this.raft.role !== 'leader', 'a leader does not wait for itself');
     while (this.core.hasLiveLeader) this.#call((raft) => raft.tick());
@@ -190,7 +190,7 @@ export class Member {
   }
 }
 
-/** What a member promised on its disk stays promised, in all its lives. */
+/** Checks that the persisted term never decreases, and that the vote never changes within a term. */
 function assertFollows(before: HardState, after: HardState): void {
   assert(after.term >= before.term, 'the term on a disk falls', { before: before.term, after: after.term });
   const isKept = after.term > before.term || before.vote === 0n || after.vote === before.vote;

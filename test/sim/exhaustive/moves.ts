@@ -1,11 +1,11 @@
-/** The inputs of a search by their numbers: what a member can be given, and what of the bounds that uses up. */
+/** Enumerates the inputs that a member can receive next, and how much of the search bounds each one uses. */
 import { assert } from '../../../server/lib/assert.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Bounds } from './bounds.js';
 import { USED, countOf, crashOf, crashesOf, hasCrashed } from './budget.js';
 import type { MemberGraph, MemberState } from './member-graph.js';
 
-/** Calls back with the number of an input and what is used up afterwards. */
+/** Receives an enabled input's number and the budget that is used after it (see budget.ts). */
 export type Offer = (inputNumber: number, used: number) => void;
 
 const FIRST_PROPOSAL = 'a'.charCodeAt(0);
@@ -18,7 +18,7 @@ export class Moves {
   readonly #crash: number;
   readonly #proposals: readonly number[];
   readonly #changes: readonly (readonly number[])[];
-  /** By number of the message. */
+  /** The input numbers that deliver each message, indexed by message number. */
   readonly #deliveries: { readonly inTime: number; readonly late: number }[] = [];
 
   constructor(graph: MemberGraph, bounds: Bounds) {
@@ -39,7 +39,7 @@ export class Moves {
     return this.#bounds.campaigns - countOf(used, 'campaign');
   }
 
-  /** What can happen to a member without a message. */
+  /** Offers the member's local inputs: a campaign, a completed save, a crash, a proposal or a configuration change. */
   offerOwn(member: MemberState, used: number, offer: Offer): void {
     const isLeader = member.role === 'leader';
     if (!isLeader && this.campaignsLeft(used) > 0 && this.#mayBegin(member.id, used)) {
@@ -54,7 +54,7 @@ export class Moves {
     for (const change of this.#changes[countOf(used, 'change')] ?? []) offer(change, used + USED.change);
   }
 
-  /** The ways in which a message can arrive. `used` grows when the message stays under way, to arrive again. */
+  /** Offers each way to deliver a message. `used` grows only if a duplicate stays in the network. */
   offerDelivery(messageNumber: number, member: MemberState, used: number, offer: Offer): void {
     const { inTime, late } = this.#delivery(messageNumber);
     const isLateToo = late !== inTime && member.hasLiveLeader && member.role !== 'leader';
@@ -69,7 +69,7 @@ export class Moves {
     return this.#delivery(messageNumber).inTime;
   }
 
-  /** Members that differ in nothing but their ids can be renamed: whoever begins is called 1. */
+  /** Symmetry reduction: initially all members are interchangeable, so only member 1 may start the first election. */
   #mayBegin(id: NodeId, used: number): boolean {
     return id === 1n || this.#bounds.opening === 'led' || countOf(used, 'campaign') > 0;
   }
@@ -81,7 +81,7 @@ export class Moves {
     for (let number = this.#deliveries.length; number <= messageNumber; number += 1) {
       const message = this.#graph.message(number);
       const inTime = this.#graph.inputNumber({ kind: 'deliver', message, isLate: false });
-      // Only a vote that is not the leader's wish depends on when the leader was last heard of.
+      // Only a vote request that is not part of a leadership transfer depends on the last contact with the leader.
       const minds = message.type === 'voteRequest' && !message.transfer;
       const late = minds ? this.#graph.inputNumber({ kind: 'deliver', message, isLate: true }) : inTime;
       this.#deliveries.push({ inTime, late });

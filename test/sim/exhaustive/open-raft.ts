@@ -1,8 +1,6 @@
 /**
- * A core that can be looked into. Two members may be called the same only when everything that decides what they will
- * do is the same, also what a Raft keeps to itself; so the search needs the Core behind it. A Core sets its election
- * timeout while it is constructed: that is where it is caught. Nothing is changed, and production code knows nothing
- * of it.
+ * Exposes the private `Core` of a `Raft`, which the search needs in order to compare complete states. It captures the
+ * core by wrapping `resetElectionTimeout`, which the constructor calls. Behavior and production code are unchanged.
  */
 import { assert } from '../../../server/lib/assert.js';
 import type { Random } from '../../../server/lib/random.js';
@@ -17,7 +15,7 @@ export interface OpenRaft {
   readonly core: Core;
 }
 
-/** Time passes only when the search says so; every timeout is drawn equal. */
+/** Makes all election timeouts equal, because the search itself decides when time passes. */
 const STEADY: Random = { below: () => 0 };
 
 let caught: Core | undefined;
@@ -26,7 +24,7 @@ function see(core: Core): void {
   caught = core;
 }
 
-// The class is changed once, not around each construction: engines recompile everything when a prototype changes.
+// Patch the prototype once, not around each construction, because every prototype change deoptimizes compiled code.
 const resetElectionTimeout = Reflect.get(Core.prototype, 'resetElectionTimeout') as (this: Core) => void;
 Core.prototype.resetElectionTimeout = function (this: Core): void {
   see(this);

@@ -1,7 +1,7 @@
 /**
- * Breadth-first through everything that can happen to a small cluster within its bounds: which member does what next,
- * which message under way arrives next, which batch reaches its disk next, who crashes. A message is lost by never
- * arriving. Each step is judged as it is taken, so the first violation found is a shortest one.
+ * A breadth-first model check of a small Raft cluster. Within its bounds, it explores every interleaving of elections,
+ * proposals, message deliveries, disk writes and crashes. A lost message is one that is never delivered. Every step is
+ * checked, so the first violation found has a shortest trace.
  */
 import { InvariantError, assert } from '../../../server/lib/assert.js';
 import type { ConfState } from '../../../server/raft/types.js';
@@ -18,54 +18,54 @@ import { Visited } from './visited.js';
 export interface SearchOptions {
   readonly bounds: Bounds;
   readonly build: Build;
-  /** The search ends when it has seen so many states. */
+  /** The search stops after this many distinct states. */
   readonly statesMax: number;
-  /** False keeps spent messages: for the test that they make no difference. */
+  /** False disables the removal of obsolete messages (spent.ts), to test that the removal is sound. Default: true. */
   readonly dropsSpent?: boolean;
-  /** After each level, and now and then within one. */
+  /** Called after each BFS level, and periodically within a level. */
   readonly onProgress?: (progress: Progress) => void;
-  /** Every state, when it is first seen. */
+  /** Called once for each new state. */
   readonly onState?: (members: readonly MemberState[], history: History) => void;
 }
 
 export interface Progress {
   readonly states: number;
-  /** Steps that were looked at: many lead to states already seen. */
+  /** The number of transitions examined, including those that lead to known states. */
   readonly transitions: number;
-  /** Every state that at most so many steps lead to was seen. */
+  /** All states reachable within this many steps have been visited. */
   readonly depth: number;
-  /** States that were seen but not expanded yet. */
+  /** The number of states that were found but not yet expanded. */
   readonly waiting: number;
   readonly memberStates: number;
-  /** Steps that the real core took. */
+  /** The number of distinct transitions that the real Raft core executed. */
   readonly coreSteps: number;
 }
 
-/** One step of a path. */
+/** One step of a trace. */
 export interface Action {
   readonly before: MemberState;
   readonly inputNumber: number;
-  /** The message that arrives stays under way. */
+  /** True if a duplicate of the delivered message stays in the network. */
   readonly isDuplicate: boolean;
 }
 
 export interface Violation {
   readonly message: string;
-  /** From the start on, the opening included. */
+  /** The trace from the empty cluster, including the steps that set up the initial state. */
   readonly path: readonly Action[];
 }
 
 export interface SearchResult extends Progress {
-  /** The most that one run came to: terms with a leader, committed entries. The opening counts. */
+  /** The most terms with a leader, and the most committed entries, on any path. The initial state counts. */
   readonly termsLed: number;
   readonly committed: number;
-  /** Nothing is left within the bounds. Otherwise the search ended at statesMax or at the violation. */
+  /** True if the whole state space was explored. False if the search stopped at `statesMax` or at a violation. */
   readonly isComplete: boolean;
   readonly violation: Violation | undefined;
 }
 
 const PROGRESS_STATES = 2 ** 20;
-/** Far more than one quiet election needs. */
+/** A limit for the initial election, far above the steps that it needs. */
 const OPENING_STEPS_MAX = 1000;
 
 export class Search {
@@ -76,8 +76,8 @@ export class Search {
   readonly #stage: Stage;
   readonly #visited: Visited;
   /**
-   * Of each state by its number: the one it was first reached from, the place of the member that made the step, and
-   * what it was given: twice the number of the input, plus 1 when the message stayed under way.
+   * How each state was first reached, indexed by state number: its parent state, the index of the member that took the
+   * step, and the input (twice the input number, plus 1 for a duplicated delivery).
    */
   readonly #parents: Uint32Array;
   readonly #actors: Uint8Array;
@@ -146,7 +146,7 @@ export class Search {
     return this.#violation !== undefined || this.#visited.size >= this.#options.statesMax;
   }
 
-  /** The opening: member 1 is elected and all goes well, until nothing is left to do. */
+  /** Sets up the `led` initial state: elects member 1 and runs without faults until the cluster is idle. */
   #elect(): void {
     const stage = this.#stage;
     this.#play(0, this.#moves.campaign, NOTHING_TAKEN);
@@ -179,7 +179,7 @@ export class Search {
     }
     for (let at = firstMessage; at < row.length; at += 1) {
       const message = row[at] ?? 0;
-      // Of equal messages it does not matter which one arrives.
+      // Identical messages are interchangeable, so deliver only the first.
       if (row.indexOf(message, firstMessage) < at) continue;
       const place = stage.receiverOf(message);
       this.#moves.offerDelivery(message, stage.member(place), used, (inputNumber, usedThen) => {
@@ -216,7 +216,7 @@ export class Search {
     if (number % PROGRESS_STATES === 0) this.#options.onProgress?.(this.progress);
   }
 
-  /** How the state with this number is reached, and then one more step. */
+  /** Returns the trace to the state with this number, followed by one more step. */
   #pathTo(number: number, place: number, input: number): readonly Action[] {
     const moves = [{ place, input }];
     for (let at = number; at > 0; at = this.#parents[at] ?? 0) {

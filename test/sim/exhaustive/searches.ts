@@ -1,4 +1,4 @@
-/** The spaces that are searched, by name. */
+/** The named state spaces of the model check. */
 import type { ConfChange } from '../../../server/raft/membership.js';
 import type { Bounds } from './bounds.js';
 
@@ -8,7 +8,7 @@ const ADD_FOURTH: readonly ConfChange[] = [{ kind: 'addVoter', id: 4n }];
 const REMOVE_ANY: readonly ConfChange[] = [1n, 2n, 3n, 4n].map((id) => ({ kind: 'remove', id }));
 
 export const SEARCHES = {
-  /** All that three members can do with two elections, three proposals and a crash each. Larger than any machine. */
+  /** Three members with two elections, three proposals and one crash each. This space is too large to exhaust. */
   elections: {
     ...THREE,
     opening: 'empty',
@@ -18,7 +18,7 @@ export const SEARCHES = {
     crashes: 3,
     duplicates: 1,
   },
-  /** The same without pre-votes and duplicates, whose messages would use up the depth. */
+  /** Like `elections`, but without pre-votes and duplicates, so that the search gets further within its state limit. */
   forced: {
     ...THREE,
     opening: 'empty',
@@ -28,7 +28,7 @@ export const SEARCHES = {
     crashes: 3,
     duplicates: 0,
   },
-  /** From one leader to the next, while everybody may crash. */
+  /** One leader change, during which every member may crash. */
   succession: {
     ...THREE,
     opening: 'led',
@@ -38,7 +38,7 @@ export const SEARCHES = {
     crashes: 3,
     duplicates: 0,
   },
-  /** A fourth member is added and then any one is removed, while somebody else wants to lead. */
+  /** A fourth member is added and then any member is removed, concurrently with an election. */
   membership: {
     voters: 3,
     spares: 1,

@@ -1,15 +1,15 @@
 /**
- * Messages that can change nothing any more, whoever does whatever. Two clusters that differ in nothing else are one
- * state; without this there would be a hundred times as many. The rules are about this core, so none is believed: the
- * search has the core take such a message before it drops it, and a test compares whole spaces with and without them.
+ * Identifies spent messages, which can no longer affect any member. Dropping them shrinks the state space about a
+ * hundredfold. The rules depend on this Raft implementation, so they are verified: the search delivers such a message
+ * to the core before dropping it, and a test compares whole state spaces with and without the reduction.
  */
 import type { Message, Term } from '../../../server/raft/types.js';
 import type { MemberState } from './member-graph.js';
 
 export interface Outlook {
-  /** No member will ever be in a later term. */
+  /** The highest term that any member can still reach. */
   readonly lastTerm: Term;
-  /** Elections may still be started. */
+  /** True if the bounds still allow an election. */
   readonly hasCampaigns: boolean;
 }
 
@@ -19,7 +19,7 @@ export function isSpent(message: Message, sender: MemberState, receiver: MemberS
     case 'voteRequest':
       if (message.pre) return !mayAsk(sender, outlook) && hearsNoNewTerm(sender, outlook);
       if (term < receiver.durable.term) return true;
-      // The receiver has chosen another, and its answer will not be counted.
+      // The receiver voted for another candidate, and the sender's election is already decided.
       return term === receiver.durable.term && hasOtherVote(receiver, sender) && isDecided(sender, term);
     case 'voteResponse':
       if (!message.pre) return isDecided(receiver, term);
@@ -27,7 +27,7 @@ export function isSpent(message: Message, sender: MemberState, receiver: MemberS
       if (mayAsk(receiver, outlook)) return message.granted && term === receiver.durable.term;
       return message.granted || term === receiver.durable.term;
     case 'appendRequest':
-      // A leader of the past is only told the term of today.
+      // The response would only inform a deposed leader of a term that it already knows.
       return term < receiver.durable.term && hearsNoNewTerm(sender, outlook) && isIdle(sender, sender.durable.term);
     case 'appendResponse':
     case 'heartbeatResponse':
@@ -41,7 +41,7 @@ export function isSpent(message: Message, sender: MemberState, receiver: MemberS
   }
 }
 
-/** It asks for pre-votes, now or later. */
+/** Returns whether the member is collecting pre-votes or may still do so. */
 function mayAsk(member: MemberState, outlook: Outlook): boolean {
   return outlook.hasCampaigns || member.role === 'preCandidate';
 }
@@ -54,13 +54,13 @@ function hasOtherVote({ durable }: MemberState, candidate: MemberState): boolean
   return durable.vote !== 0n && durable.vote !== candidate.id;
 }
 
-/** Its own election in `term` is over, or there was none and will be none. */
+/** Returns whether the member's candidacy in `term` is over or can no longer happen. */
 function isDecided(member: MemberState, term: Term): boolean {
   if (term !== member.durable.term) return term < member.durable.term;
   return member.role !== 'candidate' || member.term !== term;
 }
 
-/** It neither leads in `term`, its own, nor will it. */
+/** Returns whether `term` is the member's durable term and it is not, and cannot become, leader in it. */
 function isIdle(member: MemberState, term: Term): boolean {
   return term === member.durable.term && member.role !== 'leader' && isDecided(member, term);
 }

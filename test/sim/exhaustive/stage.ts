@@ -1,7 +1,7 @@
 /**
- * One state of the whole cluster, and what a step of one member makes of it. A state is a row of numbers: its own, one
- * for each member (member-graph.ts), one for the past (histories.ts), one for what is used up of the bounds
- * (budget.ts), and one for each message under way, in no order.
+ * Holds one cluster state and computes its successors. A state is a row of integers: the state's number, each member's
+ * state (member-graph.ts), the history (histories.ts), the used budget (budget.ts), and the in-flight messages in no
+ * particular order.
  */
 import { assert } from '../../../server/lib/assert.js';
 import type { NodeId } from '../../../server/raft/types.js';
@@ -11,22 +11,22 @@ import type { Moves } from './moves.js';
 import { type Outlook, isSpent } from './spent.js';
 import { highShare, lowShare } from './visited.js';
 
-/** Far more numbers than any state has needed. */
+/** The capacity of a row, far above what any state has needed. */
 const ROW_MAX = 4096;
-/** No message is taken from the network. */
+/** The `taken` argument of a step that removes no message from the network. */
 export const NOTHING_TAKEN = -1;
 
 export class Stage {
-  /** Where messages begin in a row. */
+  /** The index of the first message in a row. */
   readonly firstMessage: number;
-  /** The state on stage. */
+  /** The currently loaded state. */
   row: Int32Array = new Int32Array(0);
   readonly members: MemberState[] = [];
   history: History;
-  /** Its bits for Visited. */
+  /** The two halves of the loaded state's 64-bit hash, for `Visited`. */
   high = 0;
   low = 0;
-  /** The state that the last step leads to. */
+  /** The successor state that `compose` last built. */
   readonly nextRow = new Int32Array(ROW_MAX);
   nextLength = 0;
   nextHigh = 0;
@@ -88,9 +88,9 @@ export class Stage {
   }
 
   /**
-   * Composes the next state: the member at `place` took `step`, after which `used` is used up, and the message at
-   * `taken` in the row is not under way any more. False when it could not do anything that this state could not: it
-   * differs in nothing but lost messages and used bounds. Throws when the cluster breaks an invariant.
+   * Builds the successor state in which the member at `place` has taken `step`, the budget is `used`, and the message
+   * at row index `taken` is gone. Returns false if the successor is redundant, because it differs only in lost messages
+   * and used budget. Throws if an invariant is violated.
    */
   compose(place: number, step: Step, used: number, taken: number): boolean {
     assert(step.failure === undefined, step.failure ?? '');
@@ -115,7 +115,7 @@ export class Stage {
     this.nextMembers[place] = to;
   }
 
-  /** Puts the next number of the fixed part. */
+  /** Appends a value to the fixed-length part of the successor row, and updates its hash. */
   #put(value: number): void {
     const place = this.nextLength;
     const old = this.row[place] ?? 0;
@@ -127,7 +127,7 @@ export class Stage {
     this.nextLength += 1;
   }
 
-  /** Whether a message was sent that still means something. */
+  /** Appends the in-flight messages to the successor row. Returns whether the step sent a message that is not spent. */
   #putMessages(before: MemberState, step: Step, used: number, taken: number): boolean {
     const { to } = step;
     const isOutlookNew = used !== this.used || changesOutlook(before, to);
@@ -162,7 +162,7 @@ export class Stage {
     return { lastTerm: lastTerm + campaigns, hasCampaigns: campaigns > 0 };
   }
 
-  /** Spent, and not only by the rules: the core was given it. */
+  /** Returns whether a message is spent by the rules, and delivering it to the real core confirms that. */
   #isGone(messageNumber: number, outlook: Outlook): boolean {
     if (!this.#dropsSpent || !this.#isSpent(messageNumber, outlook)) return false;
     const receiver = memberAt(this.nextMembers, this.receiverOf(messageNumber));

@@ -1,4 +1,4 @@
-/** A path to a violation, told so that a person can follow it. */
+/** Formats a counterexample as a readable trace. */
 import { describeMessage } from '../../server/raft/describe.js';
 import { describeInput } from './input.js';
 import type { MemberGraph, MemberState } from './member-graph.js';

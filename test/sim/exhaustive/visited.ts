@@ -1,17 +1,17 @@
 /**
- * The states that were seen, as 64 bits each: like TLC, the search takes equal bits for equal states. With n states the
- * chance that this hid one is about n^2 / 2^65: less than one in a thousand for a hundred million.
+ * The set of visited states, stored as 64-bit hashes as in the TLC model checker. With n states, the probability that a
+ * collision hides a state is about n^2 / 2^65, which is below 1 in 1,000 for a hundred million states.
  */
 import { assert } from '../../../server/lib/assert.js';
 
 export class Visited {
   readonly #mask: number;
-  /** Open addressing; two zeros are an empty place. */
+  /** An open-addressing hash table. A slot with two zeros is empty. */
   readonly #high: Uint32Array;
   readonly #low: Uint32Array;
   #size = 0;
 
-  /** Holds up to `statesMax` states. */
+  /** Creates a set with room for `statesMax` states. */
   constructor(statesMax: number) {
     const places = 2 ** Math.ceil(Math.log2(statesMax * 1.5 + 2));
     this.#mask = places - 1;
@@ -23,7 +23,7 @@ export class Visited {
     return this.#size;
   }
 
-  /** False when the state was seen before. */
+  /** Adds a state's hash. Returns false if it was already present. */
   add(highBits: number, lowBits: number): boolean {
     const high = highBits >>> 0;
     const low = lowBits >>> 0 || 1;
@@ -40,7 +40,7 @@ export class Visited {
   }
 }
 
-/** The share of `value` in `slot` in the upper half of a state's bits. Shares are added, so their order is nothing. */
+/** Returns the contribution of `value` in `slot` to the hash's upper half. Contributions are summed, in any order. */
 export function highShare(slot: number, value: number): number {
   return mixed(Math.imul(slot + 1, 0x9e3779b1) ^ Math.imul(value + 1, 0x85ebca6b));
 }
@@ -49,7 +49,7 @@ export function lowShare(slot: number, value: number): number {
   return mixed((Math.imul(slot + 3, 0xc2b2ae35) + Math.imul(value + 7, 0x27d4eb2f)) ^ 0x165667b1);
 }
 
-/** The finalizer of MurmurHash3: every bit of the input changes half of the output. */
+/** The MurmurHash3 finalizer: each input bit affects about half of the output bits. */
 function mixed(input: number): number {
   let bits = input ^ (input >>> 16);
   bits = Math.imul(bits, 0x85ebca6b);
