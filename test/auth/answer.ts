@@ -3,7 +3,7 @@ import type { Failure } from '@quorate/proto/quorate/v1/session.js';
 import type { CallStatus, StatusName } from '../../client/transport/transport.js';
 
 /** `allowed`: the call passed authorization, even if it then failed. `malformed denial`: the code or text is wrong. */
-export type Verdict = 'let in' | 'denied' | 'unnamed' | 'login ended' | 'not served' | 'refused oddly';
+export type Verdict = 'allowed' | 'denied' | 'unauthenticated' | 'invalid token' | 'not served' | 'malformed denial';
 
 export interface Answer {
   readonly verdict: Verdict;
@@ -14,8 +14,8 @@ export interface Answer {
 
 const REFUSALS = [
   { text: 'etcdserver: permission denied', name: 'PERMISSION_DENIED', verdict: 'denied' },
-  { text: 'etcdserver: user name is empty', name: 'INVALID_ARGUMENT', verdict: 'unnamed' },
-  { text: 'etcdserver: invalid auth token', name: 'UNAUTHENTICATED', verdict: 'login ended' },
+  { text: 'etcdserver: user name is empty', name: 'INVALID_ARGUMENT', verdict: 'unauthenticated' },
+  { text: 'etcdserver: invalid auth token', name: 'UNAUTHENTICATED', verdict: 'invalid token' },
 ] as const;
 
 /** As in etcd, the lock and election services report every error with the code UNKNOWN. */
@@ -25,15 +25,15 @@ export function answerOf(path: string, { name, text }: Pick<CallStatus, 'name' |
   const said = `${name} ${text}`;
   if (name === 'UNIMPLEMENTED') return { verdict: 'not served', said };
   const refusal = REFUSALS.find((one) => text.includes(one.text));
-  if (refusal === undefined) return { verdict: 'let in', said };
+  if (refusal === undefined) return { verdict: 'allowed', said };
   const isRight = text === refusal.text && (name === refusal.name || (name === 'UNKNOWN' && UNTYPED.test(path)));
-  return { verdict: isRight ? refusal.verdict : 'refused oddly', said };
+  return { verdict: isRight ? refusal.verdict : 'malformed denial', said };
 }
 
 /** Classifies the cancel reason in a watch's first response, which has the format of a grpc-go error. */
 export function answerOfReason(reason: string): Answer {
   const refusal = REFUSALS.find((one) => reason.endsWith(` desc = ${one.text}`));
-  return { verdict: refusal?.verdict ?? 'let in', said: reason };
+  return { verdict: refusal?.verdict ?? 'allowed', said: reason };
 }
 
 /** Classifies a session failure, which carries Quorate's own error code. */

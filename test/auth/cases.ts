@@ -83,14 +83,14 @@ export interface Finding {
 /** Compares a response with the model. Pass `actor` if the user's permissions changed after the case was drawn. */
 export function findingOf({ one, line, asking }: Asked, held: Holdings, actor = one.actor): Finding {
   const { subject, question } = one;
-  const answer: Answer = asking.answer ?? { verdict: 'let in', said: 'nothing' };
+  const answer: Answer = asking.answer ?? { verdict: 'allowed', said: 'nothing' };
   const expected = verdictOf(question, actor.login, actor, held);
   const isServed = answer.verdict !== 'not served';
   const who = actor.name === '' ? 'an anonymous user' : actor.name;
   const title = `case ${one.number}, ${who} asks member ${line.member} for ${subject.name}`;
   const mismatch = (text: string) => ({ expected, isServed, mismatch: `${title} ${question.text()}: ${text}` });
   if (isServed && answer.verdict !== expected) return mismatch(`${expected}, but ${answer.verdict}: ${answer.said}`);
-  if (subject.name === LIST && expected === 'let in') {
+  if (subject.name === LIST && expected === 'allowed') {
     const { leases } = LeaseLeasesResponse.decode(answer.message ?? new Uint8Array());
     const seen = leases.map(({ ID }) => ID).filter((id) => held.leases.has(id));
     const [told, right] = [seen, listedLeases(actor, held)].map((ids) => [...ids].sort(compareBigints).join());

@@ -1,4 +1,4 @@
-/** The same requests over gRPC: whatever carries a call says who makes it, and is told the same. */
+/** Sends the matrix's requests over real gRPC, to check that this transport gives the same verdicts. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { firstSeed } from '../harness/seed.js';
 import { serveMember, type ServedMember } from '../server/rpc/served-member.js';
@@ -13,7 +13,7 @@ import { SessionLine } from './session-line.js';
 import { type Line, SUBJECTS } from './subjects.js';
 
 const WAVE = 200;
-/** Those that are let in may wait for others, or are told nothing. */
+/** Calls that may block or send no response when they are authorized. */
 const MAY_BE_SILENT = /Lock$|Campaign$|Observe$|Acquire$|session (cancel|grantAwait)$/;
 
 let member: ServedMember;
@@ -53,7 +53,7 @@ it('tells everybody what it tells in the same process', async () => {
   const random = streamOf(firstSeed(), 'doors');
   const cast = drawCast(random);
   const lines = await linesOf(cast);
-  // Every user asks for everything once.
+  // Every user makes every kind of request once.
   const cases = Array.from({ length: cast.actors.length * SUBJECTS.length }, (_, turn) =>
     drawCase(random, cast, 2 * turn),
   );
@@ -67,7 +67,7 @@ it('tells everybody what it tells in the same process', async () => {
         return line === undefined ? [] : [ask(one, line)];
       });
       const maySayNothing = (each: Asked): boolean =>
-        MAY_BE_SILENT.test(each.one.subject.name) && findingOf(each, held).expected === 'let in';
+        MAY_BE_SILENT.test(each.one.subject.name) && findingOf(each, held).expected === 'allowed';
       await until(() => asked.every((each) => each.asking.answer !== undefined || maySayNothing(each)));
       for (const each of asked) {
         const { mismatch } = findingOf(each, held);

@@ -1,9 +1,9 @@
-/** Users of every kind ask for everything, on all three members of small clusters. */
+/** Runs the authorization matrix: every kind of user makes every request on each member of three-member clusters. */
 import { expect, it } from 'vitest';
 import { firstSeed, runs } from '../harness/seed.js';
 import { Matrix } from './matrix.js';
 
-/** Whoever serves one of them takes it away here. */
+/** The RPCs that return UNIMPLEMENTED. Remove one from this list when it is implemented. */
 const NOT_SERVED = ['/etcdserverpb.KV/RangeStream'];
 
 it('lets everybody do what the rules say, and nothing else', async () => {
@@ -11,7 +11,7 @@ it('lets everybody do what the rules say, and nothing else', async () => {
   const mismatches: string[] = [];
   const { verdicts, notServed } = await new Matrix(firstSeed(), (one) => mismatches.push(one)).run(cases);
   expect(mismatches.slice(0, 10)).toEqual([]);
-  for (const verdict of ['let in', 'denied', 'unnamed', 'login ended'] as const) {
+  for (const verdict of ['allowed', 'denied', 'unauthenticated', 'invalid token'] as const) {
     expect(verdicts.get(verdict)).toBeGreaterThan(cases / 10);
   }
   expect([...notServed].sort()).toEqual(NOT_SERVED);

@@ -48,5 +48,5 @@ function streamAnswer(path: string, message: Uint8Array): Answer {
   if (path === WATCH) return { ...answerOfReason(WatchResponse.decode(message).cancelReason), message };
   const frame = path === SESSION ? ServerFrame.decode(message).frame : undefined;
   if (frame?.$case === 'goodbye') return answerOfFailure(frame.value.failure);
-  return { verdict: 'let in', said: 'a message', message };
+  return { verdict: 'allowed', said: 'a message', message };
 }

@@ -1,4 +1,4 @@
-/** The matrix is worth something if it finds what it is there for: in a copy of the sources with one check less. */
+/** Mutation tests: the authorization matrix must fail on a copy of the sources with one permission check removed. */
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { firstSeed, runs } from '../harness/seed.js';
@@ -6,10 +6,10 @@ import { copyWith, removeCopy } from '../sim/mutants/mutant-copy.js';
 import { RIGHTS_MUTANTS } from './rights-mutants.js';
 
 const CASES_MAX = 10_000;
-/** Each takes a compilation and a cluster of its own. */
+/** Only a few mutants run by default, because each needs its own compilation and cluster. */
 const PLANTED = RIGHTS_MUTANTS.slice(0, runs({ always: 3, exploring: RIGHTS_MUTANTS.length }));
 
-/** What the matrix prints in a folder of sources. */
+/** Runs the matrix on the sources in `folder` and returns its output. */
 function run(folder: string): Promise<string> {
   const args = [
     '--conditions=quorate-source',

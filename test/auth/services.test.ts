@@ -7,7 +7,7 @@ const GENERATED = join(import.meta.dirname, '../../proto/gen');
 
 it('knows every service that clients can ask', () => {
   const services = readdirSync(GENERATED, { recursive: true, encoding: 'utf8' })
-    // What members say to each other is no matter of users, and everybody may ask whether a member serves.
+    // Peer services have no users, and the health service is open to all callers.
     .filter((file) => file.endsWith('.ts') && !file.includes('internal') && !file.startsWith('grpc'))
     .flatMap((file) => [...readFileSync(join(GENERATED, file), 'utf8').matchAll(/^ {2}fullName: "(.*)",$/gm)])
     .map(([, name]) => name);

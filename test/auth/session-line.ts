@@ -85,4 +85,4 @@ export class SessionLine {
   }
 }
 
-const DONE: Answer = { verdict: 'let in', said: 'done' };
+const DONE: Answer = { verdict: 'allowed', said: 'done' };

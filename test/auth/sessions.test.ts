@@ -1,4 +1,4 @@
-/** A session, with all that it was told, belongs to its user: on real members, in the frames of its protocol. */
+/** A session and its stored replies belong to one user. Tested on real members with raw session frames. */
 import { PutRequest } from '@quorate/proto/etcd/kv.js';
 import { expect, it } from 'vitest';
 import type { Connection } from '../../client/transport/transport.js';
@@ -40,7 +40,7 @@ class Members {
     }
   }
 
-  /** What a user hears that asks for a session, or goes on with one: its id, or why not. */
+  /** Opens or resumes a session as `user`. Returns the session ID or the error code. */
   async open(user: string, clientName: string, sessionId = 0n): Promise<bigint | string | undefined> {
     const heard = new Heard();
     const stream = this.#connection.stream(SESSION, metadataOf(this.#tokens.get(user)), {
@@ -77,6 +77,6 @@ it('of before users counted goes to whoever knows its name, which must be one', 
   expect(await members.open('bob', 'app 2', named as bigint)).toBe('SESSION_EXPIRED');
   expect(await members.open('bob', '', unnamed as bigint)).toBe('SESSION_EXPIRED');
   expect(await members.open('alice', 'app 1', named as bigint)).toBe(named);
-  // Now it has a user.
+  // The session now belongs to a user.
   expect(await members.open('bob', 'app 1', named as bigint)).toBe('SESSION_EXPIRED');
 });

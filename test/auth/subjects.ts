@@ -72,10 +72,10 @@ export function verdictOf(
   caller: Caller,
   held: Holdings,
 ): Verdict {
-  if (rule === 'everybody') return 'let in';
-  if (login === 'none') return 'unnamed';
-  if (login === 'ended') return 'login ended';
-  return rule(caller, held) ? 'let in' : 'denied';
+  if (rule === 'everybody') return 'allowed';
+  if (login === 'none') return 'unauthenticated';
+  if (login === 'ended') return 'invalid token';
+  return rule(caller, held) ? 'allowed' : 'denied';
 }
 
 function readable(message: unknown): string {

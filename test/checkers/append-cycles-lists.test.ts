@@ -1,4 +1,4 @@
-/** What a single list, or a single transaction, can get wrong. */
+/** Anomalies within a single list or a single transaction. */
 import { describePairs } from './append-cycles-notation.js';
 
 describePairs('elements that should not be there', [
@@ -43,7 +43,7 @@ describePairs('elements that should not be there', [
   },
   {
     bad: 'an element that nobody appended',
-    says: 'garbage: 7 in x [1 7] was appended by nobody',
+    says: 'garbage: 7 in x [1 7] was never appended',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1 7]`,
@@ -55,7 +55,7 @@ describePairs('elements that should not be there', [
   },
   {
     bad: 'an element that nobody appended, in the first of many equal reads',
-    says: 'garbage: 7 in x [7] was appended by nobody',
+    says: 'garbage: 7 in x [7] was never appended',
     badHistory: `
       c1 0-10 ok   r x [7]
       c2 0-10 ok   r x [7]
@@ -79,7 +79,7 @@ describePairs('elements that should not be there', [
   },
   {
     bad: 'an element stands twice, in a row',
-    says: 'duplicate: 1 stands twice in x [1 1]',
+    says: 'duplicate: 1 appears twice in x [1 1]',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [1 1]`,
@@ -90,7 +90,7 @@ describePairs('elements that should not be there', [
   },
   {
     bad: 'an element of an unknown transaction stands twice, far apart, as if it was sent again',
-    says: 'duplicate: 1 stands twice in x [1 2 1]',
+    says: 'duplicate: 1 appears twice in x [1 2 1]',
     badHistory: `
       c1 0-10 unknown  a x 1
       c2 0-10 ok       a x 2
@@ -102,8 +102,8 @@ describePairs('elements that should not be there', [
       c3 20-30 ok      r x [1 2]`,
   },
   {
-    bad: 'an element stands twice in the list that its own transaction reads',
-    says: 'duplicate: 1 stands twice in x [1 1]',
+    bad: 'an element appears twice in the list that its own transaction reads',
+    says: 'duplicate: 1 appears twice in x [1 1]',
     badHistory: 'c1 0-10 ok  a x 1, r x [1 1]',
     good: 'a list that its own transaction reads twice',
     goodHistory: 'c1 0-10 ok  a x 1, r x [1], r x [1]',
@@ -129,7 +129,7 @@ describePairs('elements that should not be there', [
   },
   {
     bad: 'the recorder wrote that one element was appended twice',
-    says: 'the history itself is wrong, 1 is appended twice',
+    says: 'invalid history: 1 is appended twice',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  a y 1`,
@@ -140,7 +140,7 @@ describePairs('elements that should not be there', [
   },
   {
     bad: 'the recorder wrote an end before the start',
-    says: 'the history itself is wrong, client 1 (10-9 ms)',
+    says: 'invalid history: client 1 (10-9 ms)',
     badHistory: 'c1 10-9 ok  a x 1',
     good: 'a transaction that took no time',
     goodHistory: 'c1 10-10 ok  a x 1',
@@ -282,7 +282,7 @@ describePairs('inside of one transaction', [
   },
   {
     bad: 'reads a list that is garbage, then another, of which nothing is made',
-    says: 'garbage: 7 in x [7] was appended by nobody',
+    says: 'garbage: 7 in x [7] was never appended',
     badHistory: `
       c1 0-10 ok   a x 1
       c2 20-30 ok  r x [7], r x [], a y 2`,

@@ -27,7 +27,7 @@ export function withoutMissing(
       findings.add(`missing ${element}`, () => {
         const without = `${element} is not in ${key} as read later by ${describeRecord(last.record)}`;
         if (isLost) return `lost append: ${describeRecord(record)}: ${without}`;
-        const half = `although ${sighting?.key} shows that it happened to ${describeRecord(sighting?.record ?? record)}`;
+        const half = `although its append to ${sighting?.key} was read by ${describeRecord(sighting?.record ?? record)}`;
         return `partial write: ${describeRecord(record)}: ${without}, ${half}`;
       });
       return false;

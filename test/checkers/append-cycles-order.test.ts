@@ -1,4 +1,4 @@
-/** Transactions that cannot have taken place in any order. */
+/** Dependency cycles: sets of transactions that have no serial order. */
 import { describePairs } from './append-cycles-notation.js';
 
 describePairs('cycles of dependencies', [

@@ -61,7 +61,7 @@ function appendedIn(records: readonly AppendRecord[], findings: Findings): Reado
       const known = appended.get(element);
       if (known !== undefined) {
         const both = () => `${describeRecord(known.record)}, and ${describeRecord(record)}`;
-        findings.add(`twice ${element}`, () => `the history itself is wrong, ${element} is appended twice: ${both()}`);
+        findings.add(`twice ${element}`, () => `invalid history: ${element} is appended twice: ${both()}`);
       }
       const previous = own.findLast((other, at) => at < place && other.key === key)?.element;
       const next = own.find((other, at) => at > place && other.key === key)?.element;

@@ -1,4 +1,4 @@
-/** Appends that are missing, and transactions of which nobody knows whether they happened. */
+/** Lost appends, and transactions with an indeterminate outcome. */
 import { describePairs } from './append-cycles-notation.js';
 
 describePairs('appends that are missing', [

@@ -3,7 +3,7 @@ import { seededRandom } from '../../server/lib/random.js';
 import { checkAppendCycles } from './append-cycles.js';
 import { generatedHistory } from './append-cycles-generated.js';
 
-/** Of processor time, not of the clock on the wall: others may be at work on the machine. */
+/** The limit is in CPU time, not wall time, because the machine may be busy. */
 const secondsMax = 10;
 
 test('100,000 transactions in ten seconds, and one stale read among them is found', () => {
@@ -14,7 +14,7 @@ test('100,000 transactions in ten seconds, and one stale read among them is foun
 
   const stale = { client: 99, outcome: 'ok', startMs: 1_000_000_000, endMs: 1_000_000_001 } as const;
   const found = checkAppendCycles([...history, { ...stale, ops: [{ kind: 'read', key: 'k0', list: [] }] }]);
-  // Appends that nobody read before are missing then as well.
+  // The stale read also makes appends that no earlier read observed look lost.
   expect(found.filter((message) => !/^(lost append|partial write)/.test(message))).toEqual([
     expect.stringMatching(/^G-single in real time: T1 -rw k0 e\d+-> T2 -clock-> T1;/),
   ]);

@@ -1,4 +1,4 @@
-/** The checker on random histories: those that are right by construction, and the same with one thing wrong. */
+/** Tests the checker on random histories: valid ones, and ones with an injected anomaly. */
 import { expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../server/lib/random.js';
 import { hasSomeOrder } from './append-cycles-by-trial.js';
@@ -28,7 +28,7 @@ test.each(faults)('100 histories with $name', ({ plant }) => {
   for (let seed = 1; planted < 100; seed += 1) {
     const random = seededRandom(seed);
     const history = plant(generatedHistory(random, shape(random)), random);
-    // No place for it there. Were there never one, the test would run out of time.
+    // The fault does not fit this history. If it never fitted, the test would time out.
     if (history === undefined) continue;
     planted += 1;
     expect(checkAppendCycles(history), `seed ${seed}`).not.toEqual([]);
@@ -51,7 +51,7 @@ function smallShape(random: Random): Shape {
   return { records: 2 + random.below(5), clients: 1 + random.below(4), keys: 1 + random.below(3), lengthMax: 9 };
 }
 
-/** Up to three lists are replaced by others of the same history, or outcomes by others. */
+/** Corrupts a history by changing up to three read results or outcomes. */
 function blurred(random: Random, history: History): History {
   const changed = [...history];
   for (let left = random.below(4); left > 0; left -= 1) {

@@ -22,7 +22,7 @@ export function checkAppendCycles(records: readonly AppendRecord[]): readonly st
   const findings = new Findings();
   for (const [place, record] of records.entries()) {
     if (record.endMs >= record.startMs) continue;
-    findings.add(`time ${place}`, () => `the history itself is wrong, ${describeRecord(record)} ends before it starts`);
+    findings.add(`time ${place}`, () => `invalid history: ${describeRecord(record)} ends before it starts`);
   }
   const seen = lookAt(records, findings);
   const claims: Claim[] = [];

@@ -129,7 +129,7 @@ function pathTo(to: number, from: number, via: ReadonlyMap<number, Edge>): Cycle
   let node = to;
   while (node !== from) {
     const edge = via.get(node);
-    if (edge === undefined) throw new Error('a path with a gap');
+    if (edge === undefined) throw new Error('the search left a node without a predecessor');
     path.unshift(edge);
     node = edge.from;
   }

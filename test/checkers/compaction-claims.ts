@@ -105,7 +105,7 @@ function unfounded(operation: Operation, wanted: Bounds): string | undefined {
   if (!isRefused(operation, 'COMPACTED')) return undefined;
   const needed = neededFor(operation);
   const most = wanted.upTo(operation.endMs)?.revision ?? -1;
-  return needed <= most ? undefined : `nobody had compacted up to ${needed} by then`;
+  return needed <= most ? undefined : `no call had compacted up to ${needed} by then`;
 }
 
 function futureInThePast(operation: Operation, floors: Floors, firstRevision: number): string | undefined {

@@ -8,7 +8,7 @@ const START = Date.UTC(2020, 0, 1);
 const slotAt = (second: number): string => new Date(START + second * 1_000).toISOString();
 const context: CronContext = { earlyMs: () => 50, wasTaken: () => false };
 
-/** The log of a schedule, written by hand. Seconds since the beginning. */
+/** Builds a schedule's log for a test. Times are in seconds since the start. */
 class Log {
   readonly writes: CronWrite[] = [];
   readonly starts: CronStart[] = [];
@@ -42,7 +42,7 @@ class Log {
     return this;
   }
 
-  /** What is wrong with it. */
+  /** Runs the checker and returns its violations. */
   judge(parts: Partial<CronContext> = {}): readonly string[] {
     const story = storyFrom('job', this.writes);
     return checkSchedule(story, this.starts, { ...context, ...parts }).map(({ checker }) => checker);

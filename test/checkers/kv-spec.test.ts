@@ -127,7 +127,7 @@ function comparisonFrom(compare: Compare): CommandCompare {
     : { ...common, target: compare.target, operand: compare.operand };
 }
 
-/** The model tells more than clients of this kind ask for. */
+/** Reduces a result of the state machine's model to the fields that the history format has. */
 function inCommonWords(result: ModelResult): object {
   switch (result.kind) {
     case 'range': {

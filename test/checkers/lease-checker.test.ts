@@ -109,17 +109,20 @@ describeLeases('an answer was true at some moment', [
   {
     good: 'a grant happens while it is asked for',
     history: 'lease 7 of 5 s: granted {100|40|200}\n50-110 grant 7 for 5 -> 7 for 5',
-    bad: { 'it happened before': 'it was not granted meanwhile', 'it happens later': 'it was not granted meanwhile' },
+    bad: {
+      'it happened before': 'the lease was not granted during the call',
+      'it happens later': 'the lease was not granted during the call',
+    },
   },
   {
     good: 'a grant gives at least what was asked for',
     history: 'lease 7 of 5 s: granted 100\n50-110 grant 7 for {3|8} -> 7 for 5',
-    bad: { 'it gives less': 'its time is less than what was asked for' },
+    bad: { 'it gives less': 'the TTL is less than requested' },
   },
   {
     good: 'a grant gives the time that it tells',
     history: 'lease 7 of 5 s: granted 100\n50-110 grant 7 for 3 -> 7 for {5|3}',
-    bad: { 'it tells another': 'it was not granted meanwhile' },
+    bad: { 'it tells another': 'the lease was not granted during the call' },
   },
   {
     good: 'a grant is refused because there is such a lease',
@@ -127,7 +130,7 @@ describeLeases('an answer was true at some moment', [
       lease 7 of 9 s: granted {100|320}
       50-{110|330} grant 7 for 9 -> 7 for 9
       200-300 grant 7 for 9 -> LEASE_EXISTS`,
-    bad: { 'there is none': 'there was none' },
+    bad: { 'there is none': 'the lease did not exist' },
   },
   {
     good: 'of two grants of one id the second one fails',
@@ -135,17 +138,17 @@ describeLeases('an answer was true at some moment', [
       lease 7 of 5 s: granted 100
       50-110 grant 7 for 5 -> 7 for 5
       50-110 grant 7 for 5 -> {?|7 for 5}`,
-    bad: { 'both are answered': '2 calls were told of a grant of lease 7, of which there were 1' },
+    bad: { 'both are answered': '2 responses confirmed a grant of lease 7, of which there were 1' },
   },
   {
     good: 'a grant that failed has not happened',
     history: 'lease 7 of 5 s: granted 100\n50-110 grant 7 for 5 -> {?|NO_LEADER}',
-    bad: { 'it happened': '1 leases were granted that nobody asked for' },
+    bad: { 'it happened': '1 leases were granted without a request' },
   },
   {
     good: 'a lease whose id a member has chosen, and whose client never heard of it',
     history: 'lease 12345 of 5 s: granted 100\n50-110 grant 0 for 5 -> {?|NO_LEADER}',
-    bad: { 'nobody asked for it': '1 leases were granted that nobody asked for' },
+    bad: { 'nobody asked for it': '1 leases were granted without a request' },
   },
   {
     good: 'a lease is revoked while that is asked for',
@@ -153,7 +156,7 @@ describeLeases('an answer was true at some moment', [
       lease 7 of 5 s: granted 100, revoked {900|700} in term 1
       50-110 grant 7 for 5 -> 7 for 5
       800-910 revoke 7 -> ok`,
-    bad: { 'it was before': 'it was not revoked meanwhile' },
+    bad: { 'it was before': 'the lease was not revoked during the call' },
   },
   {
     good: 'a lease is revoked once',
@@ -162,7 +165,7 @@ describeLeases('an answer was true at some moment', [
       50-110 grant 7 for 5 -> 7 for 5
       800-910 revoke 7 -> ok
       800-910 revoke 7 -> {LEASE_NOT_FOUND|ok}`,
-    bad: { twice: '2 calls were told of a revoke of lease 7, of which there were 1' },
+    bad: { twice: '2 responses confirmed a revoke of lease 7, of which there were 1' },
   },
   {
     good: 'a revocation that failed has not happened',
@@ -178,7 +181,7 @@ describeLeases('an answer was true at some moment', [
       lease 7 of 5 s: granted {900|100}
       50-{910|110} grant 7 for 5 -> 7 for 5
       200-300 revoke 7 -> LEASE_NOT_FOUND`,
-    bad: { 'there was one all the time': 'it was there all the time' },
+    bad: { 'there was one all the time': 'the lease existed throughout the call' },
   },
   {
     good: 'a renewal that was answered found the lease',
@@ -187,12 +190,12 @@ describeLeases('an answer was true at some moment', [
       50-110 grant 7 for 5 -> 7 for 5
       800-{900|850} revoke 7 -> ?
       {850|950}-1000 renew 7 -> 5`,
-    bad: { 'it was gone before': 'it was not there at any moment meanwhile' },
+    bad: { 'it was gone before': 'the lease never existed during the call' },
   },
   {
     good: 'a renewal tells the time that was granted',
     history: 'lease 7 of 5 s: granted 100\n50-110 grant 7 for 5 -> 7 for 5\n850-1000 renew 7 -> {5|4}',
-    bad: { 'it tells another': 'it was never like that meanwhile' },
+    bad: { 'it tells another': 'the lease never matched the response during the call' },
   },
   {
     good: 'a renewal is told that the lease is gone',
@@ -201,12 +204,12 @@ describeLeases('an answer was true at some moment', [
       50-110 grant 7 for 5 -> 7 for 5
       800-1200 revoke 7 -> ?
       850-1000 renew 7 -> 0`,
-    bad: { 'it is there': 'it was there all the time' },
+    bad: { 'it is there': 'the lease existed throughout the call' },
   },
   {
     good: 'what is left is no more than what was granted',
     history: 'lease 7 of 5 s: granted 100\n50-110 grant 7 for 5 -> 7 for 5\n850-1000 left 7 -> {4|6} of 5',
-    bad: { 'it is more': 'it was never like that meanwhile' },
+    bad: { 'it is more': 'the lease never matched the response during the call' },
   },
   {
     good: 'nothing is left of a lease that is not there',
@@ -214,7 +217,7 @@ describeLeases('an answer was true at some moment', [
       lease 7 of 5 s: granted {1100|100}
       50-1110 grant 7 for 5 -> 7 for 5
       850-1000 left 7 -> none`,
-    bad: { 'it is there': 'it was there all the time' },
+    bad: { 'it is there': 'the lease existed throughout the call' },
   },
   {
     good: 'the keys are those that hang on it',
@@ -226,9 +229,9 @@ describeLeases('an answer was true at some moment', [
       50-110 grant 7 for 5 -> 7 for 5
       850-1000 left 7 with keys -> 4 of 5: {a b|b|a c|}`,
     bad: {
-      'those of later': 'it was never like that meanwhile',
-      others: 'it was never like that meanwhile',
-      none: 'it was never like that meanwhile',
+      'those of later': 'the lease never matched the response during the call',
+      others: 'the lease never matched the response during the call',
+      none: 'the lease never matched the response during the call',
     },
   },
   {
@@ -242,8 +245,8 @@ describeLeases('an answer was true at some moment', [
       listed 7 8 at revision 1 from 300
       {850-1000|850-1000|150-200} list at revision {1|2|1} -> {7|7|7 8}`,
     bad: {
-      'those of another revision': 'these were never the leases of a member',
-      'those of the future': 'these were never the leases of a member',
+      'those of another revision': 'no member ever had exactly these leases',
+      'those of the future': 'no member ever had exactly these leases',
     },
   },
   {
@@ -253,6 +256,6 @@ describeLeases('an answer was true at some moment', [
       50-110 grant 7 for 5 -> 7 for 5
       800-1200 revoke 7 -> ?
       850-1000 put a under 7 -> LEASE_NOT_FOUND`,
-    bad: { 'it is there': 'its leases were there all the time' },
+    bad: { 'it is there': 'its leases existed throughout the call' },
   },
 ]);

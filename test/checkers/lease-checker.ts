@@ -97,18 +97,20 @@ function complaintsAbout(operation: LeaseOperation, lives: Lives, history: Lease
 function aboutRefusal(operation: LeaseOperation, lives: Lives): string | undefined {
   const { call, outcome } = operation;
   if (outcome.kind !== 'failed' || call.kind === 'leases') return undefined;
-  if (outcome.code === 'LEASE_EXISTS' && lives.during(call.id, operation).length === 0) return 'there was none';
-  if (outcome.code === 'LEASE_NOT_FOUND' && !lives.mayBeAbsent(call.id, operation)) return 'it was there all the time';
+  if (outcome.code === 'LEASE_EXISTS' && lives.during(call.id, operation).length === 0)
+    return 'the lease did not exist';
+  if (outcome.code === 'LEASE_NOT_FOUND' && !lives.mayBeAbsent(call.id, operation))
+    return 'the lease existed throughout the call';
   return undefined;
 }
 
 function aboutAnswer(operation: AnsweredLeaseOperation, lives: Lives, history: LeaseHistory): string | undefined {
   const { call, outcome } = operation;
   const { answer } = outcome;
-  if (call.kind !== answer.kind) return `a ${answer.kind} answers it`;
+  if (call.kind !== answer.kind) return `wrong response kind ${answer.kind}`;
   if (answer.kind === 'leases') {
     const sinceMs = history.firstListed(outcome.revision, answer.ids);
-    return sinceMs !== undefined && sinceMs <= operation.endMs ? undefined : 'these were never the leases of a member';
+    return sinceMs !== undefined && sinceMs <= operation.endMs ? undefined : 'no member ever had exactly these leases';
   }
   if (call.kind === 'leases') return undefined;
   const id = answer.kind === 'grant' ? answer.id : call.id;
@@ -117,14 +119,14 @@ function aboutAnswer(operation: AnsweredLeaseOperation, lives: Lives, history: L
     case 'grant': {
       const isIn = ({ granted, ttlMs }: LeaseLife): boolean =>
         granted.atMs >= operation.startMs && granted.atMs <= operation.endMs && ttlMs === answer.ttl * 1000;
-      if (call.kind === 'grant' && call.id !== '0' && call.id !== id) return 'it has another id';
-      if (call.kind === 'grant' && answer.ttl < call.ttl) return 'its time is less than what was asked for';
-      return there.some(isIn) ? undefined : 'it was not granted meanwhile';
+      if (call.kind === 'grant' && call.id !== '0' && call.id !== id) return 'the lease ID is not the requested one';
+      if (call.kind === 'grant' && answer.ttl < call.ttl) return 'the TTL is less than requested';
+      return there.some(isIn) ? undefined : 'the lease was not granted during the call';
     }
     case 'revoke':
       return there.some(({ ended }) => ended?.cause === 'revoked' && ended.atMs <= operation.endMs)
         ? undefined
-        : 'it was not revoked meanwhile';
+        : 'the lease was not revoked during the call';
     case 'keepAlive':
       return answer.ttl === 0
         ? absence(id, operation, lives)
@@ -139,12 +141,12 @@ function aboutAnswer(operation: AnsweredLeaseOperation, lives: Lives, history: L
 }
 
 function absence(id: string, operation: LeaseOperation, lives: Lives): string | undefined {
-  return lives.mayBeAbsent(id, operation) ? undefined : 'it was there all the time';
+  return lives.mayBeAbsent(id, operation) ? undefined : 'the lease existed throughout the call';
 }
 
 function presence(there: readonly LeaseLife[], isSo: (life: LeaseLife) => boolean): string | undefined {
-  if (there.length === 0) return 'it was not there at any moment meanwhile';
-  return there.some(isSo) ? undefined : 'it was never like that meanwhile';
+  if (there.length === 0) return 'the lease never existed during the call';
+  return there.some(isSo) ? undefined : 'the lease never matched the response during the call';
 }
 
 function secondsOf({ ttlMs }: LeaseLife): number {
@@ -165,7 +167,7 @@ function complaintsAboutPut(operation: Operation, lives: Lives): readonly string
   if (outcome.kind !== 'failed' || outcome.code !== 'LEASE_NOT_FOUND') return [];
   const named = putsOf(call).flatMap(({ lease }) => lease ?? []);
   if (named.some((lease) => lives.mayBeAbsent(lease, operation))) return [];
-  return [`${describeOperation(operation)}: its leases were there all the time`];
+  return [`${describeOperation(operation)}: its leases existed throughout the call`];
 }
 
 /** Checks that each acknowledged grant or revoke has its own log entry, and each entry has a call that did not fail. */
@@ -191,13 +193,13 @@ function miscounts({ operations, lives }: LeaseHistory): readonly string[] {
     for (const id of new Set([...done[kind].ids, ...told[kind].ids])) {
       const [calls, times, answers] = [asked[kind].of(id), done[kind].of(id), told[kind].of(id)];
       if (times < answers)
-        complaints.push(`${answers} calls were told of a ${kind} of lease ${id}, of which there were ${times}`);
+        complaints.push(`${answers} responses confirmed a ${kind} of lease ${id}, of which there were ${times}`);
       else if (kind === 'grant' && calls === 0) strange += times;
       else if (times > calls) complaints.push(`lease ${id} saw a ${kind} ${times} times for ${calls} calls`);
     }
   }
   // A lease with no matching call must come from an indeterminate grant that let the member choose the ID.
-  if (strange > unnamed) complaints.push(`${strange} leases were granted that nobody asked for`);
+  if (strange > unnamed) complaints.push(`${strange} leases were granted without a request`);
   return complaints;
 }
 

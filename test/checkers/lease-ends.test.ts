@@ -1,4 +1,4 @@
-/** Keys that hang on leases, and the ends of leases: deletes that no client asked for. */
+/** Keys attached to leases, and the deletes that the end of a lease causes. */
 import { expect, it } from 'vitest';
 import { describeNeighbours } from './kv-story.js';
 import { checkLinearizability } from './linearizable.js';

@@ -5,18 +5,18 @@ import type { LeaseLife, LeaseNote } from './lease-life.js';
 const TTL_MS = 5000;
 const ELECTION_MS = 500;
 const CHECKPOINT_MS = 2000;
-/** Of the office that is looked at: term 2, member 1, since 1000 ms, its first entry is 10. */
+/** The leadership under test: member 1 leads term 2 from 1000 ms, and its first entry has index 10. */
 const SINCE_MS = 1000;
 
-/** A lease, and the life of a leader. */
+/** A test scenario with one lease and one leader. */
 interface Story {
   readonly life?: Partial<LeaseLife>;
   readonly rate?: number;
-  /** Whatever else happens. */
+  /** Records additional events. */
   readonly also?: (lateness: LeaseLateness) => void;
-  /** The leader proposes an entry every 100 ms until then, and each is applied 10 ms later. */
+  /** Until this time, the leader proposes an entry every 100 ms and applies each 10 ms later. */
   readonly untilMs: number;
-  /** Between these two moments nothing that it proposes is applied. */
+  /** An interval in which none of the leader's proposals is applied. */
   readonly cutOffMs?: readonly [number, number];
 }
 
@@ -49,9 +49,9 @@ function judged({ life = {}, rate = 1, also = () => undefined, untilMs, cutOffMs
 }
 
 const note = (remainingMs: number, index: number, term: number): LeaseNote => ({ remainingMs, index, term, atMs: 0 });
-/** Short enough to need no notes. */
+/** A lease that is too short to be checkpointed. */
 const SHORT = { ttlMs: CHECKPOINT_MS };
-/** Proposed a slack after it is due, applied, and then another slack. */
+/** The earliest that lateness is provable: one slack until a proposal, its apply, and one more slack. */
 const LATE_MS = 2 * SLACK_MS + 200;
 
 it('a lease of before is late when its time since the leader came is over, and what came after it is done', () => {
@@ -132,10 +132,10 @@ it('a leader that was paused begins to be late when it goes on', () => {
 
 it('of a long lease that nobody renews, what is left is noted', () => {
   const life = { ttlMs: 60_000 };
-  // Two and a half walks, and the slack before and after what proves that they are over.
+  // 2.5 checkpoint intervals, plus one slack before and one after the entry that proves they have passed.
   const untilMs = SINCE_MS + 2.5 * CHECKPOINT_MS + 2 * SLACK_MS + 300;
   expect(judged({ life, untilMs: untilMs - 200 })).toEqual([]);
-  expect(judged({ life, untilMs })).toEqual([expect.stringContaining('and 60000 ms are noted')]);
+  expect(judged({ life, untilMs })).toEqual([expect.stringContaining('the checkpoint has 60000 ms')]);
   expect(judged({ life: { ...life, notes: [note(58_000, 40, 2)] }, untilMs })).toEqual([]);
   const asked = (lateness: LeaseLateness): void => lateness.asked('1', '7', untilMs - 2000);
   expect(judged({ life, untilMs, also: asked })).toEqual([]);

@@ -154,7 +154,7 @@ export class LeaseLateness {
       if (dueMs === undefined || this.#told.has(life)) continue;
       const complaint =
         provenMs >= Math.max(dueMs, office.resumedMs) + SLACK_MS
-          ? `was due at ${Math.round(dueMs)} ms, and is there still when what came ${Math.round(provenMs - dueMs)} ms later is done`
+          ? `was due at ${Math.round(dueMs)} ms, but still exists after entries proposed ${Math.round(provenMs - dueMs)} ms later were applied`
           : this.#complaintAboutNotes(life, office, { dueMs, provenMs });
       if (complaint === undefined) continue;
       this.#told.add(life);
@@ -198,7 +198,7 @@ export class LeaseLateness {
     if (notedMs <= leftMs + walksMs + SLACK_MS) return undefined;
     const onItsWayMs = applied.reduce((most, { atMs, provenMs: proposedMs }) => Math.max(most, atMs - proposedMs), 0);
     if (notedMs <= leftMs + walksMs + SLACK_MS + onItsWayMs * rate) return undefined;
-    return `${Math.round(leftMs)} ms are left of it, and ${notedMs} ms are noted`;
+    return `${Math.round(leftMs)} ms remain, but the checkpoint has ${notedMs} ms`;
   }
 }
 

@@ -11,7 +11,7 @@ type Lie = (applied: Applied) => Applied;
 const TERM = 2;
 const honest: Lie = (applied) => applied;
 
-/** A log that a real state machine applies, and may lie about. */
+/** Applies commands to a real state machine, and lets a test corrupt the results before the checker sees them. */
 class Log {
   readonly machine = StateMachine.create({ members: [] });
   readonly spec = new LeaseSpec();
@@ -32,7 +32,7 @@ class Log {
 }
 
 const under = (lease: bigint, key: string): Command => put(key, `${key} under ${lease}`, { lease });
-/** Each named with the entry that granted it. */
+/** Builds an expiry command from pairs of lease ID and the index of its grant entry. */
 const expire = (...leases: readonly (readonly [bigint, number])[]): Command => ({
   kind: 'leaseExpire',
   term: TERM,
@@ -137,7 +137,7 @@ describe('a write of a session that comes again', () => {
     expect(again(log, revoke(7n), told)).toEqual([]);
     expect(again(log, grant(8n, 5000), told)).toEqual([]);
     expect(log.differences).toEqual([]);
-    // The revision that it was told is an old one, and not that of the store.
+    // The duplicate reported its original revision, which the checker must not take as the store's.
     expect(log.take(revoke(7n))).toEqual([]);
   });
 
@@ -171,9 +171,9 @@ describe('the end of a lease is found out when', () => {
     ],
     ['it takes two revisions', (applied) => ({ ...applied, revision: 6 }), 'it left revision 6, not 5'],
     [
-      'it is told as something else',
+      'it has the cause something else',
       withEvents((events) => events.map((event) => ({ ...event, cause: 'delete' as const }))),
-      '5.0 delete a is told as delete',
+      '5.0 delete a has the cause delete',
     ],
   ];
   it.each(lies)('%s', (_, lie, says) => {
@@ -208,10 +208,10 @@ describe('other effects are found out:', () => {
     );
   });
 
-  it('a delete by a client that is told as the end of a lease', () => {
+  it('a delete by a client that has the cause the end of a lease', () => {
     const lie = withEvents((events) => events.map((event) => ({ ...event, cause: 'leaseExpired' as const })));
     expect(logWith(put('a', 'x')).take(del('a'), { lie })).toContainEqual(
-      expect.stringContaining('a is told as leaseExpired'),
+      expect.stringContaining('a has the cause leaseExpired'),
     );
   });
 

@@ -92,7 +92,7 @@ export class LeaseSpec {
         return;
       case 'leaseRevoke': {
         const life = this.#live.get(String(command.id));
-        if (ok !== (life !== undefined)) this.#complain(`${ok ? 'taken' : 'refused'}, lease ${command.id}`);
+        if (ok !== (life !== undefined)) this.#complain(`${ok ? 'accepted' : 'refused'}, lease ${command.id}`);
         this.#end(entry, life === undefined ? [] : [life], 'revoked');
         return;
       }
@@ -152,7 +152,7 @@ export class LeaseSpec {
     const [is, wanted] = [events.map(placed), expected].map((all) => all.join(', '));
     if (is !== wanted) this.#complain(`it did ${is || 'nothing'}, and should have done ${wanted || 'nothing'}`);
     const wrong = events.find((event) => event.cause !== (cause === 'expired' ? 'leaseExpired' : 'leaseRevoked'));
-    if (wrong !== undefined) this.#complain(`${placed(wrong)} is told as ${wrong.cause}`);
+    if (wrong !== undefined) this.#complain(`${placed(wrong)} has the cause ${wrong.cause}`);
     if (entry.applied.revision !== revision)
       this.#complain(`it left revision ${entry.applied.revision}, not ${revision}`);
   }
@@ -178,7 +178,7 @@ export class LeaseSpec {
       before?.hanging.delete(kv.key);
       this.#leaseOf.delete(kv.key);
       if (type === 'delete') {
-        if (cause !== 'delete' && cause !== 'txn') this.#complain(`${kv.key} is told as ${cause}`);
+        if (cause !== 'delete' && cause !== 'txn') this.#complain(`${kv.key} has the cause ${cause}`);
         continue;
       }
       if (wanted.get(`${kv.key}=${kv.value}`) !== kv.lease) this.#complain(`${kv.key} has lease ${kv.lease}`);
@@ -213,9 +213,9 @@ function differenceOf(
 ): readonly string[] {
   if (other === undefined) return [`lease ${id} is missing`];
   const [is, wanted] = [keysOf(other.id), sorted(hanging)].map((keys) => keys.join(', ') || 'no keys');
-  if (is !== wanted) return [`on lease ${id} hang ${is}, and ${wanted} should`];
+  if (is !== wanted) return [`lease ${id} has the keys ${is}, expected ${wanted}`];
   if (other.ttlMs === ttlMs && other.remainingMs === remainingMs) return [];
-  return [`lease ${id} has ${other.ttlMs} ms and ${other.remainingMs} noted, not ${ttlMs} and ${remainingMs}`];
+  return [`lease ${id} has ${other.ttlMs} ms and ${other.remainingMs} checkpointed, not ${ttlMs} and ${remainingMs}`];
 }
 
 type Put = Pick<PutCommand, 'key' | 'value' | 'lease'>;

@@ -4,7 +4,7 @@ import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.js
 import { hasOrder } from './linearizable-naive.js';
 import { lies, type RandomOptions, smallHistory, validHistory } from './linearizable-random.js';
 
-const operationsMax = REGISTER_OPERATIONS_MAX - 1; // One may be planted.
+const operationsMax = REGISTER_OPERATIONS_MAX - 1; // An injected anomaly may add one call.
 const histories = 500;
 const lyingHistories = 50;
 const smallHistories = 2000;
@@ -19,7 +19,7 @@ function options(seed: number): RandomOptions {
   };
 }
 
-// Seconds when nothing else runs; the machine may be busy.
+// This takes seconds on an idle machine, but the machine may be busy.
 describe('registers at random', { timeout: 120_000 }, () => {
   it('are in order when they do one thing at a time', () => {
     for (let seed = 1; seed <= histories; seed += 1) {

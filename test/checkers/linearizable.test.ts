@@ -5,12 +5,12 @@ import { Search } from './linearizable-search.js';
 import type { Operation } from './operation.js';
 import { story } from './register-story.js';
 
-/** Two stories side by side that differ in little: the rule is kept in the first and broken in the second. */
+/** Two similar histories: the first obeys `rule` and the second violates it. */
 interface Pair {
   readonly rule: string;
   readonly good: string;
   readonly bad: string;
-  /** What the complaint about the bad one says. */
+  /** Substrings of the violation message that is expected for the invalid history. */
   readonly says: readonly string[];
 }
 
@@ -21,7 +21,7 @@ const pairs: readonly Pair[] = [
       [put a] [get a]`,
     bad: `
       [put a] [get -]`,
-    says: ['r1: client 1: range r1 -> []', 'can leave r1=a;', 'nothing was true only at first'],
+    says: ['r1: client 1: range r1 -> []', 'can leave r1=a;', 'nothing was only the initial state'],
   },
   {
     rule: 'a read beside a write may see the state before it, but not a read after it',
@@ -673,7 +673,7 @@ describe('registers in stories', () => {
   it.each(pairs.map(({ rule, bad, says }) => [rule, bad, says] as const))('%s: broken', (_, bad, says) => {
     const complaints = checkLinearizability(story(bad));
     expect(complaints).toHaveLength(1);
-    for (const fragment of ['r', ' has no place in any order: ', ...says]) expect(complaints[0]).toContain(fragment);
+    for (const fragment of ['r', ' is not linearizable: ', ...says]) expect(complaints[0]).toContain(fragment);
   });
 
   it('each have one rule', () => {
@@ -716,7 +716,7 @@ describe('the check of registers', () => {
 
   it('complains about a call that ends before it starts', () => {
     const [put] = story('[put a]') as readonly [Operation];
-    expect(checkLinearizability([{ ...put, startMs: 9, endMs: 3 }])[0]).toContain('(9-3 ms) has no place');
+    expect(checkLinearizability([{ ...put, startMs: 9, endMs: 3 }])[0]).toContain('(9-3 ms) is not linearizable');
   });
 
   it('takes an answer that its call cannot get for an unknown outcome', () => {

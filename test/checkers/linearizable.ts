@@ -28,7 +28,7 @@ export function checkLinearizability(history: readonly Operation[]): readonly st
     const verdict = new Search(calls, values.length, stepsMax).run();
     if (verdict === 'possible') return [];
     if (verdict === 'undecided')
-      return [`${key}: undecided: ${stepsMax} steps did not tell if its calls have an order`];
+      return [`${key}: undecided: ${stepsMax} steps were not enough to check linearizability`];
     return [complaint(register)];
   });
 }
@@ -52,8 +52,8 @@ function complaint({ key, calls, values }: Register): string {
   const name = (state: State): string => (values[state] === undefined ? 'nothing' : `${key}=${values[state]}`);
   const seen = seenBy(culprit.ways[0]);
   return (
-    `${key}: ${describeOperation(culprit.operation)} has no place in any order: ` +
-    `what was answered before can leave ${name(search(possible).state)}` +
+    `${key}: ${describeOperation(culprit.operation)} is not linearizable: ` +
+    `the earlier responses can leave ${name(search(possible).state)}` +
     (seen === undefined ? '' : `; ${name(seen)} was ${makersOf(seen, calls)}`)
   );
 }
@@ -69,6 +69,6 @@ function onlyFirst(first: readonly RegisterCall[], calls: readonly RegisterCall[
 
 function makersOf(state: State, calls: readonly RegisterCall[]): string {
   const makers = calls.filter(({ ways }) => ways.some(({ sets }) => sets === state));
-  if (makers.length === 0) return state === 0 ? 'true only at first' : 'written by no call that may have happened';
+  if (makers.length === 0) return state === 0 ? 'only the initial state' : 'written by no call that may have happened';
   return `made by ${makers.map(({ operation }) => describeOperation(operation)).join('; ')}`;
 }

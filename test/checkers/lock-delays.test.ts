@@ -1,4 +1,4 @@
-/** Lock-delays in true time: what is too early, and what is too late. */
+/** Tests that the lock-delay checker detects early grants and overdue delays. */
 import { describe, expect, it } from 'vitest';
 import type { GrantEntry } from '../../server/state/model/grant-entry.js';
 import type { OfficeProof } from './lease-lateness.js';
@@ -17,7 +17,7 @@ function entry(attempt: string, rest: Partial<GrantEntry> = {}): GrantEntry {
 
 const bar = (rest: Partial<GrantEntry> = {}): GrantEntry => entry('a', { token: 1, barsUntilMs: 1, ...rest });
 
-/** Lost at 10,000 ms, in entry 5. */
+/** Returns a checker that has seen a grant lost at 10,000 ms, in entry 5. */
 function lost(rest: Partial<GrantEntry> = {}): LockDelays {
   const delays = new LockDelays();
   expect(delays.changed(at(4, 9000), [entry('a', { token: 1, ...rest }), entry('b')])).toEqual([]);
@@ -25,7 +25,7 @@ function lost(rest: Partial<GrantEntry> = {}): LockDelays {
   return delays;
 }
 
-/** Of a leader in office since 0 ms whose clock is right, and which has applied each entry a second after its index. */
+/** Returns the progress of a leader elected at 0 ms with an exact clock. Apply times follow from the log index. */
 function proven(provenMs: number): OfficeProof {
   return {
     term: 1,

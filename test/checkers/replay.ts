@@ -171,7 +171,7 @@ class Replay {
     const reached = this.#slots[this.#deadEnd?.index ?? 0]?.revision ?? 0;
     const complaint = this.#deadEnd?.complaints[0] ?? '';
     return (
-      `undecided: ${this.#replayed} steps did not tell which unknown calls made the missing revisions; ` +
+      `undecided: ${this.#replayed} steps were not enough to find which indeterminate calls made the missing revisions; ` +
       `the best guesses lead to revision ${reached}, where ${complaint}`
     );
   }

@@ -1,7 +1,7 @@
-/** What compaction refuses, and what it must not. */
+/** The reads that compaction must reject, and those that it must not. */
 import { describeNeighbours } from './kv-story.js';
 
-/** a was written at 2, 3, 4 and 5. */
+/** A history that writes key a at revisions 2, 3, 4 and 5. */
 const four = `
       put a=w -> 2
       put a=x -> 3
@@ -28,7 +28,7 @@ describeNeighbours('reads below a compacted revision', [
     history: `${four}
       compact 4 -> 5
       get a at {3|4} -> COMPACTED`,
-    bad: { 'the compacted revision is refused': 'nobody had compacted up to 5 by then' },
+    bad: { 'the compacted revision is refused': 'no call had compacted up to 5 by then' },
   },
   {
     good: 'a read before the compaction is answered',
@@ -56,7 +56,7 @@ describeNeighbours('reads below a compacted revision', [
     history: `${four}
       compact 5 -> 5
       get a -> {5 [a=z@5/2/4]|COMPACTED}`,
-    bad: { 'a read of now is refused': 'nobody had compacted up to Infinity by then' },
+    bad: { 'a read of now is refused': 'no call had compacted up to Infinity by then' },
   },
   {
     good: 'a serializable read of a member that lags may still be answered',
@@ -126,14 +126,14 @@ describeNeighbours('COMPACTED', [
     history: `${four}
       c1 100-190 compact {4|3} -> 5
       c2 110-120 get a at 3 -> COMPACTED`,
-    bad: { 'COMPACTED is told of a revision that nobody compacts': 'nobody had compacted up to 4 by then' },
+    bad: { 'COMPACTED is told of a revision that nobody compacts': 'no call had compacted up to 4 by then' },
   },
   {
     good: 'COMPACTED is told not before somebody compacts',
     history: `${four}
       c1 {100|130}-190 compact 4 -> 5
       c2 110-120 get a at 3 -> COMPACTED`,
-    bad: { 'COMPACTED is told before the compaction began': 'nobody had compacted up to 4 by then' },
+    bad: { 'COMPACTED is told before the compaction began': 'no call had compacted up to 4 by then' },
   },
   {
     good: 'an unknown compaction explains COMPACTED',
@@ -141,8 +141,8 @@ describeNeighbours('COMPACTED', [
       compact 4 -> {?|NO_LEADER|FUTURE_REVISION}
       get a at 3 -> COMPACTED`,
     bad: {
-      'a failed compaction does not explain COMPACTED': 'nobody had compacted up to 4 by then',
-      'a refused compaction does not explain COMPACTED': 'nobody had compacted up to 4 by then',
+      'a failed compaction does not explain COMPACTED': 'no call had compacted up to 4 by then',
+      'a refused compaction does not explain COMPACTED': 'no call had compacted up to 4 by then',
     },
   },
   {
@@ -150,7 +150,7 @@ describeNeighbours('COMPACTED', [
     history: `${four}
       {compact 4 -> 5|}
       peek a at 3 -> COMPACTED`,
-    bad: { 'a serializable read is refused though nobody ever compacted': 'nobody had compacted up to 4 by then' },
+    bad: { 'a serializable read is refused though nobody ever compacted': 'no call had compacted up to 4 by then' },
   },
   {
     good: 'a second compaction to the same revision is refused',
@@ -159,7 +159,7 @@ describeNeighbours('COMPACTED', [
       compact {4|4|5} -> {COMPACTED|5|COMPACTED}`,
     bad: {
       'a second compaction to the same revision is carried out': 'answered, although revisions below 4 were gone',
-      'a compaction that goes further is refused': 'nobody had compacted up to 5 by then',
+      'a compaction that goes further is refused': 'no call had compacted up to 5 by then',
     },
   },
   {
@@ -195,7 +195,7 @@ describeNeighbours('COMPACTED', [
     history: `${four}
       compact 4 -> 5
       put a=v -> {6|COMPACTED}`,
-    bad: { 'a put is refused as COMPACTED': 'nobody had compacted up to Infinity by then' },
+    bad: { 'a put is refused as COMPACTED': 'no call had compacted up to Infinity by then' },
   },
 ]);
 

@@ -1,4 +1,4 @@
-/** Deletes, and keys that come back. */
+/** Deletes, and keys that are created again. */
 import { describeNeighbours } from './kv-story.js';
 
 describeNeighbours('deletes', [

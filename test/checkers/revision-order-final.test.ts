@@ -1,4 +1,4 @@
-/** What a member holds at the end. */
+/** The check of a member's final store contents. */
 import { describe, expect, test } from 'vitest';
 import { describeNeighbours, parseStory } from './kv-story.js';
 import { revisionsInDoubt } from './revision-order.js';
@@ -25,7 +25,7 @@ describeNeighbours('the final history', [
       final {2|3|2} [a=x@2{| b=y@3| c=z@2}]`,
     bad: {
       'the member kept a failed write': 'it was written by a call that failed',
-      'the member made up a key': 'nobody wrote that',
+      'the member made up a key': 'no call wrote that',
     },
   },
   {
@@ -37,8 +37,8 @@ describeNeighbours('the final history', [
       final 4 [a=z@4/2/3] past [a={y|y|y|v}@3/2/2 a={x@2|x@3/2/2|w@2}]`,
     bad: {
       'the member has two versions of one revision': 'it shows a=x (mod 3, create 2, version 2), not a=y',
-      'the member made up the first version': 'nobody wrote that',
-      'the member made up a version in between': 'nobody wrote that',
+      'the member made up the first version': 'no call wrote that',
+      'the member made up a version in between': 'no call wrote that',
     },
   },
   {

@@ -1,4 +1,4 @@
-/** Puts, and reads of now and of the past. */
+/** Puts, and reads at current and past revisions. */
 import { describeNeighbours } from './kv-story.js';
 
 describeNeighbours('revisions in headers', [
@@ -78,7 +78,7 @@ describeNeighbours('what a key-value tells of itself', [
       get a -> 3 [a={y@3/2/2|x@2|w@3/2/2}]`,
     bad: {
       'a read shows the value before': 'it shows a=x (mod 2, create 2, version 1), not a=y',
-      'a read shows a value from nowhere': 'shows a=w (mod 3, create 2, version 2): nobody wrote that',
+      'a read shows a value from nowhere': 'shows a=w (mod 3, create 2, version 2): no call wrote that',
     },
   },
   {
@@ -87,7 +87,7 @@ describeNeighbours('what a key-value tells of itself', [
       put a=x -> 2
       put b=y -> 3
       get b -> 3 [b={y|x}@3]`,
-    bad: { 'a key has the value of another key': 'nobody wrote that there, but under a' },
+    bad: { 'a key has the value of another key': 'no call wrote that there, but under a' },
   },
   {
     good: 'a read shows the key it was asked for',

@@ -1,4 +1,4 @@
-/** Revisions against the clock, and members that lag behind. */
+/** The real-time order of revisions, and stale reads from lagging members. */
 import { describeNeighbours } from './kv-story.js';
 
 describeNeighbours('writes against the clock', [

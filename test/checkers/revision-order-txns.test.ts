@@ -1,7 +1,7 @@
-/** Transactions: guards, branches, and what one revision holds. */
+/** Transactions: comparisons, branches, and atomicity within one revision. */
 import { describeNeighbours, type Neighbours } from './kv-story.js';
 
-/** a: written at 2 and 4, version 2; b: nothing; c: written at 3. */
+/** Builds a test for one comparison. Key a was written at 2 and 4 (version 2), b is missing, and c was written at 3. */
 function guarded(guard: string, isTrue: boolean): Neighbours {
   return {
     good: `${guard} is ${isTrue}`,

@@ -1,4 +1,4 @@
-/** Calls of which nobody knows whether they happened. */
+/** Calls with an indeterminate outcome. */
 import { describeNeighbours } from './kv-story.js';
 
 describeNeighbours('unknown calls that were seen', [

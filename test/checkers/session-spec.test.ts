@@ -11,7 +11,9 @@ const TERM = 2;
 const PERIOD_MS = 10_000;
 const honest: Lie = (applied) => applied;
 
-/** A log that a real state machine applies, and may lie about. A moment passes between two entries, or as much as is said. */
+/**
+ * Applies commands to a real state machine, and lets a test corrupt the results and choose the time between entries.
+ */
 class Log {
   readonly machine = StateMachine.create({ members: [] });
   readonly spec = new SessionSpec();
@@ -25,7 +27,7 @@ class Log {
     return this.spec.take({ index: this.#index, term: TERM, atMs: this.#atMs, command, stamp, applied });
   }
 
-  /** What is found wrong with a write of session 1, by check. */
+  /** Applies a write of session 1 and returns the names of the checks that it violates. */
   write(sequence: number, { settled = 0, lie = honest }: { settled?: number; lie?: Lie } = {}): readonly string[] {
     const { complaints } = this.take(put('a', `${sequence}`), { stamp: { session: 1, sequence, settled }, lie });
     return complaints.map(({ checker }) => checker);

@@ -84,7 +84,7 @@ export class SessionSpec {
     this.counts.opened += 1;
     const id = this.#lastId;
     this.#sessions.set(id, { id, ttlMs, kept: new Map(), settled: 0, contactMs: this.#timeMs });
-    return result.kind === 'sessionOpen' && result.id === id ? [] : [`another session than ${id}`];
+    return result.kind === 'sessionOpen' && result.id === id ? [] : [`the session ID should be ${id}`];
   }
 
   #pass({ term, atMs, applied }: StampedEntry, said: number, ms: number): readonly string[] {
@@ -127,13 +127,13 @@ export class SessionSpec {
       this.counts.writes += 1;
       if (stamp.sequence - this.#settledOf(stamp) === WINDOW) this.counts.windowsFilled += 1;
       this.#sessions.get(stamp.session)?.kept.set(stamp.sequence, applied);
-      if (applied.isReplay === true) complaints.push(wrong('session-once', 'told again'));
+      if (applied.isReplay === true) complaints.push(wrong('session-once', 'treated as a duplicate'));
       return { takesEffect: true, complaints };
     }
     this.counts[turn.kind] += 1;
-    if (applied.events.length > 0) complaints.push(wrong('session-once', `it did ${applied.events.length} things`));
+    if (applied.events.length > 0) complaints.push(wrong('session-once', `it emitted ${applied.events.length} events`));
     if (turn.kind === 'again') {
-      if (applied.isReplay !== true) complaints.push(wrong('session-once', 'not told again'));
+      if (applied.isReplay !== true) complaints.push(wrong('session-once', 'not treated as a duplicate'));
       else if (!isSameReply(turn, applied)) complaints.push(wrong('session-reply', textOf(applied)));
     } else if (applied.outcome.ok || applied.outcome.code !== turn.code) {
       complaints.push(wrong('session-once', textOf(applied)));
@@ -174,9 +174,9 @@ function textOf({ outcome, revision }: Applied): string {
 function describeTurn(turn: Turn): string {
   switch (turn.kind) {
     case 'takesEffect':
-      return 'it was its turn';
+      return 'it was next in sequence';
     case 'again':
-      return `it came again, and was ${plain(turn.outcome)} at revision ${turn.revision}`;
+      return `it is a duplicate, whose original reply was ${plain(turn.outcome)} at revision ${turn.revision}`;
     case 'refused':
       return `it should be refused with ${turn.code}`;
   }

@@ -37,7 +37,7 @@ export class Sightings {
     if (writer === undefined) {
       const others = this.#values.keysOf(kv.value);
       const elsewhere = others.length === 0 ? '' : ` there, but under ${others.join(', ')}`;
-      this.#tell(kv, seenBy, `nobody wrote that${elsewhere}`);
+      this.#tell(kv, seenBy, `no call wrote that${elsewhere}`);
     } else if (writer.outcome.kind === 'failed') {
       this.#tell(kv, seenBy, `it was written by a call that failed: ${describeOperation(writer)}`);
     } else if (writer.outcome.kind === 'unknown') {

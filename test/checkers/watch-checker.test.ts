@@ -1,4 +1,4 @@
-/** Hand-made records, each with one thing wrong: the checker names the property, and nothing where all is well. */
+/** Tests the watch checker on small records with one defect each. It must name the violated property. */
 import { describe, expect, it } from 'vitest';
 import type { Event, KeyValue } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
@@ -20,7 +20,7 @@ function del(key: string, main: number, prev: KeyValue, sub = 0): Event {
 const a2 = put('a', 2);
 const b3 = put('b', 3);
 const a4 = put('a', 4, a2.kv);
-/** One transaction. */
+/** These events belong to one transaction. */
 const a5 = del('a', 5, a4.kv, 0);
 const b5 = put('b', 5, b3.kv, 1);
 const a6 = put('a', 6);
@@ -173,7 +173,7 @@ describe('a record with one lie', () => {
     ).toEqual(['reliable']);
   });
 
-  it('a fragment that nobody asked for, and one without its end', () => {
+  it('a fragment that was not requested, and one without its end', () => {
     const part: WatchSaid = { kind: 'events', revision: 5, events: [a5], isFragment: true };
     expect(found([created, batch(a2, b3, a4), part, batch(b5), batch(a6)])).toContain('atomic');
     const unfinished = { spec: { ...everything, fragment: true }, demandedUpTo: 4 };

@@ -126,7 +126,7 @@ class RecordCheck {
   #takeCanceled(compactRevision: number): void {
     if (compactRevision === 0) return;
     const isKnown = compactRevision <= this.#compactedRevision;
-    if (!isKnown) this.#violated('protocol', `canceled as compacted at ${compactRevision}, which was not`);
+    if (!isKnown) this.#violated('protocol', `canceled as compacted at ${compactRevision}, which is not compacted`);
     const next = Math.max(firstRevision(this.#record), this.#bookmark + 1);
     if (next >= compactRevision) {
       this.#violated('reliable', `canceled as compacted at ${compactRevision}, and ${next} is what it needs`);
@@ -139,7 +139,7 @@ class RecordCheck {
     for (const event of events) this.#takeEvent(event);
     this.#fragment = [...this.#fragment, ...events];
     if (isFragment) {
-      if (!this.#record.spec.fragment) this.#violated('atomic', `a fragment at ${revision} that nobody asked for`);
+      if (!this.#record.spec.fragment) this.#violated('atomic', `a fragment at ${revision} that was not requested`);
       return;
     }
     this.#fragment = [];
@@ -159,7 +159,7 @@ class RecordCheck {
     else if (this.#last !== undefined && !isBefore(this.#last, event)) {
       this.#violated('ordered', `${place} after ${placeOf(this.#last)}`);
     } else if (event.revision.main <= this.#bookmark) {
-      this.#violated('bookmarkable', `${place} after it was told up to ${this.#bookmark}`);
+      this.#violated('bookmarkable', `${place} after progress up to ${this.#bookmark}`);
     }
     if (event.revision.main < firstRevision(this.#record)) this.#violated('resumable', `${place} is before the start`);
     this.#checkPrevKv(event);
@@ -200,14 +200,14 @@ class RecordCheck {
 
   #mark(revision: number): void {
     if (revision < this.#bookmark) this.#violated('bookmarkable', `${revision} after ${this.#bookmark}`);
-    this.#demand(revision, 'bookmarkable', `when told up to ${revision}`);
+    this.#demand(revision, 'bookmarkable', `before progress up to ${revision}`);
     this.#bookmark = Math.max(this.#bookmark, revision);
   }
 
   #demand(upTo: number, property: WatchProperty, when: string): void {
     const next = this.#expected[this.#told];
     if (next !== undefined && next.revision.main <= upTo) {
-      this.#violated(property, `${placeOf(next)} was not told ${when}`);
+      this.#violated(property, `${placeOf(next)} was not delivered ${when}`);
     }
   }
 

@@ -128,7 +128,7 @@ describe('history checks', () => {
     [
       'a value that nobody wrote',
       everywhere({ current: [b, kv('k', '?', 5), fourth, won] }),
-      [/revision order: .*nobody wrote/, /members: m1 has k=\?/],
+      [/revision order: .*no call wrote/, /members: m1 has k=\?/],
     ],
     [
       'a phantom on one member alone',

@@ -1,4 +1,4 @@
-/** What becomes of a suite whose peer is not installed. */
+/** Tests how a suite behaves when a program that it requires is not installed. */
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { requirePeer } from './etcd.js';
 

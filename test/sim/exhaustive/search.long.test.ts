@@ -1,6 +1,6 @@
 /**
- * For `npm run explore`: the spaces of searches.ts, as far as a minute or two allow; main.ts goes further. None is exhausted
- * here, so what is asked of them is that nothing breaks in what was seen, and that it was no idle part of the space.
+ * For `npm run explore`: searches each space of searches.ts for a minute or two (main.ts goes further). No space is
+ * exhausted, so the test requires only that there is no violation and that the search reached interesting states.
  */
 import { describe, expect, test } from 'vitest';
 import { isExploring } from '../../harness/seed.js';

@@ -1,6 +1,6 @@
 /**
- * Small spaces, searched completely; planted faults, found by the shortest way; and the three shortcuts of the search,
- * each compared with going the long way.
+ * Exhausts small state spaces, checks that mutants yield shortest counterexamples, and compares each of the search's
+ * three optimizations with an unoptimized search.
  */
 import { describe, expect, test } from 'vitest';
 import type { Message, NodeId } from '../../../server/raft/types.js';
@@ -24,7 +24,7 @@ import { tellViolation } from './story.js';
 
 const STATES_MAX = 200_000;
 
-/** Nothing happens; each test adds what it needs. */
+/** Bounds that allow no events. Each test raises the bounds that it needs. */
 const STILL: Bounds = {
   voters: 3,
   spares: 0,
@@ -138,7 +138,7 @@ describe('planted faults', () => {
   ])('$name', ({ build, bounds, violation }) => {
     const { result } = searched(bounds, build);
     expect(result.violation?.message).toContain(violation);
-    // Nothing of the kind is there without the fault.
+    // The correct build has no violation within the same number of states.
     expect(searched(bounds, SOUND, result.states).result.violation).toBeUndefined();
   });
 
@@ -206,7 +206,7 @@ function reached(bounds: Partial<Bounds>, dropsSpent: boolean): SearchResult & {
   return { ...new Search(options).run(), facts };
 }
 
-/** What a member is judged by. */
+/** Serializes the parts of a member's state that the invariants depend on. */
 function factsOf(member: MemberState, name: (id: NodeId) => NodeId = (id) => id): string {
   const { id, role, term, commitIndex, log, durable } = member;
   return [

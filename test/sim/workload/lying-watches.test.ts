@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest';
 import { cleanRuns, judgedRun } from './judged-run.js';
 import * as lies from './lying-watches.js';
 
-/** Whole clusters run here: seconds on a machine of their own, and many times that on a busy one. */
+/** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
 const slow = { timeout: 180_000 };
 
-describe('members that tell their watchers the truth are judged clean', slow, () => {
+describe('correct members cause no watch violations', slow, () => {
   it('whatever is watched, and however it is read', async () => {
     const sum = await cleanRuns(12, {});
     const names = ['watch events', 'watches', 'watches resumed', 'watches canceled', 'watches refused'];
@@ -14,17 +14,17 @@ describe('members that tell their watchers the truth are judged clean', slow, ()
   });
 });
 
-describe('a member that breaks its word to those who watch is found out:', slow, () => {
+describe('the watch checks detect a member that', slow, () => {
   const cases: readonly (readonly [string, lies.WatchLie, RegExp])[] = [
     ['loses events', lies.losesEvents, /^watch (reliable|resumable|bookmarkable): /],
     ['repeats events', lies.repeatsEvents, /^watch unique: /],
-    ['tells half a revision', lies.tellsHalfARevision, /^watch (atomic|bookmarkable): /],
-    ['marks what it has not told', lies.marksTooEarly, /^watch bookmarkable: /],
+    ['delivers half a revision', lies.tellsHalfARevision, /^watch (atomic|bookmarkable): /],
+    ['reports progress before the events', lies.marksTooEarly, /^watch bookmarkable: /],
     ['mixes values up', lies.mixesValuesUp, /^watch reliable: .* is not what happened/],
-    ['forgets what was before', lies.forgetsWhatWasBefore, /^watch prevKv: /],
-    ['speaks of nobody', lies.speaksOfNobody, /^watch: .* which is nobody/],
+    ['omits prevKv', lies.forgetsWhatWasBefore, /^watch prevKv: /],
+    ['sends events for an unknown watch ID', lies.speaksOfNobody, /^watch: .* for the unknown watch ID/],
     [
-      'ends for a compaction that never was',
+      'cancels a watch for a compaction that never happened',
       lies.endsForACompaction,
       /^watch (protocol|reliable): .* canceled as comp/,
     ],
@@ -35,7 +35,7 @@ describe('a member that breaks its word to those who watch is found out:', slow,
   });
 });
 
-/** What the first seed with such a finding says; not every seed does what a lie is about. */
+/** Returns the first violation that matches `expected`. It tries several seeds, since not all trigger the fault. */
 async function firstFinding(expected: RegExp, watchLie: lies.WatchLie): Promise<string> {
   for (let seed = 1; seed < 10; seed += 1) {
     const { findings } = await judgedRun({ seed, watchLie });

@@ -22,7 +22,7 @@ const table: readonly (readonly [ErrorCode, Call, 'failed' | 'unknown', 'fine' |
   ['STOPPED', compact, 'failed', 'fine'],
   ['OUTCOME_UNKNOWN', put, 'unknown', 'fine'],
   ['OUTCOME_UNKNOWN', writing, 'unknown', 'fine'],
-  // A read has no outcome to be in doubt of, and a write that was not confirmed in time is in doubt.
+  // A read is never indeterminate, and a write that times out always is.
   ['OUTCOME_UNKNOWN', get, 'unknown', 'violation'],
   ['OUTCOME_UNKNOWN', readOnly, 'unknown', 'violation'],
   ['TIMEOUT', get, 'failed', 'fine'],

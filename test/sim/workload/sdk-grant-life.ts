@@ -127,7 +127,7 @@ export class SdkGrantLife {
     const { code, message } = error;
     const isHonest = HONEST_CODES.has(code) || alsoHonest.includes(code) || (code === 'CLOSED' && this.isOver);
     if (!isHonest) findings.add('sdk', `${who}: rejected with ${message}`);
-    ports.trace(`${who} is told ${code}`);
+    ports.trace(`${who} gets ${code}`);
     tally.add(`sdk grant code ${code}`);
     return code;
   }
@@ -149,7 +149,7 @@ export class SdkGrantLife {
     const { ports, findings, tally } = this.parts;
     const { clock } = this.process;
     grant.signal.addEventListener('abort', () => {
-      ports.trace(`${who} is told that token ${grant.token} is lost`);
+      ports.trace(`${who} learns that token ${grant.token} is lost`);
       tally.add('sdk grants lost');
       const end = ports.held.endOf(grant.attempt);
       if (end === 'forced') tally.add('sdk grants lost by force');

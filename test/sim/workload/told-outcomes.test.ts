@@ -4,7 +4,7 @@ import { Findings } from './findings.js';
 import { Tally } from './tally.js';
 import { ToldOutcomes } from './told-outcomes.js';
 
-/** What the log holds: how often each value was written to `h.0`. */
+/** Builds fake log records from the number of times that each value was written to `h.0`. */
 function recordsOf(effects: Readonly<Record<string, number>>): SessionRecords {
   const total = Object.values(effects).reduce((sum, times) => sum + times, 0);
   return {

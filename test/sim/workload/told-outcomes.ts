@@ -40,7 +40,7 @@ export class ToldOutcomes {
       if (isHonest) continue;
       findings.add(
         'sdk-outcome',
-        `${who} ${describeCall(call)}: told ${outcome} (${code}), took effect ${times} times`,
+        `${who} ${describeCall(call)}: reported ${outcome} (${code}), took effect ${times} times`,
       );
     }
     for (const [key, version] of versions) {

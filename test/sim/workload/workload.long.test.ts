@@ -6,7 +6,7 @@ import * as doors from './lying-doors.js';
 
 const HISTORY = /^(revision order|linearizability|append cycles): /;
 
-/** Members go away and come back, are cut off and slow: calls fail, and calls have unknown outcomes. */
+/** Crashes, partitions and delays, which cause failed and indeterminate calls. */
 const HARD_TIMES: Plan['faults'] = {
   messageLoss: 0.1,
   messageDelay: 0.2,
@@ -16,10 +16,10 @@ const HARD_TIMES: Plan['faults'] = {
   pause: 0.4,
 };
 
-/** Whole clusters run here: seconds on a machine of their own, and many times that on a busy one. */
+/** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
 const slow = { timeout: 180_000 };
 
-describe('members that keep their word are judged clean', slow, () => {
+describe('correct members cause no violations', slow, () => {
   it('when nothing goes wrong', async () => {
     const sum = await cleanRuns(3, {});
     expect(sum['operations']).toBeGreaterThan(150);
@@ -82,7 +82,7 @@ describe('processes with grants of the SDK', () => {
   });
 });
 
-describe('a member that breaks its word is found out:', slow, () => {
+describe('the checkers detect a member that', slow, () => {
   const lies: readonly (readonly [string, Door, RegExp])[] = [
     ['names another member', doors.saysOtherMember, /^client: .* member 2 in the header/],
     ['names another cluster', doors.saysOtherCluster, /^client: .* cluster \d+ in the header, not \d+/],
@@ -90,7 +90,7 @@ describe('a member that breaks its word is found out:', slow, () => {
     ['goes back in revisions', doors.goesBackInTime, /^client: .* revision 1 after revision \d+/],
     ['rejects with a bug', doors.rejectsWith(new TypeError('x')), /^client: .* rejected with TypeError: x/],
     ['misses a key', doors.rejectsWith(new QuorateError('KEY_NOT_FOUND')), /^client: .* rejected with KEY_NOT_FOUND/],
-    ['cancels on its own', doors.rejectsWith(new QuorateError('CANCELED')), /^client: .* nobody took it back/],
+    ['cancels on its own', doors.rejectsWith(new QuorateError('CANCELED')), /^client: .* the client did not cancel it/],
     ['calls a write a late read', doors.rejectsWith(new QuorateError('TIMEOUT')), /^client: .* rejected with TIMEOUT/],
     ['throws', doors.throws, /^client: .* threw Error: thrown instead of rejecting/],
     ['settles twice', doors.settlesTwice, /^client: .* settled twice/],
@@ -117,7 +117,7 @@ describe('a member that breaks its word is found out:', slow, () => {
   }
 });
 
-/** What the first seed with such a finding says; not every seed does what a lie is about. */
+/** Returns the first violation that matches `expected`. It tries several seeds, since not all trigger the fault. */
 async function firstFinding(expected: RegExp, door: Door): Promise<string> {
   for (let seed = 1; seed < 10; seed += 1) {
     const { findings } = await judgedRun({ seed, door });
