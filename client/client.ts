@@ -63,9 +63,7 @@ export interface ClientParts {
 export interface ClientStats extends CallerStats {
   /** Number of leases that the client keeps alive. */
   readonly leases: number;
-  /**
-   * The smallest remaining TTL of any lease when its keepalive response arrived. Infinity before the first response.
-   */
+  /** The smallest remaining TTL of any lease when its keepalive response arrived. Infinity until the first response. */
   readonly leaseMarginMsMin: number;
   /** Number of open watches. */
   readonly watches: number;
@@ -83,9 +81,7 @@ export class Client implements AsyncDisposable {
   readonly lease: Leases;
   /** Members, users, roles, alarms, backups and diagnosis. */
   readonly admin: Admin;
-  /**
-   * True for Quorate, whose sessions make retried writes apply only once and provide `session` reads. False for etcd.
-   */
+  /** True for Quorate, whose sessions apply a retried write only once and provide `session` reads. False for etcd. */
   readonly isExactlyOnce: boolean;
   /** Lists, triggers and removes the schedules that `cron` creates, and returns their run history. */
   readonly schedules: Schedules;
@@ -171,9 +167,7 @@ export class Client implements AsyncDisposable {
     return new Barrier({ kv: this.kv, txn: () => this.txn(), watch, pool: this.#pool, clock, random }, name);
   }
 
-  /**
-   * Returns a latch that opens when every participant has counted down. All clients must list the same participants.
-   */
+  /** Returns a latch that opens when all participants have counted down. Clients must list the same participants. */
   latch(name: string, participants: readonly string[]): Latch {
     const { clock, random } = this.#parts;
     const watch = this.watch.bind(this);
@@ -220,9 +214,7 @@ export class Client implements AsyncDisposable {
     return new Keyspace(this.kv, (range, watchOptions) => this.watch(range, watchOptions), prefix, options);
   }
 
-  /**
-   * Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop is left.
-   */
+  /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
   status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
     checkOptions('client.status', options, { signal: true });
     return this.#parts.board.listen(options.signal);

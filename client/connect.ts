@@ -132,10 +132,7 @@ export function createAdmin(
   return Object.assign(new Admin(basis), { close: basis.end });
 }
 
-/**
- * Rejects unusable certificates and keys. A missing file is not an error here, because it may appear before the
- * timeout.
- */
+/** Rejects unusable certificates and keys. A missing file is accepted, because it may appear before the timeout. */
 async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {
     if (error instanceof TlsMaterialError)

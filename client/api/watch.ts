@@ -221,9 +221,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /**
-   * Yields events. With `endsAtCompaction`, a compaction ends the generator, which returns the first retained revision.
-   */
+  /** Yields events. With `endsAtCompaction`, a compaction ends the generator, which returns the first revision left. */
   async *#events(
     from: number | undefined,
     endsAtCompaction: boolean,

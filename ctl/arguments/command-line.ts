@@ -125,9 +125,7 @@ export function optionsFor(command: CommandSpec): readonly OptionSpec[] {
   ];
 }
 
-/**
- * Returns the command with the longest name or alias that `words` starts with, and the number of words in that name.
- */
+/** Returns the command with the longest name or alias that `words` starts with, and that name's number of words. */
 export function commandFrom(
   words: readonly string[],
   commands: readonly CommandSpec[],
@@ -144,9 +142,7 @@ function optionsOf(commands: readonly CommandSpec[]): readonly OptionSpec[] {
   return [...globalOptions, namespaceOption, watchOption, ...commands.flatMap(({ options = [] }) => options)];
 }
 
-/**
- * Tokenizes before the command is known. This works because an option takes a value either in all commands or in none.
- */
+/** Tokenizes before the command is known. This works because an option takes a value in all commands or in none. */
 function tokensOf(args: readonly string[], commands: readonly CommandSpec[]) {
   const known = optionsOf(commands).flatMap(({ name, value, aliases = [] }) =>
     [name, ...aliases].map((alias) => {

@@ -31,9 +31,7 @@ export function nextWords(words: readonly string[], typed: string, commands: rea
   };
 }
 
-/**
- * Returns the value placeholder of the option `before`, or undefined if that word is not an option that takes a value.
- */
+/** Returns the value placeholder of the option `before`, or undefined if that word is not an option with a value. */
 function valueWanted(before: string, options: readonly OptionSpec[]): string | undefined {
   const name = /^--?([a-z-]+)$/.exec(before)?.[1];
   return options.find(({ name: own, aliases = [] }) => name === own || (name !== undefined && aliases.includes(name)))

@@ -1,6 +1,4 @@
-/**
- * A command's access to the cluster: the admin client for sessionless calls, and full clients for writes and watches.
- */
+/** A command's access to the cluster: the admin client for sessionless calls, full clients for writes and watches. */
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import type { Host } from '../core/host.js';
 import type { Settings } from '../settings/settings.js';

@@ -1,6 +1,4 @@
-/**
- * Reads locks and elections of etcd's concurrency API: leased keys under `NAME/`, of which the oldest is the holder.
- */
+/** Reads locks and elections of etcd's concurrency API: leased keys under `NAME/`, the oldest being the holder. */
 import type { Admin } from '@quorate/client';
 import { type Entry, readRange } from './keys.js';
 import { prefixRange } from './ranges.js';

@@ -80,9 +80,7 @@ export async function readGrants(
   }
 }
 
-/**
- * Returns the non-empty queues that `name` can refer to: `KIND/name` for each kind, or `name` itself as a full name.
- */
+/** Returns the non-empty queues that `name` can refer to: `KIND/name` for each kind, or `name` as a full name. */
 export async function findQueues(
   { admin, namespace }: Cluster,
   name: string,

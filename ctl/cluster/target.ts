@@ -10,10 +10,7 @@ export interface Target extends Pick<Endpoints, 'addresses'> {
   readonly tls: TlsOptions | undefined;
   readonly auth: Credentials | undefined;
   readonly timeoutMs: number;
-  /**
-   * Timeout per member when all members are queried. It is short by default, so that a dead member delays output
-   * little.
-   */
+  /** Timeout per member when all are queried. It is short by default, so that a dead member barely delays output. */
   readonly memberTimeoutMs: number;
 }
 

@@ -33,9 +33,7 @@ export function usageError(message: string, hint?: string): Failure {
   return new Failure('usage', message, hint === undefined ? {} : { hint });
 }
 
-/**
- * The shape of a QuorateError. It is duck-typed, because importing the SDK would slow down commands that do not use it.
- */
+/** The shape of a QuorateError. Duck-typed, because importing the SDK would slow down commands that do not use it. */
 interface ClientError extends Error {
   readonly code: ErrorCode;
   readonly detail: string;
@@ -90,9 +88,7 @@ const messagePrefixes: Readonly<Partial<Record<ErrorCode, string>>> = {
 /** Codes whose detail is a complete message and needs no prefix. */
 const selfExplanatory: readonly ErrorCode[] = ['INVALID_ARGUMENT', 'UNSUPPORTED', 'UNRECOGNIZED', 'CANCELED'];
 
-/**
- * Builds the message. A member's detail often holds only names and numbers, so it is prefixed with the error's meaning.
- */
+/** Builds the message. A member's detail often holds only names and numbers, so the error's meaning comes first. */
 function textOf({ code, detail, message }: ClientError): string {
   if (detail === '') return message.slice(code.length + 2);
   const prefix = messagePrefixes[code] ?? code.toLowerCase().replaceAll('_', ' ');

@@ -8,10 +8,7 @@ export class ParsedOptions {
   readonly #values: Values;
   readonly #declared: ReadonlySet<string>;
 
-  /**
-   * `declared` lists the options that the command table gives this command. Reading any other option is a bug, and
-   * throws.
-   */
+  /** `declared` lists this command's options in the command table. Reading any other option is a bug, and throws. */
   constructor(values: Values, declared: Iterable<string>) {
     this.#values = values;
     this.#declared = new Set(declared);

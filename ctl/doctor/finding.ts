@@ -13,10 +13,7 @@ export interface Finding {
   readonly advice: string;
 }
 
-/**
- * Advice for expiring certificates. The expiry that a member reports may be its CA's, which a new certificate does not
- * fix.
- */
+/** Advice for expiring certificates. The reported expiry may be the CA's, which a new certificate does not fix. */
 export const CERTIFICATE_ADVICE =
   'renew the certificate or its CA, whichever the log of the member names; members reload the files automatically';
 

@@ -1,7 +1,4 @@
-/**
- * Resource and configuration checks: space, alarms, certificates, clocks, versions, voters and the members' own
- * warnings.
- */
+/** Checks space, alarms, certificates, clocks, versions, voters and the members' own warnings. */
 import { formatDuration } from '../core/duration.js';
 import { pluralize, formatSize } from '../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
@@ -190,9 +187,7 @@ function votes(members: readonly MemberView[]): readonly Finding[] {
   ];
 }
 
-/**
- * Reports recently removed members, because the operator may not know of the removal or that a replacement is missing.
- */
+/** Reports recently removed members, because the operator may not know of the removal or of a missing replacement. */
 function removals(members: readonly MemberView[], collectedAt: number): readonly Finding[] {
   const changes = members.flatMap(({ events }) => events.filter(({ kind }) => kind === 'member-changed'));
   const joinedAt = Math.max(

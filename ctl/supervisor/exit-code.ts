@@ -1,7 +1,4 @@
-/**
- * The exit codes of `locks run` and `cron run`: the command's own code, or one that explains why it did not run to its
- * end.
- */
+/** The exit codes of `locks run` and `cron run`: the command's own code, or one that explains why it did not finish. */
 import { constants } from 'node:os';
 import { oneLine } from '../output/text.js';
 import type { Output } from '../output/output.js';

@@ -1,7 +1,4 @@
-/**
- * Signals and awaits a POSIX session: a command and all its descendants, except those that called `setsid`, as daemons
- * do.
- */
+/** Signals and awaits a POSIX session: a command and its descendants, except those that called `setsid` (daemons). */
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Instant, isPast } from './deadlines.js';
@@ -13,9 +10,7 @@ interface Found {
 
 const POLL_MS = 25;
 
-/**
- * Signals every process of a session. `id` is the PID of the command, which leads the session and its process group.
- */
+/** Signals every process of a session. `id` is the command's PID; the command leads the session and process group. */
 export function signalSession(id: number, name: NodeJS.Signals): void {
   signal(-id, name);
   // A shell with job control puts each job into a separate process group.

@@ -1,6 +1,4 @@
-/**
- * The lock holder's side of a supervised command: starts the watchdog, extends its deadlines and reports the result.
- */
+/** The lock holder's side of a supervised command: starts the watchdog, extends its deadlines, reports the result. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
@@ -105,10 +103,7 @@ export class SupervisedRun {
     });
   }
 
-  /**
-   * Starts the command when the watchdog is ready. The deadlines are recomputed, because its startup may have been
-   * slow.
-   */
+  /** Starts the command when the watchdog is ready. Recomputes the deadlines, since the watchdog may start slowly. */
   #begin(resolve: (end: FinalMessage) => void): void {
     const signal = this.#canceledBy ?? null;
     this.#deadlines = this.#currentDeadlines();

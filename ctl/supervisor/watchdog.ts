@@ -63,10 +63,7 @@ class Watchdog {
     });
   }
 
-  /**
-   * Extends the deadlines. Earlier deadlines are ignored, because they reflect clock uncertainty and not a shorter
-   * lease.
-   */
+  /** Extends the deadlines. Ignores earlier ones, because they reflect clock uncertainty and not a shorter lease. */
   hold(deadlines: Deadlines): void {
     if (deadlines.kill.awakeMs > this.#deadlines.kill.awakeMs) this.#deadlines = deadlines;
   }
