@@ -38,7 +38,7 @@ import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
 import { checkOptions, unknownOptionsWarning } from './core/option-names.js';
-import { isQuorateError, QuorateError } from './core/quorate-error.js';
+import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { randomId } from './grant/random-id.js';
 import { type Clock, systemClock } from './lib/clock.js';
 import { createWarningLogger, type Logger, silentLogger } from './lib/logger.js';
@@ -136,7 +136,7 @@ export function createAdmin(
 async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {
     if (error instanceof TlsMaterialError)
-      throw new QuorateError('INVALID_ARGUMENT', { detail: error.message, cause: error });
+      throw invalidArgument(error.message, { cause: error });
   });
 }
 
@@ -144,7 +144,7 @@ function textOf(path: string): string {
   try {
     return decodeSavedSecret(readFileSync(path));
   } catch (error) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: `cannot read the password: ${String(error)}`, cause: error });
+    throw invalidArgument(`cannot read the password: ${String(error)}`, { cause: error });
   }
 }
 
@@ -275,13 +275,12 @@ function renewerOf(
 ): WorkerKeeper | undefined {
   if (leaseRenewer === 'loop') return undefined;
   if (leaseRenewer !== 'worker') {
-    const detail = `leaseRenewer must be 'loop' or 'worker', not ${String(leaseRenewer)}`;
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument(`leaseRenewer must be 'loop' or 'worker', not ${String(leaseRenewer)}`);
   }
   if (transport !== undefined) {
     const detail =
       "leaseRenewer 'worker' needs a network connection: it cannot be used with a custom transport or an in-process member";
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument(detail);
   }
   return new WorkerKeeper({ addresses, tls, auth, proxy }, discovered, clock, logger);
 }

@@ -1,9 +1,9 @@
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalid } from '../core/numbers.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { bufferOf } from '../wire/generated-message.js';
 import { boundsOf, type KeyRange } from '../wire/key-range.js';
 import type { AdminCallOptions, AdminRpc } from './rpc.js';
-import { invalid } from './values.js';
 
 /** In the order of etcd's `Permission.Type`. */
 const ACCESS = ['read', 'write', 'readwrite'] as const;
@@ -149,7 +149,7 @@ export class Roles {
 function strings<Fields extends Record<string, string>>(fields: Fields): Fields {
   for (const [name, value] of Object.entries(fields)) {
     if (typeof value === 'string') continue;
-    throw new QuorateError('INVALID_ARGUMENT', { detail: `${name} must be a string, not of type ${typeof value}` });
+    throw invalidArgument(`${name} must be a string, not of type ${typeof value}`);
   }
   return fields;
 }

@@ -1,9 +1,9 @@
 import { type LeaseId, leaseIdFrom } from '../core/ids.js';
-import { checkInteger, UINT32_MAX } from '../core/numbers.js';
+import { checkInteger, invalid, UINT32_MAX } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
 import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
 import { diagnosisService } from './services.js';
-import { invalid, parseId, plain, type ResponseHeader } from './values.js';
+import { parseId, plain, type ResponseHeader } from './values.js';
 
 /** In the order of the `MemberRole` enum. */
 const ROLES = ['follower', 'preCandidate', 'candidate', 'leader', 'learner'] as const;

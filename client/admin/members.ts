@@ -1,10 +1,11 @@
 import type { Member as WireMember } from '@quorate/proto/etcd/cluster.js';
 import { addressOf } from '../core/endpoints.js';
+import { invalid } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.js';
 import { clusterService, maintenanceService } from './services.js';
-import { formatId, invalid, parseId } from './values.js';
+import { formatId, parseId } from './values.js';
 
 /** A server of the cluster. */
 export interface Member {

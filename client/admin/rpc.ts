@@ -8,13 +8,12 @@ import { withTimeout } from '../calls/with-timeout.js';
 import { addressOf } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import type { MemberRotation } from '../core/member-rotation.js';
-import { deadlineAfter } from '../core/numbers.js';
+import { deadlineAfter, invalid } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { CallStatus, Connection, Stream } from '../transport/transport.js';
-import { invalid } from './values.js';
 
 /** Options of every admin call. */
 export interface AdminCallOptions extends CallOptions {

@@ -1,5 +1,5 @@
 /** Checks the arguments of admin calls, and converts protobuf messages to the SDK's plain values. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalid } from '../core/numbers.js';
 
 /** Identifies the member that sent a response, and its state at that moment. IDs have 16 hexadecimal digits. */
 export interface ResponseHeader {
@@ -49,9 +49,4 @@ export function formatId(id: bigint): string {
 export function parseId(what: string, id: unknown): bigint {
   if (typeof id === 'string' && /^[0-9a-f]{1,16}$/i.test(id)) return BigInt(`0x${id}`);
   throw invalid(`${what} must be a string of 1 to 16 hexadecimal digits`, id);
-}
-
-export function invalid(rule: string, value: unknown): QuorateError {
-  const shown = typeof value === 'string' ? JSON.stringify(value) : String(value);
-  return new QuorateError('INVALID_ARGUMENT', { detail: `${rule}, not ${shown}` });
 }

@@ -1,7 +1,7 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
 import type { Credentials } from '../calls/authenticator.js';
 import type { NamesOf } from '../core/option-names.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
@@ -71,10 +71,10 @@ export const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true }
 /** Checks up front the options whose first use would fail later, in a callback that has no caller to reject. */
 export function checkTypes({ logger, name, signal }: ConnectOptions): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
-  if (missing !== undefined) throw invalid(`logger has no method ${missing}`);
-  if (name !== undefined && typeof name !== 'string') throw invalid('name must be text');
+  if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);
+  if (name !== undefined && typeof name !== 'string') throw invalidArgument('name must be text');
   if (signal === undefined || typeof signal?.addEventListener === 'function') return;
-  throw invalid('signal must be an AbortSignal: pass controller.signal, not the controller');
+  throw invalidArgument('signal must be an AbortSignal: pass controller.signal, not the controller');
 }
 
 export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undefined {
@@ -82,21 +82,15 @@ export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undef
   for (const name of ['ca', 'cert', 'key'] as const) {
     const pem = tls[name];
     if (pem !== undefined && tls[`${name}File`] !== undefined)
-      throw new QuorateError('INVALID_ARGUMENT', { detail: `tls.${name} and tls.${name}File exclude each other` });
+      throw invalidArgument(`tls.${name} and tls.${name}File exclude each other`);
     // Node.js silently accepts a CA that is not PEM, and then rejects every server.
     if (pem === undefined || Buffer.from(pem as Uint8Array).includes('-----BEGIN')) continue;
-    throw new QuorateError('INVALID_ARGUMENT', {
-      detail: `tls.${name} must hold PEM text: the name of a file is tls.${name}File`,
-    });
+    throw invalidArgument(`tls.${name} must hold PEM text: the name of a file is tls.${name}File`);
   }
   return tls;
 }
 
 export function proxyOf(proxy: string | undefined): string | undefined {
   if (proxy === undefined || (URL.canParse(proxy) && new URL(proxy).protocol === 'http:')) return proxy;
-  throw invalid("proxy must be a URL such as 'http://proxy:3128'");
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', { detail });
+  throw invalidArgument("proxy must be a URL such as 'http://proxy:3128'");
 }

@@ -1,6 +1,6 @@
 /** Typed access to the keys under a prefix, with schema validation on every read and write. */
 import type { LeaseId, Revision } from '../core/ids.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
 import type { KeyValue } from '../wire/key-value.js';
@@ -181,8 +181,7 @@ export class Keyspace<Input, Output, Key> {
   ): AsyncGenerator<ScannedEntry<Key, Output> | Entry<Key, Output>, void, undefined> {
     const { invalid, ...scanOptions } = options;
     if ((options as ScanOptions).keysOnly) {
-      const detail = 'keyspace.scan does not support keysOnly: use keyspace.list or kv.scan';
-      throw new QuorateError('INVALID_ARGUMENT', { detail });
+      throw invalidArgument('keyspace.scan does not support keysOnly: use keyspace.list or kv.scan');
     }
     for await (const kv of this.#kv.scan({ prefix: this.#prefix }, scanOptions)) {
       yield invalid === 'report' ? await this.#scanned(kv) : await this.#entry(kv);

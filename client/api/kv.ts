@@ -9,7 +9,7 @@ import {
   type NamesOf,
   unknownOptionsWarning,
 } from '../core/option-names.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
 import { withTimeout } from '../calls/with-timeout.js';
@@ -318,8 +318,7 @@ function consistencyOf({ consistency, revision }: ReadOptions): Consistency {
   const level = consistency ?? 'linearizable';
   if (revision === undefined || revision === null) return level;
   if (typeof level === 'object' && 'revision' in level && level.revision !== revision) {
-    const detail = `revision is ${revision}, but consistency.revision is ${level.revision}`;
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument(`revision is ${revision}, but consistency.revision is ${level.revision}`);
   }
   return { revision };
 }

@@ -1,7 +1,7 @@
 /** Builds key-value requests: validates the arguments, encodes the message and selects the response decoder. */
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { ByteWriter } from '../wire/byte-writer.js';
 import type { Bytes } from '../wire/bytes.js';
 import { isEmptyRange, isSingleKey, type KeyRange, type Namespace } from '../wire/key-range.js';
@@ -58,7 +58,7 @@ export class Requests {
   /** Validates the range of a watch. An empty range is valid for a read, but a watch on it would wait forever. */
   checkWatched(range: KeyRange): void {
     checkRange(range);
-    if (isEmptyRange(this.namespace, range)) throw invalid('the range is empty: end must be greater than start');
+    if (isEmptyRange(this.namespace, range)) throw invalidArgument('the range is empty: end must be greater than start');
   }
 
   get(key: Bytes, consistency: Consistency): Request<KeyValue | null> {
@@ -140,10 +140,7 @@ export class Requests {
     } catch (error) {
       this.#writer.discard();
       if (isQuorateError(error)) throw error;
-      throw new QuorateError('INVALID_ARGUMENT', {
-        detail: error instanceof Error ? error.message : String(error),
-        cause: error,
-      });
+      throw invalidArgument(messageOf(error), { cause: error });
     }
   }
 }
@@ -197,19 +194,19 @@ function checkRange(range: KeyRange): void {
   if (isSingleKey(range)) return checkKey(range);
   if (typeof range === 'object' && 'prefix' in range) return checkBytes('prefix', range.prefix);
   if (typeof range !== 'object' || !('start' in range))
-    throw invalid('a range must be a key, { prefix } or { start, end }');
+    throw invalidArgument('a range must be a key, { prefix } or { start, end }');
   checkBytes('start', range.start);
   if (range.end === undefined) return;
   checkBytes('end', range.end);
   // In etcd's protocol, an empty range end selects the single key `start`.
-  if (range.end.length === 0) throw invalid('end is empty: omit it to include all keys from start on');
+  if (range.end.length === 0) throw invalidArgument('end is empty: omit it to include all keys from start on');
 }
 
 /** Validates a range to delete. Rejects `end: undefined`, a likely bug that would delete every key from `start` on. */
 function checkDeleted(range: KeyRange): void {
   checkRange(range);
   if (!isSingleKey(range) && 'end' in range && range.end === undefined)
-    throw invalid('end is undefined: omit it to delete all keys from start on');
+    throw invalidArgument('end is undefined: omit it to delete all keys from start on');
 }
 
 export function checkKey(key: Bytes): void {
@@ -219,7 +216,7 @@ export function checkKey(key: Bytes): void {
 
 function checkBytes(name: string, value: unknown): void {
   if (typeof value !== 'string' && !(value instanceof Uint8Array))
-    throw invalid(`${name} must be a string or a Uint8Array`);
+    throw invalidArgument(`${name} must be a string or a Uint8Array`);
 }
 
 /** Rejects unknown sort options. The member would use another order, which with a `limit` returns different keys. */
@@ -230,13 +227,9 @@ function checkSort(sort: RangeFields['sort']): void {
 }
 
 function checkOneOf(name: string, value: string | undefined, known: readonly string[]): void {
-  if (value !== undefined && !known.includes(value)) throw invalid(`${name} must be one of ${known.join(', ')}`);
+  if (value !== undefined && !known.includes(value)) throw invalidArgument(`${name} must be one of ${known.join(', ')}`);
 }
 
 function checkCount(name: string, value: number | undefined): void {
   if (value !== undefined) checkInteger(name, value, 0);
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', { detail });
 }

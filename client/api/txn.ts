@@ -1,7 +1,7 @@
 /** The transaction builder, with a result type for each operation. */
 import type { LeaseId, Revision } from '../core/ids.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf } from '../core/option-names.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange } from '../wire/key-range.js';
@@ -285,6 +285,6 @@ function checkOps(ops: Ops): void {
   for (const op of ops as readonly unknown[]) {
     if (typeof op === 'object' && op !== null && brand in op) continue;
     const detail = 'then() and else() take only put(), get(), del() and fence(); call commit() to send a transaction';
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument(detail);
   }
 }

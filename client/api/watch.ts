@@ -2,7 +2,7 @@
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
 import type { WatchNotification } from '../calls/stream/watch-feed.js';
 import { onAbort } from '../lib/on-abort.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
@@ -131,10 +131,10 @@ export class Watch implements AsyncIterable<WatchBatch> {
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<WatchBatch> {
-    if (this.#isTaken) throw new QuorateError('INVALID_ARGUMENT', { detail: 'a watch can be iterated only once' });
+    if (this.#isTaken) throw invalidArgument('a watch can be iterated only once');
     this.#isTaken = true;
     if (this.#options.initial === true && this.#options.from !== undefined) {
-      throw new QuorateError('INVALID_ARGUMENT', { detail: 'the watch options initial and from cannot be combined' });
+      throw invalidArgument('the watch options initial and from cannot be combined');
     }
     const first = firstOf(this.#options.from);
     if (!this.#ports.onBegin(this)) this.close();

@@ -1,5 +1,5 @@
 /** Parses endpoint lists such as `a:2379,b:2379`, `https://a:2379` and `[::1]:2379`. */
-import { QuorateError } from './quorate-error.js';
+import { invalidArgument, QuorateError } from './quorate-error.js';
 
 const DEFAULT_PORT = 2379;
 const PORT_MAX = 65_535;
@@ -26,13 +26,13 @@ const HOST_AND_PORT = /^(?:(https?):\/\/)?(\[[0-9a-fA-F:.]+\]|[^:/[\]\s]+)(?::(\
  */
 export function parseEndpoints(given: unknown): Endpoints {
   const texts = (Array.isArray(given) ? given : [given]).flatMap((one: unknown) => {
-    if (typeof one !== 'string') throw invalid(`${shown(one)} is not an endpoint: ${EXPECTED}`);
+    if (typeof one !== 'string') throw invalidArgument(`${shown(one)} is not an endpoint: ${EXPECTED}`);
     return one.split(',').map((text) => text.trim());
   });
   const parsed = texts.filter((text) => text !== '').map(parseEndpoint);
-  if (parsed.length === 0) throw invalid(`no endpoint given: ${EXPECTED}`);
+  if (parsed.length === 0) throw invalidArgument(`no endpoint given: ${EXPECTED}`);
   const schemes = new Set(parsed.map(({ isSecure }) => isSecure).filter((isSecure) => isSecure !== undefined));
-  if (schemes.size > 1) throw invalid('http and https endpoints are mixed: either all members use TLS or none does');
+  if (schemes.size > 1) throw invalidArgument('http and https endpoints are mixed: either all members use TLS or none does');
   return { addresses: [...new Set(parsed.map(({ address }) => address))], isSecure: [...schemes][0] };
 }
 
@@ -44,18 +44,14 @@ export function addressOf(text: string): string | undefined {
 
 function parseEndpoint(text: string): { readonly address: string; readonly isSecure: boolean | undefined } {
   const [, scheme, , port = DEFAULT_PORT] = HOST_AND_PORT.exec(text) ?? [];
-  if (!isPort(port)) throw invalid(`port ${port} of ${shown(text)} is out of range: 1 to ${PORT_MAX}`);
+  if (!isPort(port)) throw invalidArgument(`port ${port} of ${shown(text)} is out of range: 1 to ${PORT_MAX}`);
   const address = addressOf(text);
-  if (address === undefined) throw invalid(`${shown(text)} is not an endpoint: ${EXPECTED}`);
+  if (address === undefined) throw invalidArgument(`${shown(text)} is not an endpoint: ${EXPECTED}`);
   return { address, isSecure: scheme === undefined ? undefined : scheme.toLowerCase() === 'https' };
 }
 
 function isPort(port: string | number): boolean {
   return Number(port) >= 1 && Number(port) <= PORT_MAX;
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', { detail });
 }
 
 function shown(value: unknown): string {

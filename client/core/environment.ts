@@ -1,5 +1,5 @@
 /** Reads the endpoints, TLS files and credentials for `connect()` from environment variables. */
-import { QuorateError } from './quorate-error.js';
+import { invalidArgument } from './quorate-error.js';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -16,8 +16,7 @@ interface EnvironmentSettings {
 export function environmentSettings(environment: Environment, read: (path: string) => string): EnvironmentSettings {
   const prefix = ['QUORATE', 'ETCDCTL'].find((name) => isSet(environment[`${name}_ENDPOINTS`]));
   if (prefix === undefined) {
-    const detail = "no endpoint given: pass 'host:port' to connect, or set QUORATE_ENDPOINTS";
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument("no endpoint given: pass 'host:port' to connect, or set QUORATE_ENDPOINTS");
   }
   const valueOf = (name: string): string | undefined => {
     const value = environment[`${prefix}_${name}`];
@@ -34,7 +33,7 @@ export function environmentSettings(environment: Environment, read: (path: strin
   const password = rest.length > 0 ? rest.join(':') : (valueOf('PASSWORD') ?? (file && read(file)));
   if (password === undefined) {
     const detail = `${prefix}_USER is set without a password: set ${prefix}_PASSWORD or ${prefix}_PASSWORD_FILE`;
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument(detail);
   }
   return { endpoints, ...(hasTls && { tls: given }), auth: { user, password } };
 }

@@ -1,5 +1,5 @@
 /** Validates numeric arguments at run time. Each check throws INVALID_ARGUMENT and names the value. */
-import { QuorateError } from './quorate-error.js';
+import { invalidArgument, QuorateError } from './quorate-error.js';
 
 export const UINT32_MAX = 2 ** 32 - 1;
 export const INT32_MIN = -(2 ** 31);
@@ -22,7 +22,8 @@ export function deadlineAfter(now: number, timeout: unknown): number {
   throw invalid('timeout must be a number of milliseconds', timeout);
 }
 
-function invalid(rule: string, value: unknown): QuorateError {
+/** Returns an INVALID_ARGUMENT error that states the broken `rule` and shows the value. */
+export function invalid(rule: string, value: unknown): QuorateError {
   const shown = typeof value === 'string' ? JSON.stringify(value) : String(value);
-  return new QuorateError('INVALID_ARGUMENT', { detail: `${rule}, not ${shown}` });
+  return invalidArgument(`${rule}, not ${shown}`);
 }

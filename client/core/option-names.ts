@@ -1,5 +1,5 @@
 /** Detects unknown options at run time, such as typos. TypeScript only catches them in object literals. */
-import { QuorateError } from './quorate-error.js';
+import { invalidArgument } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
 export type NamesOf<Options> = { readonly [Name in keyof Options]-?: true };
@@ -56,6 +56,6 @@ export function checkOptions(
     const value: unknown = Object.getOwnPropertyDescriptor(given, name)?.value;
     if (value === undefined || value === null || typeof value === 'function') continue;
     const detail = `${method} has no option ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ') || 'none'}`;
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument(detail);
   }
 }

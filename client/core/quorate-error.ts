@@ -1,7 +1,7 @@
-/** Optional properties for the {@link QuorateError} constructor. */
 import { type ErrorCode, errorCodes } from './error-code.js';
 import type { Outcome } from './outcome.js';
 
+/** Optional properties for the {@link QuorateError} constructor. */
 export interface ErrorFacts {
   /** A human-readable description of this failure. It replaces the code's standard text in the message. */
   readonly detail?: string | undefined;
@@ -69,4 +69,13 @@ export class QuorateError extends Error {
 export function isQuorateError(error: unknown, code?: ErrorCode): error is QuorateError {
   if (typeof error !== 'object' || error === null || !(brand in error)) return false;
   return code === undefined || ('code' in error && error.code === code);
+}
+
+export function invalidArgument(detail: string, facts?: ErrorFacts): QuorateError {
+  return new QuorateError('INVALID_ARGUMENT', { ...facts, detail });
+}
+
+/** Returns the message of any thrown value. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
 }

@@ -8,7 +8,7 @@ import { get } from '../api/txn.js';
 import { withLinkedSignal } from '../calls/linked-signal.js';
 import { orAborted } from '../calls/or-aborted.js';
 import { withTimeout } from '../calls/with-timeout.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 import { withRetries } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
@@ -111,7 +111,7 @@ export class ClusterCron implements AsyncDisposable {
     const run = this.#jobs.runOf(context);
     if (run !== undefined) return run;
     const detail = `${slotText(context.date.getTime())} is not a run that the cluster assigned to this instance`;
-    throw new QuorateError('INVALID_ARGUMENT', { detail });
+    throw invalidArgument(detail);
   }
 
   /**
@@ -141,7 +141,7 @@ export class ClusterCron implements AsyncDisposable {
     const waiting = new AbortController();
     try {
       if (!(await this.#isDue(slot, closing)) || slot < this.#slot) return false;
-      if (slot === this.#slot) throw new QuorateError('INVALID_ARGUMENT', { detail: TWO_TASKS });
+      if (slot === this.#slot) throw invalidArgument(TWO_TASKS);
       this.#slot = slot;
       this.#waiting.abort();
       this.#waiting = waiting;
@@ -225,6 +225,6 @@ export class ClusterCron implements AsyncDisposable {
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
   if (slot === undefined)
-    throw new QuorateError('INVALID_ARGUMENT', { detail: `${key} does not end with a scheduled time` });
+    throw invalidArgument(`${key} does not end with a scheduled time`);
   return slot;
 }

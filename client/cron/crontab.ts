@@ -1,5 +1,5 @@
 /** Bridges the differences between node-cron's rules and those of crontab and Kubernetes CronJobs. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 import type { ParseRule } from './rule-parser.js';
 import { type Slots, slotsOf } from './slots.js';
 import type { Spec } from './spec.js';
@@ -14,7 +14,7 @@ const FIELD_MAX = [59, 59, 23, 31, 12, 6];
 export function portableRule(rule: string, parse: ParseRule): string {
   const refusal = refusalOf(rule.trim());
   if (refusal !== undefined) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: `rule ${JSON.stringify(rule)}: ${refusal}` });
+    throw invalidArgument(`rule ${JSON.stringify(rule)}: ${refusal}`);
   }
   try {
     parse(rule);

@@ -1,5 +1,5 @@
 /** Finds the calendar days that match a cron rule. Days are numbered from 0, which is 1 January 1970. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { RuleFields } from './rule-fields.js';
 
 export const DAY_MS = 86_400_000;
@@ -114,7 +114,5 @@ function dayOfWeekTest(value: number | string): Test {
 
 /** Returns the error for day syntax that only a newer node-cron knows. Ignoring the syntax would silently skip runs. */
 function unknownDay(value: string): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', {
-    detail: `the rule has an unsupported day: ${JSON.stringify(value)}`,
-  });
+  return invalidArgument(`the rule has an unsupported day: ${JSON.stringify(value)}`);
 }

@@ -2,7 +2,7 @@
  * Finds the local times that match a cron rule, independent of any time zone. A local time is represented as the epoch
  * milliseconds of the same date and time in UTC.
  */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 import { DAY_MS, Days, type Direction } from './days.js';
 import type { RuleFields } from './rule-fields.js';
 
@@ -22,7 +22,7 @@ export class LocalTimes {
     this.#minutes = inOrder(fields.minute);
     this.#seconds = inOrder(fields.second);
     this.#count = this.#hours.length * this.#minutes.length * this.#seconds.length;
-    if (this.#count === 0) throw new QuorateError('INVALID_ARGUMENT', { detail: 'the rule matches no time of day' });
+    if (this.#count === 0) throw invalidArgument('the rule matches no time of day');
   }
 
   /** Returns the nearest matching local time in the direction, including `local` itself, or undefined if none. */

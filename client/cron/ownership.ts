@@ -1,5 +1,5 @@
 /** Distinguishes the records of a schedule from application keys that share its prefix. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { lastFrom, runFrom, storedSpecFrom } from './records.js';
@@ -21,7 +21,7 @@ export function checkUnoccupied(spec: Entry, last: Entry, triggered: Entry): voi
   const foreign = spec ?? last ?? (triggered && exactSlot(triggered.text()) === undefined ? triggered : undefined);
   if (foreign === undefined) return;
   const detail = `the key ${JSON.stringify(foreign.key)} is not a schedule record: move it, or rename the schedule`;
-  throw new QuorateError('INVALID_ARGUMENT', { detail });
+  throw invalidArgument(detail);
 }
 
 /** The ranges that hold exactly the schedule's records. `entries`: all keys under its prefix, in order. */

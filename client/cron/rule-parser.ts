@@ -1,5 +1,5 @@
 /** Parses cron rules with `node-cron`, an optional peer dependency that is loaded on first use. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, messageOf, QuorateError } from '../core/quorate-error.js';
 import type { RuleFields } from './slots.js';
 
 /** Parses a cron rule. Throws INVALID_ARGUMENT with node-cron's message if the rule is invalid. */
@@ -18,8 +18,7 @@ export async function loadParser(): Promise<ParseRule> {
     try {
       return parse(rule);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      throw new QuorateError('INVALID_ARGUMENT', { detail: `rule ${JSON.stringify(rule)}: ${reason}`, cause: error });
+      throw invalidArgument(`rule ${JSON.stringify(rule)}: ${messageOf(error)}`, { cause: error });
     }
   };
 }
@@ -52,6 +51,5 @@ function isMissing(error: unknown): boolean {
 
 /** Returns the message for a failed import. On load, node-cron locates its files, which fails in a CommonJS bundle. */
 function notLoaded(error: unknown): string {
-  const reason = error instanceof Error ? error.message : String(error);
-  return `node-cron failed to load (${reason}): exclude it from your bundle, for example with esbuild --external:node-cron`;
+  return `node-cron failed to load (${messageOf(error)}): exclude it from your bundle, for example with esbuild --external:node-cron`;
 }

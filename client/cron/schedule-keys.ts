@@ -7,7 +7,7 @@
  *   live/SLOT     exists while the slot is claimed, attached to the lease of the claiming instance
  *   runs/SLOT     the run record
  */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 
 export const ROOT = 'cron/';
 /** The exclusive end of the key range that holds all schedules. */
@@ -59,8 +59,7 @@ export class ScheduleKeys {
 export function checkName(name: unknown): asserts name is string {
   if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= NAME_BYTES_MAX) return;
   const actual = typeof name === 'string' ? `${Buffer.byteLength(name)} bytes` : String(name);
-  const detail = `a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${actual}`;
-  throw new QuorateError('INVALID_ARGUMENT', { detail });
+  throw invalidArgument(`a schedule needs a name of 1 to ${NAME_BYTES_MAX} bytes, not ${actual}`);
 }
 
 /** Returns the name of the schedule whose prefix contains `key`, or undefined if there is none. */

@@ -4,7 +4,7 @@ import type { CallOptions } from '../calls/caller.js';
 import { withTimeout } from '../calls/with-timeout.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { unknownOptionsWarning } from '../core/option-names.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { RangeResult } from '../wire/kv-responses.js';
 import { scheduleStateOf, newestRuns } from './schedule-state.js';
 import { ClusterCron } from './cluster-cron.js';
@@ -151,7 +151,7 @@ export class Schedules {
   async start(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
     checkName(name);
     const given = specFrom(options);
-    if (typeof job !== 'function') throw new QuorateError('INVALID_ARGUMENT', { detail: 'a schedule needs a job' });
+    if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
     this.#warn(name, timezoneWarning(spec.timezone));
@@ -187,8 +187,7 @@ export class Schedules {
       });
     }
     if (this.#open.has(name)) {
-      const detail = `this client runs the schedule ${JSON.stringify(name)} already: close that one first`;
-      throw new QuorateError('INVALID_ARGUMENT', { detail });
+      throw invalidArgument(`this client runs the schedule ${JSON.stringify(name)} already: close that one first`);
     }
     const item = make(() => {
       if (this.#open.get(name) === item) this.#open.delete(name);

@@ -1,7 +1,7 @@
 /** Validates the options of a schedule and fills in their defaults. */
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { checkTimezone } from './slots.js';
 
 /** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
@@ -106,5 +106,5 @@ export function overlapFrom(overlap: unknown): Spec['overlap'] {
 }
 
 function invalid(rule: string, value: unknown): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', { detail: `${rule}, not ${JSON.stringify(value) ?? String(value)}` });
+  return invalidArgument(`${rule}, not ${JSON.stringify(value) ?? String(value)}`);
 }

@@ -1,5 +1,5 @@
 /** Defines and validates the claim that a lock holder presents to an external resource. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 
 /** The part of a grant that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
 export interface FencingGrant {
@@ -26,15 +26,13 @@ const NAME_BYTES_MAX = 255;
 export function assertClaim({ name, grant }: Claim): void {
   const bytes = Buffer.from(name);
   if (bytes.length === 0 || bytes.length > NAME_BYTES_MAX) {
-    throw new QuorateError('INVALID_ARGUMENT', {
-      detail: `the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes`,
-    });
+    throw invalidArgument(`the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes`);
   }
   if (name.includes('\0') || bytes.toString() !== name) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: 'the name of a fence must be valid Unicode without NUL' });
+    throw invalidArgument('the name of a fence must be valid Unicode without NUL');
   }
   if (!Number.isSafeInteger(grant.token) || grant.token <= 0) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: 'a fencing token must be a positive integer' });
+    throw invalidArgument('a fencing token must be a positive integer');
   }
 }
 

@@ -1,6 +1,6 @@
 /** Sends and checks fencing tokens over HTTP, in the header `Fencing-Token: NAME;TOKEN`. */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
 import { assertClaim, type Claim } from './claim.js';
 
 const HEADER = 'Fencing-Token';
@@ -30,7 +30,7 @@ export function claimOf(headers: IncomingHttpHeaders, name: string): Claim {
   // The sender has checked that it holds the grant. The receiving service can only compare tokens.
   const claim: Claim = { name, grant: { token: Number(digits), assertHeld: () => undefined } };
   if (decoded(encoded) !== name) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: `the request needs ${HEADER}: NAME;TOKEN for ${name}` });
+    throw invalidArgument(`the request needs ${HEADER}: NAME;TOKEN for ${name}`);
   }
   assertClaim(claim);
   return claim;
@@ -94,7 +94,7 @@ export function fenceRequests(
 export function requestClaim(request: IncomingMessage): Claim {
   const claim = claims.get(request);
   if (claim === undefined) {
-    throw new QuorateError('INVALID_ARGUMENT', { detail: 'the request has not passed fenceRequests()' });
+    throw invalidArgument('the request has not passed fenceRequests()');
   }
   return claim;
 }

@@ -1,5 +1,5 @@
 /** Wraps the connection that the callback of `fenced` receives, to confine it to the fenced transaction. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 
 const senders: ReadonlySet<string | symbol> = new Set(['query', 'execute', 'prepare']);
 const boundaries: ReadonlySet<string | symbol> = new Set(['beginTransaction', 'commit', 'rollback']);
@@ -25,7 +25,7 @@ export async function lend<Connection extends object, Result>(
       });
     }
     if (!boundaries.has(property) && !(senders.has(property) && boundary.test(textOf(statement)))) return undefined;
-    return invalid('fenced() begins and ends the transaction: use savepoints inside it');
+    return invalidArgument('fenced() begins and ends the transaction: use savepoints inside it');
   };
   const guarded = <Target extends object>(sender: Target): Target =>
     new Proxy(sender, {
@@ -34,7 +34,7 @@ export async function lend<Connection extends object, Result>(
         if (typeof value !== 'function' || property === 'constructor') return value;
         return (...args: readonly unknown[]): unknown => {
           // Throw synchronously, because callers do not await `release` and would miss a rejection.
-          if (property === 'release') throw invalid('fenced() returns the connection to the pool: do not release it');
+          if (property === 'release') throw invalidArgument('fenced() returns the connection to the pool: do not release it');
           const error = refusal(property, args[0]);
           if (error !== undefined) return Promise.reject(error);
           const answer: unknown = Reflect.apply(value, target, args);
@@ -49,10 +49,6 @@ export async function lend<Connection extends object, Result>(
   } finally {
     isOver = true;
   }
-}
-
-function invalid(detail: string): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', { detail });
 }
 
 /** Returns the SQL of a statement: a string, the `text` of a `pg` query, or the `sql` of a `mysql2` query. */

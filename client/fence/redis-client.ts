@@ -1,5 +1,5 @@
 /** Adapts the `ioredis` and `redis` clients, which are typed structurally and never imported. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 
 /** A client or cluster of `ioredis` (`call`), or a client or pool of `redis` (`sendCommand`). */
 export type RedisClient =
@@ -30,7 +30,7 @@ export async function evaluate(
   if ('call' in redis) {
     if (words.length > CALL_WORDS_MAX) {
       const detail = `fenced commands may have at most ${CALL_WORDS_MAX} arguments in total, but these have ${words.length}`;
-      throw new QuorateError('INVALID_ARGUMENT', { detail: `${detail}: use several calls` });
+      throw invalidArgument(`${detail}: use several calls`);
     }
     // Lower case, because ioredis before 5.9 finds a command's keys only by the lower-case name.
     return redis.call('eval', ...words);

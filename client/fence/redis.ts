@@ -1,5 +1,5 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
-import { type ErrorFacts, isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { type ErrorFacts, invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff } from './claim.js';
 import { evaluate, type RedisClient, type RedisCluster, type RedisSentinel } from './redis-client.js';
 
@@ -72,32 +72,28 @@ export async function fencedRedis(
   // Some clients are configured to return integers as strings.
   if (Number(verdict) === 1) return replies;
   if (Number(verdict) === 0) throw fencedOff(claim);
-  throw invalid(`${String(replies[0])} has several keys, and this client puts its prefix before the first one only`);
+  throw invalidArgument(`${String(replies[0])} has several keys, and this client puts its prefix before the first one only`);
 }
 
 function assertCommand([command, , ...{ length }]: RedisCommand): void {
   if (length <= COMMAND_ARGUMENTS_MAX) return;
   const limit = `at most ${COMMAND_ARGUMENTS_MAX} arguments after its key`;
-  throw invalid(`a fenced command has ${limit}, and this ${command} has ${length}: use several commands`);
+  throw invalidArgument(`a fenced command has ${limit}, and this ${command} has ${length}: use several commands`);
 }
 
 /** Converts an argument to a string or Buffer. JavaScript callers also pass numbers, which only `ioredis` accepts. */
 function argumentOf(command: string, word: unknown): string | Buffer {
   if (typeof word === 'string' || Buffer.isBuffer(word)) return word;
   if (typeof word === 'number' || typeof word === 'bigint') return String(word);
-  throw invalid(`${command} takes strings, buffers and numbers, but was given ${word === null ? 'null' : typeof word}`);
+  throw invalidArgument(`${command} takes strings, buffers and numbers, but was given ${word === null ? 'null' : typeof word}`);
 }
 
 function failed(cause: unknown): never {
   if (isQuorateError(cause)) throw cause;
-  const detail = cause instanceof Error ? cause.message : String(cause);
+  const detail = messageOf(cause);
   // Redis Cluster returns CROSSSLOT before it runs the script, so nothing was written.
   if (!detail.startsWith('CROSSSLOT')) throw unknown(detail, { cause });
-  throw invalid('on a Redis Cluster the fence and all keys need one hash tag, as in {order-17}', { cause });
-}
-
-function invalid(detail: string, facts?: ErrorFacts): QuorateError {
-  return new QuorateError('INVALID_ARGUMENT', { ...facts, detail });
+  throw invalidArgument('on a Redis Cluster the fence and all keys need one hash tag, as in {order-17}', { cause });
 }
 
 function unknown(detail: string, facts?: ErrorFacts): QuorateError {

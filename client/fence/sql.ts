@@ -1,5 +1,5 @@
 /** Fenced SQL transactions. Each stores its token before it reads, so no older holder can change what it has read. */
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff } from './claim.js';
 import { lend } from './lent-connection.js';
 import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.js';
@@ -76,7 +76,7 @@ function assertPool(pool: SqlPool): void {
   const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool;
   const takesCallbacks = 'getConnection' in pool && 'promise' in pool;
   if (!isConnection && !takesCallbacks) return;
-  throw new QuorateError('INVALID_ARGUMENT', { detail: 'a fence needs a pool of pg or of mysql2/promise' });
+  throw invalidArgument('a fence needs a pool of pg or of mysql2/promise');
 }
 
 async function run<Result>(transaction: SqlTransaction, claim: Claim, body: () => Promise<Result>): Promise<Result> {
@@ -165,8 +165,4 @@ function sqlStateOf(error: unknown): string {
   if (typeof error !== 'object' || error === null) return '';
   const state = 'sqlState' in error ? error.sqlState : 'code' in error ? error.code : undefined;
   return typeof state === 'string' ? state : '';
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

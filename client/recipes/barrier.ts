@@ -8,7 +8,7 @@ import type { CallOptions } from '../calls/caller.js';
 import type { Revision } from '../core/ids.js';
 import { checkInteger, deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
@@ -228,8 +228,7 @@ export class Barrier {
 /** Throws if the `ready` key belongs to the application. The barrier's own marker is empty. */
 function checkMarker(ready: KeyValue | null | undefined): void {
   if (!ready || ready.value.length === 0) return;
-  const detail = `the key ${JSON.stringify(ready.key)} is not a barrier record: move it, or rename the barrier`;
-  throw new QuorateError('INVALID_ARGUMENT', { detail });
+  throw invalidArgument(`the key ${JSON.stringify(ready.key)} is not a barrier record: move it, or rename the barrier`);
 }
 
 function full(): QuorateError {

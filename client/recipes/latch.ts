@@ -4,7 +4,7 @@ import type { CallOptions } from '../calls/caller.js';
 import { revision } from '../core/ids.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { type Send, type RetryPorts, withRetries } from '../grant/retry.js';
 import { type RangeWait, untilRange } from '../grant/until-range.js';
@@ -36,8 +36,7 @@ export class Latch {
   constructor(ports: LatchPorts, name: string, ids: readonly string[]) {
     const distinct = [...new Set(ids)].sort();
     if (distinct.length === 0 || distinct.length > PARTICIPANTS_MAX) {
-      const detail = `a latch needs 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`;
-      throw new QuorateError('INVALID_ARGUMENT', { detail });
+      throw invalidArgument(`a latch needs 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`);
     }
     this.#ports = ports;
     this.#root = `latch/${name}`;
@@ -53,7 +52,7 @@ export class Latch {
     checkOptions('latch.countDown', options, CALL_OPTIONS);
     const { timeout = Infinity, signal } = options;
     if (!this.#ids.includes(id)) {
-      throw new QuorateError('INVALID_ARGUMENT', { detail: `${id} is not a participant of the latch` });
+      throw invalidArgument(`${id} is not a participant of the latch`);
     }
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     await this.#setUp(deadlineAt, signal);
@@ -120,7 +119,7 @@ export class Latch {
       if (root?.text() === list) return;
       if (root !== null && !isParticipantList(root.text())) throw occupied(root);
       if (root !== null)
-        throw new QuorateError('INVALID_ARGUMENT', { detail: 'the latch exists with different participants' });
+        throw invalidArgument('the latch exists with different participants');
       const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
       seen = (await this.#withRetries(deadlineAt, signal, (options) => read.commit(options))).results;
       // An empty key is a marker that an earlier latch left behind.
@@ -149,5 +148,5 @@ function isParticipantList(text: string): boolean {
 
 function occupied({ key }: KeyValue): QuorateError {
   const detail = `the key ${JSON.stringify(key)} is not a record of this latch: move it, or rename the latch`;
-  return new QuorateError('INVALID_ARGUMENT', { detail });
+  return invalidArgument(detail);
 }

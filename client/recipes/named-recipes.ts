@@ -1,7 +1,7 @@
 /** Creates the locks, semaphores and elections of a client, and drains them when it closes. */
 import { type ObserveOptions, ObserveStream } from '../calls/stream/observe-stream.js';
 import { withTimeout } from '../calls/with-timeout.js';
-import { QuorateError } from '../core/quorate-error.js';
+import { invalidArgument } from '../core/quorate-error.js';
 import type { Namespace } from '../wire/key-range.js';
 import type { GrantPorts } from '../grant/acquire.js';
 import { Election } from './election.js';
@@ -25,7 +25,7 @@ export class NamedRecipes {
   constructor({ namespace = NOTHING, observe, ...ports }: NamedRecipesParts) {
     const nameOf = (kind: GrantKind, name: string): Buffer => {
       if (typeof name !== 'string' || name === '') {
-        throw new QuorateError('INVALID_ARGUMENT', { detail: `a ${kind} needs a name` });
+        throw invalidArgument(`a ${kind} needs a name`);
       }
       return Buffer.concat([namespace, Buffer.from(`${kind}/${name}`)]);
     };

@@ -1,4 +1,5 @@
 /** Adapts the generated protobuf code to the hand-written reader and writer. */
+import { messageOf } from '../core/quorate-error.js';
 import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
 
@@ -19,6 +20,6 @@ export function decoded<Message>(type: { decode(bytes: Uint8Array): Message }, b
   try {
     return type.decode(bytes);
   } catch (error) {
-    throw new MalformedMessage(error instanceof Error ? error.message : String(error));
+    throw new MalformedMessage(messageOf(error));
   }
 }
