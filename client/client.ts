@@ -24,7 +24,7 @@ import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
 import { Kv } from './api/kv.js';
 import { Leases } from './api/lease.js';
 import type { LeaseEvent } from './api/lease-event.js';
-import { pause } from './api/pause.js';
+import { pause } from './calls/waiting.js';
 import type { Requests } from './api/requests.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';

@@ -4,31 +4,29 @@ import { hostname } from 'node:os';
 import { Admin, type AdminClient } from './admin/admin.js';
 import { Client } from './client.js';
 import {
-  type AdminOptions,
   ADMIN_OPTIONS,
+  type AdminOptions,
   AUTH_OPTIONS,
   checkTypes,
   CONNECT_OPTIONS,
   type ConnectOptions,
   proxyOf,
   tlsOf,
+  tlsWarnings,
 } from './api/connect-options.js';
 import { leaseWarning } from './api/lease-event.js';
-import { pause } from './api/pause.js';
 import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
-import { tlsWarnings } from './api/tls-warnings.js';
 import { TracedCaller, traceHistory, traceLease, traceRetry } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
 import type { Caller, CallerEvent, CallerStats, CallOptions } from './calls/caller.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
 import { LeaseKeeper } from './calls/stream/lease-keeper.js';
-import { OpenStreams } from './calls/stream/open-streams.js';
-import { canceled, orAborted } from './calls/or-aborted.js';
+import { OpenStreams } from './calls/stream/member-stream.js';
 import { SessionCaller } from './calls/session/session-caller.js';
 import { type Tokens, UnaryCaller } from './calls/unary-caller.js';
 import { WatchStream } from './calls/stream/watch-stream.js';
-import { withTimeout } from './calls/with-timeout.js';
+import { canceled, orAborted, pause, withTimeout } from './calls/waiting.js';
 import { backoffMs } from './core/backoff.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { environmentSettings } from './core/environment.js';
@@ -39,10 +37,9 @@ import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
 import { checkOptions, unknownOptionsWarning } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
-import { randomId } from './grant/random-id.js';
 import { type Clock, systemClock } from './lib/clock.js';
 import { createWarningLogger, type Logger, silentLogger } from './lib/logger.js';
-import { type Random, systemRandom } from './lib/random.js';
+import { type Random, randomId, systemRandom } from './lib/random.js';
 import { decodeSavedSecret } from './lib/saved-text.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
@@ -135,8 +132,7 @@ export function createAdmin(
 /** Rejects unusable certificates and keys. A missing file is accepted, because it may appear before the timeout. */
 async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {
-    if (error instanceof TlsMaterialError)
-      throw invalidArgument(error.message, { cause: error });
+    if (error instanceof TlsMaterialError) throw invalidArgument(error.message, { cause: error });
   });
 }
 
@@ -188,7 +184,7 @@ function checkedBasis(target: unknown, options: ConnectOptions): Basis {
   } catch (error) {
     if (isQuorateError(error)) throw error;
     const detail = `an option of connect is invalid: ${String(error)}`;
-    throw new QuorateError('INVALID_ARGUMENT', { detail, cause: error });
+    throw invalidArgument(detail, { cause: error });
   }
 }
 

@@ -1,5 +1,5 @@
 /** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
-import { nextWords } from './arguments/complete.js';
+import { type Candidate, nextWords } from './arguments/complete.js';
 import { optionsFor, readCommandLine } from './arguments/command-line.js';
 import { ParsedOptions } from './core/options.js';
 import type { Host } from './core/host.js';
@@ -8,11 +8,6 @@ import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js'
 import { settingsFrom } from './settings/settings.js';
 import { globalOptions } from './spec/global-options.js';
 import type { CommandSpec } from './spec/spec.js';
-
-interface Offer {
-  readonly word: string;
-  readonly meaning: string;
-}
 
 const NAMES_MS = 300;
 const NAMES_MAX = 1_000;
@@ -36,7 +31,7 @@ async function liveNames(
   what: string,
   words: readonly string[],
   typed: string,
-): Promise<readonly Offer[]> {
+): Promise<readonly Candidate[]> {
   const { environment } = host;
   const contexts = await readContexts(contextsFile(environment));
   if (what === 'CONTEXT') {

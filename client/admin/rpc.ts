@@ -1,10 +1,8 @@
 /** The call layer of the admin API. It opens no session, so it also reaches members that have no leader. */
-import { pause } from '../api/pause.js';
 import { callError, faultOf } from '../calls/call-faults.js';
 import type { CallOptions } from '../calls/caller.js';
-import { withLinkedSignal } from '../calls/linked-signal.js';
 import type { Tokens } from '../calls/unary-caller.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { addressOf } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import type { MemberRotation } from '../core/member-rotation.js';

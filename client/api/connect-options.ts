@@ -1,6 +1,6 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
 import type { Credentials } from '../calls/authenticator.js';
-import type { NamesOf } from '../core/option-names.js';
+import { type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -93,4 +93,36 @@ export function tlsOf(tls: TlsOptions | boolean | undefined): TlsOptions | undef
 export function proxyOf(proxy: string | undefined): string | undefined {
   if (proxy === undefined || (URL.canParse(proxy) && new URL(proxy).protocol === 'http:')) return proxy;
   throw invalidArgument("proxy must be a URL such as 'http://proxy:3128'");
+}
+
+const TLS_OPTIONS: NamesOf<TlsOptions> = {
+  ca: true,
+  cert: true,
+  key: true,
+  caFile: true,
+  certFile: true,
+  keyFile: true,
+  serverName: true,
+};
+
+/**
+ * Returns a warning or undefined per check of `tls`. Likely mistakes only cause warnings, so that existing programs
+ * keep running. `isSecure`: the endpoints use https; undefined if they have no scheme.
+ */
+export function tlsWarnings(
+  tls: TlsOptions | boolean | undefined,
+  isSecure: boolean | undefined,
+): readonly (string | undefined)[] {
+  if (tls === undefined) return [];
+  if (tls === false) {
+    return [isSecure === true ? 'the endpoints use https, but tls is false: all traffic is unencrypted' : undefined];
+  }
+  const { cert, certFile, key, keyFile }: TlsOptions = tls === true ? {} : tls;
+  return [
+    isSecure === false ? 'the endpoints use http, but tls is set: the client connects with TLS only' : undefined,
+    unknownOptionsWarning('tls', tls, TLS_OPTIONS),
+    ((certFile ?? cert) === undefined) === ((keyFile ?? key) === undefined)
+      ? undefined
+      : 'tls needs both the client certificate and its key: with only one, no certificate is presented',
+  ];
 }

@@ -12,7 +12,7 @@ import {
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { pause, withTimeout } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
 import { type Logger, warnOnce } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
@@ -22,7 +22,6 @@ import type { KeyValue } from '../wire/key-value.js';
 import type { CompactResult, DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
 import type { Sort } from '../wire/kv-requests.js';
 import type { Consistency, Request } from '../wire/request.js';
-import { pause } from './pause.js';
 import { checkKey, type Requests } from './requests.js';
 import { CallContext } from './call-context.js';
 import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from './txn.js';

@@ -58,7 +58,8 @@ export class Requests {
   /** Validates the range of a watch. An empty range is valid for a read, but a watch on it would wait forever. */
   checkWatched(range: KeyRange): void {
     checkRange(range);
-    if (isEmptyRange(this.namespace, range)) throw invalidArgument('the range is empty: end must be greater than start');
+    if (isEmptyRange(this.namespace, range))
+      throw invalidArgument('the range is empty: end must be greater than start');
   }
 
   get(key: Bytes, consistency: Consistency): Request<KeyValue | null> {
@@ -227,7 +228,8 @@ function checkSort(sort: RangeFields['sort']): void {
 }
 
 function checkOneOf(name: string, value: string | undefined, known: readonly string[]): void {
-  if (value !== undefined && !known.includes(value)) throw invalidArgument(`${name} must be one of ${known.join(', ')}`);
+  if (value !== undefined && !known.includes(value))
+    throw invalidArgument(`${name} must be one of ${known.join(', ')}`);
 }
 
 function checkCount(name: string, value: number | undefined): void {

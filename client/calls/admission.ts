@@ -1,6 +1,6 @@
 /** Checks that can reject a call before anything is sent. */
 import { QuorateError } from '../core/quorate-error.js';
-import { canceled } from './or-aborted.js';
+import { canceled } from './waiting.js';
 
 /** The maximum number of pending calls per client. */
 const WAITING_MAX = 65_536;

@@ -3,7 +3,7 @@ import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { CallOptions } from './caller.js';
-import { withTimeout } from './with-timeout.js';
+import { withTimeout } from './waiting.js';
 
 export class KeyedQueue {
   readonly #clock: Clock;

@@ -23,7 +23,7 @@ import { Deadlines } from './deadlines.js';
 import type { History } from './history.js';
 import { PendingCall } from './pending-call.js';
 import { PendingWrites } from './pending-writes.js';
-import { withTimeout } from './with-timeout.js';
+import { withTimeout } from './waiting.js';
 
 /** The gRPC method for each request kind, or undefined if the request needs a session. */
 const methods: Readonly<Record<RequestKind, string | undefined>> = {

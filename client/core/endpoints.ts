@@ -1,5 +1,5 @@
 /** Parses endpoint lists such as `a:2379,b:2379`, `https://a:2379` and `[::1]:2379`. */
-import { invalidArgument, QuorateError } from './quorate-error.js';
+import { invalidArgument } from './quorate-error.js';
 
 const DEFAULT_PORT = 2379;
 const PORT_MAX = 65_535;
@@ -32,7 +32,8 @@ export function parseEndpoints(given: unknown): Endpoints {
   const parsed = texts.filter((text) => text !== '').map(parseEndpoint);
   if (parsed.length === 0) throw invalidArgument(`no endpoint given: ${EXPECTED}`);
   const schemes = new Set(parsed.map(({ isSecure }) => isSecure).filter((isSecure) => isSecure !== undefined));
-  if (schemes.size > 1) throw invalidArgument('http and https endpoints are mixed: either all members use TLS or none does');
+  if (schemes.size > 1)
+    throw invalidArgument('http and https endpoints are mixed: either all members use TLS or none does');
   return { addresses: [...new Set(parsed.map(({ address }) => address))], isSecure: [...schemes][0] };
 }
 

@@ -79,3 +79,22 @@ export function invalidArgument(detail: string, facts?: ErrorFacts): QuorateErro
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Error codes of a temporary outage, as opposed to a rejected request. Callers without a deadline keep retrying. */
+const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
+  'DEADLINE_EXCEEDED',
+  'UNAVAILABLE',
+  'SESSION_EXPIRED',
+  'OUTCOME_UNKNOWN',
+  'NO_LEADER',
+  'LEADER_CHANGED',
+  'PROPOSAL_DROPPED',
+  'STOPPED',
+  'NOT_ON_LEARNER',
+  'TIMEOUT',
+  'TOO_MANY_REQUESTS',
+]);
+
+export function isUnavailable(error: unknown): error is QuorateError {
+  return isQuorateError(error) && UNAVAILABLE_CODES.has(error.code);
+}

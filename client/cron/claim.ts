@@ -5,8 +5,8 @@
  */
 import { cmp, type Condition, del, get, type Op, put } from '../api/txn.js';
 import type { LeaseLike } from '../api/lease-like.js';
-import { randomId } from '../grant/random-id.js';
 import { withRetries } from '../grant/retry.js';
+import { type Random, randomId } from '../lib/random.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
@@ -138,4 +138,15 @@ export class Claim {
     );
     return { ok, found: ok ? null : (results[0] ?? null) };
   }
+}
+
+const OTHERS_AFTER_MS = 300;
+const OTHERS_WITHIN_MS = 500;
+
+/**
+ * Returns the claim delay for an instance that did not run the previous slot; the instance that did claims at once. The
+ * delay keeps hundreds of instances from competing for each slot. If that instance is gone, the run is this late.
+ */
+export function claimDelayMs(random: Random): number {
+  return OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);
 }

@@ -3,11 +3,8 @@
  * the cluster. The keys are the same as for `client.cron`, so a schedule can move between the two APIs.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { pause } from '../api/pause.js';
 import { get } from '../api/txn.js';
-import { withLinkedSignal } from '../calls/linked-signal.js';
-import { orAborted } from '../calls/or-aborted.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { orAborted, pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import { withRetries } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
@@ -22,7 +19,7 @@ import { ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { StartedJobs, type TaskContext } from './started-jobs.js';
 import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
-import { claimDelayMs } from './claim-delay.js';
+import { claimDelayMs } from './claim.js';
 
 /** The hooks that `node-cron` calls before and after each run. */
 export interface RunCoordinator {
@@ -224,7 +221,6 @@ export class ClusterCron implements AsyncDisposable {
 /** Parses the slot at the end of a `node-cron` key by its length, because both name and slot may contain colons. */
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
-  if (slot === undefined)
-    throw invalidArgument(`${key} does not end with a scheduled time`);
+  if (slot === undefined) throw invalidArgument(`${key} does not end with a scheduled time`);
   return slot;
 }

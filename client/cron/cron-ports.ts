@@ -4,7 +4,7 @@ import type { Leases } from '../api/lease.js';
 import type { Txn } from '../api/txn.js';
 import type { Mutex } from '../recipes/mutex.js';
 import type { SharedLeasePorts } from '../grant/under-lease.js';
-import type { RangeWait } from '../grant/until-range.js';
+import type { RangeWait } from '../grant/range-mirror.js';
 import type { Logger } from '../lib/logger.js';
 
 export interface CronPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {

@@ -1,6 +1,5 @@
 /** Finds the calendar days that match a cron rule. Days are numbered from 0, which is 1 January 1970. */
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import type { RuleFields } from './rule-fields.js';
 
 export const DAY_MS = 86_400_000;
 
@@ -115,4 +114,18 @@ function dayOfWeekTest(value: number | string): Test {
 /** Returns the error for day syntax that only a newer node-cron knows. Ignoring the syntax would silently skip runs. */
 function unknownDay(value: string): QuorateError {
   return invalidArgument(`the rule has an unsupported day: ${JSON.stringify(value)}`);
+}
+
+/** The expanded fields of a cron rule, as `parse` of node-cron 4.6 returns them. */
+export interface RuleFields {
+  readonly second: readonly number[];
+  readonly minute: readonly number[];
+  readonly hour: readonly number[];
+  /** Dates, or expressions such as `'L'`, `'L-3'`, `'15W'` and `'LW'`. */
+  readonly dayOfMonth: readonly (number | string)[];
+  readonly month: readonly number[];
+  /** Weekdays with 0 for Sunday, or expressions such as `'1#2'` and `'5L'`. */
+  readonly dayOfWeek: readonly (number | string)[];
+  /** If true, a day needs to match only one of the two day fields. Quorate sets this; node-cron does not. */
+  readonly isEitherDay?: boolean;
 }

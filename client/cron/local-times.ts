@@ -3,8 +3,7 @@
  * milliseconds of the same date and time in UTC.
  */
 import { invalidArgument } from '../core/quorate-error.js';
-import { DAY_MS, Days, type Direction } from './days.js';
-import type { RuleFields } from './rule-fields.js';
+import { DAY_MS, Days, type Direction, type RuleFields } from './days.js';
 
 export const SECOND_MS = 1_000;
 

@@ -1,16 +1,18 @@
 /** Executes a claim: takes it, runs the job for each of its slots, and records the results. */
-import { canceled } from '../calls/or-aborted.js';
+import { canceled } from '../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
 import { underLease, underSharedLease } from '../grant/under-lease.js';
+import type { Timer } from '../lib/clock.js';
+import { onAbort } from '../lib/on-abort.js';
+import type { CronPorts } from './cron-ports.js';
 import type { Attempt } from './schedule-state.js';
 import { Claim, type ClaimParts, type RunEnd } from './claim.js';
 import { acquireRunLock } from './run-lock.js';
 import { type CronJob, CronRun } from './run.js';
 import { slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
-import { withGrace } from './with-grace.js';
 
 export interface RunParts extends ClaimParts {
   readonly name: string;
@@ -121,4 +123,26 @@ function warn({ ports, name }: RunParts, { slot }: Attempt, what: string, error:
 function firstLine(error: unknown): string {
   const [line = ''] = String(error).split('\n', 1);
   return line.slice(0, ERROR_LENGTH_MAX);
+}
+
+/**
+ * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or from now if `closing` already has. This
+ * grace period is needed because aborting at once would lose claimed slots.
+ */
+async function withGrace<Result>(
+  { clock, timeoutMs }: CronPorts,
+  closing: AbortSignal,
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const over = new AbortController();
+  let timer: Timer | undefined;
+  const forget = onAbort(closing, () => {
+    timer = clock.setTimer(() => over.abort(closing.reason), timeoutMs);
+  });
+  try {
+    return await work(over.signal);
+  } finally {
+    forget();
+    timer?.cancel();
+  }
 }

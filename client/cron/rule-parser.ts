@@ -1,6 +1,6 @@
 /** Parses cron rules with `node-cron`, an optional peer dependency that is loaded on first use. */
 import { invalidArgument, messageOf, QuorateError } from '../core/quorate-error.js';
-import type { RuleFields } from './slots.js';
+import type { RuleFields } from './days.js';
 
 /** Parses a cron rule. Throws INVALID_ARGUMENT with node-cron's message if the rule is invalid. */
 export type ParseRule = (rule: string) => RuleFields;

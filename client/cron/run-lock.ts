@@ -1,11 +1,11 @@
 /** Acquires the lock that a cron run needs, waiting for the previous run as the `overlap` option requires. */
 import { get } from '../api/txn.js';
-import { withLinkedSignal } from '../calls/linked-signal.js';
+import { withLinkedSignal } from '../calls/waiting.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
 import { withRetries } from '../grant/retry.js';
-import { untilRange } from '../grant/until-range.js';
+import { untilRange } from '../grant/range-mirror.js';
 import type { CronPorts } from './cron-ports.js';
 import { lastFrom, runFrom } from './records.js';
 import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';

@@ -1,16 +1,15 @@
 /** The scheduler loop of one instance: watches a schedule's keys, sleeps until a slot is due, and claims it. */
 import { cmp, type Condition } from '../api/txn.js';
-import { pause } from '../api/pause.js';
 import { CallContext } from '../api/call-context.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { pause, withTimeout } from '../calls/waiting.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError } from '../core/quorate-error.js';
-import { randomId } from '../grant/random-id.js';
+import { randomId } from '../lib/random.js';
 import { RangeMirror } from '../grant/range-mirror.js';
 import { createDeferred } from '../lib/deferred.js';
 import { type Attempt, scheduleStateOf, type CurrentSpec } from './schedule-state.js';
 import { Calendar } from './calendar.js';
-import { Claim, type ClaimParts } from './claim.js';
+import { Claim, claimDelayMs, type ClaimParts } from './claim.js';
 import type { CronPorts } from './cron-ports.js';
 import { ruleSlots } from './crontab.js';
 import { ChangeSignal } from './change-signal.js';
@@ -23,7 +22,6 @@ import type { CronJob } from './run.js';
 import { ScheduleKeys } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 import { TrustedTime } from './trusted-time.js';
-import { claimDelayMs } from './claim-delay.js';
 
 export interface ScheduleParts {
   readonly ports: CronPorts;

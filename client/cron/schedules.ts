@@ -1,7 +1,7 @@
 /** The schedule API, `client.schedules`. */
 import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/waiting.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { unknownOptionsWarning } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';

@@ -6,13 +6,9 @@
  * - A rule with fixed hours is due exactly once per matching local time: at the first occurrence of a repeated time,
  *   and directly after the jump for a skipped time.
  */
-import type { Direction } from './days.js';
+import type { Direction, RuleFields } from './days.js';
 import { LocalTimes, SECOND_MS } from './local-times.js';
-import type { RuleFields } from './rule-fields.js';
 import { checkTimezone, WINDOW_MS, type Zone, zoneOf } from './zone.js';
-
-export type { RuleFields } from './rule-fields.js';
-export { checkTimezone } from './zone.js';
 
 /** The scheduled times of a rule, as epoch milliseconds in whole seconds, through the year 9999. */
 export interface Slots {

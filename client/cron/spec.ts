@@ -2,7 +2,7 @@
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import { checkTimezone } from './slots.js';
+import { checkTimezone } from './zone.js';
 
 /** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
 export interface CronOptions {

@@ -34,7 +34,8 @@ export async function lend<Connection extends object, Result>(
         if (typeof value !== 'function' || property === 'constructor') return value;
         return (...args: readonly unknown[]): unknown => {
           // Throw synchronously, because callers do not await `release` and would miss a rejection.
-          if (property === 'release') throw invalidArgument('fenced() returns the connection to the pool: do not release it');
+          if (property === 'release')
+            throw invalidArgument('fenced() returns the connection to the pool: do not release it');
           const error = refusal(property, args[0]);
           if (error !== undefined) return Promise.reject(error);
           const answer: unknown = Reflect.apply(value, target, args);

@@ -72,7 +72,9 @@ export async function fencedRedis(
   // Some clients are configured to return integers as strings.
   if (Number(verdict) === 1) return replies;
   if (Number(verdict) === 0) throw fencedOff(claim);
-  throw invalidArgument(`${String(replies[0])} has several keys, and this client puts its prefix before the first one only`);
+  throw invalidArgument(
+    `${String(replies[0])} has several keys, and this client puts its prefix before the first one only`,
+  );
 }
 
 function assertCommand([command, , ...{ length }]: RedisCommand): void {
@@ -85,7 +87,9 @@ function assertCommand([command, , ...{ length }]: RedisCommand): void {
 function argumentOf(command: string, word: unknown): string | Buffer {
   if (typeof word === 'string' || Buffer.isBuffer(word)) return word;
   if (typeof word === 'number' || typeof word === 'bigint') return String(word);
-  throw invalidArgument(`${command} takes strings, buffers and numbers, but was given ${word === null ? 'null' : typeof word}`);
+  throw invalidArgument(
+    `${command} takes strings, buffers and numbers, but was given ${word === null ? 'null' : typeof word}`,
+  );
 }
 
 function failed(cause: unknown): never {

@@ -1,8 +1,7 @@
 import type { Lease } from '../api/lease.js';
 import type { CallOptions } from '../calls/caller.js';
-import { isUnavailable } from '../core/is-unavailable.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { isQuorateError, isUnavailable, QuorateError } from '../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
 import type { Timer } from '../lib/clock.js';
 import { printAsJson } from '../lib/printing.js';

@@ -3,7 +3,7 @@
  * one lease per TTL and 900 grants. A lease that stays unused for its TTL is revoked.
  */
 import type { Lease, Leases } from '../api/lease.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { type RetryPorts, withRetries } from './retry.js';

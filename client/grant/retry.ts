@@ -1,10 +1,9 @@
 /** Retries idempotent requests through an outage of any length. Each attempt has its own timeout. */
-import { pause } from '../api/pause.js';
+import { pause } from '../calls/waiting.js';
 import type { CallOptions } from '../calls/caller.js';
 import { BACKOFF_CAP_MS, backoffMs } from '../core/backoff.js';
-import { isUnavailable } from '../core/is-unavailable.js';
 import { deadlineAfter } from '../core/numbers.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { isQuorateError, isUnavailable, QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 

@@ -1,6 +1,6 @@
 /** Tracks the election terms of a client, so that `close` stops their callbacks before it gives up the leadership. */
 import { CallContext } from '../api/call-context.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/waiting.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 

@@ -1,8 +1,7 @@
 /** Runs work that is valid only while a lease is alive. */
 import type { Lease } from '../api/lease.js';
-import { pause } from '../api/pause.js';
 import type { CallOptions } from '../calls/caller.js';
-import { withLinkedSignal } from '../calls/linked-signal.js';
+import { pause, withLinkedSignal } from '../calls/waiting.js';
 import { backoffMs } from '../core/backoff.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';

@@ -5,8 +5,7 @@
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { GrantEvent, GrantTrace } from '../grant/grant-trace.js';
 import { endSpan, failureOf, spanContextOf, SYSTEM, traceparentOf } from './conventions.js';
-import { subscribe } from './subscribe.js';
-import type { Instruments } from './instruments.js';
+import { type Instruments, subscribe } from './instruments.js';
 
 interface Phase {
   readonly span: Span;

@@ -1,4 +1,5 @@
 /** The tracer and metric factory that the OpenTelemetry subscribers share. */
+import { channel } from 'node:diagnostics_channel';
 import type { Meter, MeterProvider, Span, Tracer } from '@opentelemetry/api';
 import type { Api } from './api.js';
 
@@ -22,5 +23,14 @@ export function lazyMetrics(provider: () => MeterProvider, name: string): LazyMe
       if (known?.by !== by) known = { by, instrument: make(by.getMeter(name)) };
       return known.instrument;
     };
+  };
+}
+
+/** Subscribes to a diagnostics channel and returns a function that unsubscribes. */
+export function subscribe<Message>(name: string, listener: (message: Message) => void): () => void {
+  const listen = (message: unknown): void => listener(message as Message);
+  channel(name).subscribe(listen);
+  return () => {
+    channel(name).unsubscribe(listen);
   };
 }

@@ -2,8 +2,7 @@
 import type { Attributes, Span } from '@opentelemetry/api';
 import type { RequestTrace } from '../api/tracing.js';
 import { endSpan, failureOf, serverOf, SYSTEM, traceparentOf } from './conventions.js';
-import { subscribe } from './subscribe.js';
-import type { Instruments } from './instruments.js';
+import { type Instruments, subscribe } from './instruments.js';
 
 interface Begun {
   readonly span: Span;

@@ -1,7 +1,6 @@
 /** Counts how often watches fall behind or lose events. Returns a function that stops counting. */
 import type { WatchTrace } from '../api/tracing.js';
-import { subscribe } from './subscribe.js';
-import type { Instruments } from './instruments.js';
+import { type Instruments, subscribe } from './instruments.js';
 
 export function instrumentWatches({ lazyMetric }: Pick<Instruments, 'lazyMetric'>): () => void {
   const troubles = lazyMetric((meter) =>

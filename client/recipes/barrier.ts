@@ -12,10 +12,10 @@ import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
-import { randomId } from '../grant/random-id.js';
+import { randomId } from '../lib/random.js';
 import { isLoss, type SharedLeasePorts, underLease, underSharedLease } from '../grant/under-lease.js';
 import { withRetries } from '../grant/retry.js';
-import { type RangeWait, untilRange } from '../grant/until-range.js';
+import { type RangeWait, untilRange } from '../grant/range-mirror.js';
 
 export interface BarrierPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {
   readonly kv: Kv;

@@ -1,5 +1,5 @@
 import { closableIterator } from '../api/closable-iterator.js';
-import { pause } from '../api/pause.js';
+import { pause } from '../calls/waiting.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { ObserveStream } from '../calls/stream/observe-stream.js';
 import { checkMs } from '../core/numbers.js';

@@ -5,7 +5,7 @@
  * Each use gets the next fencing token of a range reserved with the grant. No write from before a use can be applied
  * after that use begins: if a write has an unknown outcome, the lock is really released and acquired again.
  */
-import { withTimeout } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/waiting.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { grantAwait } from '../wire/grant-wire.js';

@@ -7,7 +7,7 @@ import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { type Send, type RetryPorts, withRetries } from '../grant/retry.js';
-import { type RangeWait, untilRange } from '../grant/until-range.js';
+import { type RangeWait, untilRange } from '../grant/range-mirror.js';
 
 export interface LatchPorts extends Pick<RangeWait, 'watch'>, RetryPorts {
   readonly txn: () => Txn;
@@ -118,8 +118,7 @@ export class Latch {
       const [root] = outcome.results;
       if (root?.text() === list) return;
       if (root !== null && !isParticipantList(root.text())) throw occupied(root);
-      if (root !== null)
-        throw invalidArgument('the latch exists with different participants');
+      if (root !== null) throw invalidArgument('the latch exists with different participants');
       const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
       seen = (await this.#withRetries(deadlineAt, signal, (options) => read.commit(options))).results;
       // An empty key is a marker that an earlier latch left behind.

@@ -1,6 +1,6 @@
 /** Creates the locks, semaphores and elections of a client, and drains them when it closes. */
 import { type ObserveOptions, ObserveStream } from '../calls/stream/observe-stream.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { withTimeout } from '../calls/waiting.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Namespace } from '../wire/key-range.js';
 import type { GrantPorts } from '../grant/acquire.js';

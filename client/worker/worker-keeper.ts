@@ -7,8 +7,8 @@ import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { LeaseId } from '../core/ids.js';
 import { LeaseDeadline, type LeaseState, type Moment } from '../core/lease-deadline.js';
 import type { DiscoveredMembers } from '../core/member-rotation.js';
-import { QuorateError } from '../core/quorate-error.js';
-import { withTimeout } from '../calls/with-timeout.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
+import { withTimeout } from '../calls/waiting.js';
 import {
   type GrantedLease,
   type HeldLease,
@@ -263,5 +263,5 @@ function notStarted(error: unknown): QuorateError {
   const detail =
     `the thread of leaseRenewer 'worker' failed to start (${reason}). For a bundle, build 'quorate/renewer' or ` +
     "'@quorate/client/renewer' as renewer.js beside it, or exclude the package from it. leaseRenewer 'loop' needs no thread";
-  return new QuorateError('INVALID_ARGUMENT', { detail, cause: error });
+  return invalidArgument(detail, { cause: error });
 }

@@ -1,17 +1,13 @@
 /** Fetches names from the cluster for shell completion. */
+import type { Candidate } from '../arguments/complete.js';
 import type { Cluster } from './cluster.js';
 import { listDir } from './key-tree.js';
 import { ageText, listQueues, lockKinds, type Queue, describeClient } from './grants.js';
 
-export interface Named {
-  readonly word: string;
-  readonly meaning: string;
-}
-
 const TIMEOUT_MS = 300;
 
 /** Returns the values for the placeholder `what` of the command table, such as LOCK. `typed` is the partial word. */
-export async function namesOf(cluster: Cluster, what: string, typed: string): Promise<readonly Named[]> {
+export async function namesOf(cluster: Cluster, what: string, typed: string): Promise<readonly Candidate[]> {
   const { admin } = cluster;
   switch (what) {
     case 'LOCK':
@@ -40,7 +36,7 @@ export async function namesOf(cluster: Cluster, what: string, typed: string): Pr
   }
 }
 
-function queueNames(queues: readonly Queue[], kinds: readonly string[]): readonly Named[] {
+function queueNames(queues: readonly Queue[], kinds: readonly string[]): readonly Candidate[] {
   return queues
     .filter(({ kind }) => kinds.includes(kind))
     .map(({ name, granted: [holder] }) => ({

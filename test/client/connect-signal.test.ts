@@ -1,7 +1,6 @@
 /** Tests `signal` options that are not an AbortSignal, which JavaScript callers can pass. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { orAborted } from '../../client/calls/or-aborted.js';
-import { withTimeout } from '../../client/calls/with-timeout.js';
+import { orAborted, withTimeout } from '../../client/calls/waiting.js';
 import { connect, type ConnectOptions } from '../../client/index.js';
 import { systemClock } from '../../client/lib/clock.js';
 import { type RunningServer, startServer } from '../../server/index.js';

@@ -2,6 +2,7 @@
  * One session stream (the Exchange RPC) to one member. It handles the handshake and frames, but does not interpret
  * requests. It closes the stream if the member stays silent while replies are pending, as in a hang or a partition.
  */
+import { QuorateError } from '../../core/quorate-error.js';
 import type { Refusal } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { CallStatus, Connection, Metadata, Stream } from '../../transport/transport.js';
@@ -10,7 +11,6 @@ import { closeSessionFrame, openFrame } from '../../wire/client-frames.js';
 import { eachReply, type Leadership, serverFrame, type Welcome } from '../../wire/server-frames.js';
 import { codeOfFailure, faultOf } from '../call-faults.js';
 import { TrafficMonitor } from '../traffic-monitor.js';
-import { HandshakeTimeout } from './handshake-timeout.js';
 
 const METHOD = '/quorate.v1.Session/Exchange';
 /** The longest that `closeSession` waits for its reply. A session that is not closed expires later. */
@@ -190,4 +190,49 @@ export class Exchange {
     this.#timer.cancel();
     this.#handler.onEnd(end);
   }
+}
+
+/**
+ * The timeout for a member's Welcome frame. Opening a session is a Raft write, which may have to wait for an election.
+ * The timeout doubles each time that all members in turn have exceeded it, because then the whole cluster is slow.
+ */
+const HANDSHAKE_MS = 3_000;
+const HANDSHAKE_MS_MAX = 24_000;
+
+export class HandshakeTimeout {
+  /** Returns the number of members that the client can try. */
+  readonly #members: () => number;
+  #consecutiveTimeouts = 0;
+
+  constructor(members: () => number = () => Infinity) {
+    this.#members = members;
+  }
+
+  get ms(): number {
+    return Math.min(HANDSHAKE_MS_MAX, HANDSHAKE_MS * 2 ** Math.floor(this.#consecutiveTimeouts / this.#members()));
+  }
+
+  timedOut(): void {
+    this.#consecutiveTimeouts += 1;
+  }
+
+  succeeded(): void {
+    this.#consecutiveTimeouts = 0;
+  }
+}
+
+/** The protocol that the cluster supports: Quorate's session stream, or only etcd's unary RPCs (`plain`). */
+export type Protocol = 'session' | 'plain';
+
+/** Interprets a failure of the first session stream: the protocol to use, a fatal error, or undefined to try again. */
+export function detectProtocol(end: ExchangeEnd): Protocol | QuorateError | undefined {
+  if (end.kind === 'status') {
+    const { code, detail } = faultOf(end.status);
+    if (code === 'UNIMPLEMENTED') return 'plain';
+    const isRefused = code === 'PERMISSION_DENIED' || code === 'AUTHENTICATION_FAILED';
+    return isRefused ? new QuorateError(code, { detail }) : undefined;
+  }
+  if (end.kind !== 'goodbye' || end.refusal.retryable || end.refusal.outcome === 'unknown') return undefined;
+  const { code, detail } = codeOfFailure(end.refusal);
+  return new QuorateError(code, { detail });
 }

@@ -15,7 +15,13 @@ import type { Random } from '../../lib/random.js';
 import type { Connection } from '../../transport/transport.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
-import { cancelRequest, type FramedRequest, requestsFrame } from '../../wire/client-frames.js';
+import {
+  cancelRequest,
+  type FramedRequest,
+  freshnessOf,
+  isLocalRead,
+  requestsFrame,
+} from '../../wire/client-frames.js';
 import type { Request } from '../../wire/request.js';
 import {
   eachReply,
@@ -29,12 +35,17 @@ import { admissionError } from '../admission.js';
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerEvent, CallerStats, CallOptions } from '../caller.js';
 import { Deadlines } from '../deadlines.js';
-import { Exchange, type ExchangeEnd, needsToken, reasonOf } from './exchange.js';
-import { freshnessOf, isLocalRead } from './freshness.js';
+import {
+  detectProtocol,
+  Exchange,
+  type ExchangeEnd,
+  HandshakeTimeout,
+  needsToken,
+  type Protocol,
+  reasonOf,
+} from './exchange.js';
 import type { History } from '../history.js';
-import { KnownLeader } from './known-leader.js';
-import { LeaderTimeout } from './leader-timeout.js';
-import { type Protocol, detectProtocol } from './protocol-detection.js';
+import { KnownLeader, LeaderTimeout } from './leader.js';
 import { PendingCall } from '../pending-call.js';
 import { PendingWrites } from '../pending-writes.js';
 import type { ReadStreamOptions } from './read-stream.js';
@@ -42,8 +53,7 @@ import { ReadBalancer } from './read-balancer.js';
 import { Reconnection } from './reconnection.js';
 import { SessionKeepalive } from './keepalive.js';
 import type { Tokens } from '../unary-caller.js';
-import { HandshakeTimeout } from './handshake-timeout.js';
-import { withTimeout } from '../with-timeout.js';
+import { withTimeout } from '../waiting.js';
 
 /** The target size of a frame, well below the 2 MiB that members accept by default. One large request may exceed it. */
 const FRAME_BYTES_MAX = 512 * 1024;

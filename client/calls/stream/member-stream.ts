@@ -2,17 +2,15 @@
  * A long-lived gRPC stream that fails over to the next member when it breaks, until it is ended or fails permanently.
  * Its owner sends the initial requests and decodes the messages through MemberStreamHooks.
  */
-import { isUnavailable } from '../../core/is-unavailable.js';
 import { backoffMs } from '../../core/backoff.js';
 import type { Revision } from '../../core/ids.js';
-import { QuorateError } from '../../core/quorate-error.js';
+import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { StreamRotation } from '../../core/stream-rotation.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 import type { CallStatus, Connection, Stream } from '../../transport/transport.js';
 import { faultOf } from '../call-faults.js';
 import { TrafficMonitor } from '../traffic-monitor.js';
-import type { OpenStreams } from './open-streams.js';
 import type { Tokens } from '../unary-caller.js';
 
 export interface MemberStreamOptions {
@@ -163,5 +161,36 @@ export class MemberStream {
     this.#stream = undefined;
     this.#hooks.onLeft();
     stream?.cancel();
+  }
+}
+
+/** A long-lived stream of a client, such as a watch stream. Closing the client closes all of them. */
+export interface OpenStream {
+  close(): void;
+  /** Restarts the stream, because the cluster's history was replaced and its current revision is `revision`. */
+  resetHistory(revision: Revision): void;
+}
+
+export class OpenStreams {
+  readonly #streams = new Set<OpenStream>();
+  #isClosed = false;
+
+  /** Registers a stream. Returns false if the client is closed, in which case the stream must not be opened. */
+  add(stream: OpenStream): boolean {
+    if (!this.#isClosed) this.#streams.add(stream);
+    return !this.#isClosed;
+  }
+
+  remove(stream: OpenStream): void {
+    this.#streams.delete(stream);
+  }
+
+  resetHistory(revision: Revision): void {
+    for (const stream of this.#streams) stream.resetHistory(revision);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const stream of this.#streams) stream.close();
   }
 }

@@ -1,7 +1,8 @@
 /** Compares the computed slots with a brute-force scan of every local time around a change of UTC offset. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type RuleFields, slotsOf } from '../../../client/cron/slots.js';
+import type { RuleFields } from '../../../client/cron/days.js';
+import { slotsOf } from '../../../client/cron/slots.js';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;

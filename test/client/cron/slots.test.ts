@@ -1,6 +1,8 @@
 import { parse } from 'node-cron';
 import { describe, expect, it } from 'vitest';
-import { checkTimezone, type RuleFields, slotsOf } from '../../../client/cron/slots.js';
+import type { RuleFields } from '../../../client/cron/days.js';
+import { slotsOf } from '../../../client/cron/slots.js';
+import { checkTimezone } from '../../../client/cron/zone.js';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;

@@ -1,6 +1,6 @@
 /** Tests closing a client while it holds locks. */
 import { expect, it } from 'vitest';
-import { pause } from '../../../client/api/pause.js';
+import { pause } from '../../../client/calls/waiting.js';
 import type { Client, Term } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { SdkCluster } from '../sdk-cluster.js';

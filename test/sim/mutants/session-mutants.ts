@@ -226,7 +226,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     hazard: 'The SDK asks any member, and forgets to say how new its state must be.',
     replacements: [
       {
-        file: 'client/calls/session/freshness.ts',
+        file: 'client/wire/client-frames.ts',
         find: 'seen === undefined ? linearizableFreshness : sessionFreshness(seen);',
         replace: 'seen === undefined ? linearizableFreshness : sessionFreshness(0);',
       },

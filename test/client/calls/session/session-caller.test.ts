@@ -2,7 +2,7 @@ import { Outcome } from '@quorate/proto/quorate/v1/session.js';
 import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../../client/calls/authenticator.js';
 import type { CallerEvent, CallerStats, CallOptions } from '../../../../client/calls/caller.js';
-import type { Protocol } from '../../../../client/calls/session/protocol-detection.js';
+import type { Protocol } from '../../../../client/calls/session/exchange.js';
 import { History } from '../../../../client/calls/history.js';
 import { SessionCaller } from '../../../../client/calls/session/session-caller.js';
 import { leaseId, revision } from '../../../../client/core/ids.js';

@@ -2,7 +2,7 @@ import { GrantObserveRequest, GrantObserveResponse } from '@quorate/proto/quorat
 import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../../client/calls/authenticator.js';
 import { ObserveStream } from '../../../../client/calls/stream/observe-stream.js';
-import { OpenStreams } from '../../../../client/calls/stream/open-streams.js';
+import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
 import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';

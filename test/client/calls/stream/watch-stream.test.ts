@@ -5,7 +5,7 @@ import { noTokens } from '../../../../client/calls/authenticator.js';
 import type { WatchNotification, WatchFeed } from '../../../../client/calls/stream/watch-feed.js';
 import { WatchStream } from '../../../../client/calls/stream/watch-stream.js';
 import { History } from '../../../../client/calls/history.js';
-import { OpenStreams } from '../../../../client/calls/stream/open-streams.js';
+import { OpenStreams } from '../../../../client/calls/stream/member-stream.js';
 import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { type Revision, revision } from '../../../../client/core/ids.js';
 import { QuorateError } from '../../../../client/core/quorate-error.js';

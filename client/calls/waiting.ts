@@ -1,0 +1,87 @@
+/** Waits that a timeout or an AbortSignal can end early. */
+import { QuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
+import { onAbort } from '../lib/on-abort.js';
+import type { CallOptions } from './caller.js';
+
+/**
+ * Settles like `work`, but rejects with DEADLINE_EXCEEDED after `timeout`, or with CANCELED when `signal` is aborted.
+ * The timer and the abort listener are always removed, even if `work` never settles.
+ */
+export async function withTimeout<T>(
+  clock: Clock,
+  { timeout = Infinity, signal }: CallOptions,
+  work: Promise<T>,
+  detail?: string,
+): Promise<T> {
+  const ends: (() => void)[] = [];
+  try {
+    return await new Promise((resolve, reject) => {
+      // Attach the handlers first, to avoid an unhandled rejection if `onAbort` throws for an invalid signal.
+      work.then(resolve, reject);
+      if (timeout !== Infinity) {
+        const timer = clock.setTimer(
+          () => reject(new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', detail })),
+          timeout,
+        );
+        ends.push(() => timer.cancel());
+      }
+      if (signal !== undefined) ends.push(onAbort(signal, () => reject(canceled(signal))));
+    });
+  } finally {
+    for (const end of ends) end();
+  }
+}
+
+/** Settles like `work`, unless `signal` is aborted first: then it calls `abandon` and rejects with CANCELED. */
+export function orAborted<T>(
+  work: Promise<T>,
+  signal: AbortSignal | undefined,
+  abandon?: () => Promise<void>,
+): Promise<T> {
+  if (signal === undefined) return work;
+  return new Promise((resolve, reject) => {
+    // Attach the handlers first, to avoid an unhandled rejection if `onAbort` throws for an invalid signal.
+    const settled = work.then(resolve, reject);
+    const forget = onAbort(signal, () => {
+      void abandon?.();
+      reject(canceled(signal));
+    });
+    void settled.finally(forget);
+  });
+}
+
+export function canceled(signal: AbortSignal): QuorateError {
+  return new QuorateError('CANCELED', { outcome: 'notApplied', cause: signal.reason });
+}
+
+/**
+ * Runs `work` with a signal that is aborted when any of `signals` is. Unlike `AbortSignal.any`, it leaves no reference
+ * on long-lived signals after the work ends.
+ */
+export async function withLinkedSignal<Result>(
+  signals: readonly (AbortSignal | undefined)[],
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const own = new AbortController();
+  const forgets = [...new Set(signals)].map((signal) => onAbort(signal, () => own.abort(signal?.reason)));
+  try {
+    return await work(own.signal);
+  } finally {
+    for (const forget of forgets) forget();
+  }
+}
+
+/** Resolves after `ms`, or rejects with CANCELED if the signal aborts first. */
+export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.setTimer(() => {
+      forget();
+      resolve();
+    }, ms);
+    const forget = onAbort(signal, () => {
+      timer.cancel();
+      reject(new QuorateError('CANCELED', { outcome: 'notApplied', cause: signal?.reason }));
+    });
+  });
+}
