@@ -18,7 +18,7 @@ const unitFolders = [
 /** Files in those folders that take many seconds or exercise a real storage engine. */
 const slowFiles = [
   /\.long\./,
-  /^server\/node\/(power-cut|random-run|lease-random)\./,
+  /^server\/node\/power-cut\./,
   /^server\/raft\/random\./,
   /^server\/storage\/(corruption\/|engine\/files\/|on-disk\.)/,
 ];

@@ -79,7 +79,7 @@ export async function startServices(
     space,
     links: transport,
     transport: transportTap,
-    stats: stats,
+    stats,
     clock,
     clusterId,
   };

@@ -36,7 +36,7 @@ export interface MetricsSources {
 }
 
 export interface MetricsPageParts {
-  readonly measures: Stats;
+  readonly stats: Stats;
   /** Returns the total bytes written to the storage engine. */
   readonly writtenBytes: () => number;
   readonly certificates: CertificateExpiries;
@@ -62,11 +62,11 @@ export class MetricsPage {
   #node: RaftNode | undefined;
 
   constructor(parts: MetricsPageParts) {
-    const { measures, certificates, clock } = parts;
+    const { stats, certificates, clock } = parts;
     this.#parts = parts;
     this.#grants = new GrantStats(clock);
     this.#cluster = new ClusterStats(clock, this.#grants, () => this.#node?.core.role === 'leader');
-    addProcessMetrics(this.#ofProcess, measures.loopDelays, this.#gc);
+    addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc);
     this.#gc.start();
     addCertificateMetrics(this.#ofProcess, certificates);
     // Startup can wait indefinitely for peers or the disk. Export has_leader=0 now: a missing series raises no alert.
@@ -87,10 +87,10 @@ export class MetricsPage {
 
   /** Registers the metrics of a member. Call it before the node starts. */
   attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build }: MetricsSources): void {
-    const { measures, writtenBytes, clock } = this.#parts;
+    const { stats, writtenBytes, clock } = this.#parts;
     const [metrics, cluster, grants] = [new MetricSet(), this.#cluster, this.#grants];
     this.#ofMember = metrics;
-    const { calls, loopDelays, peers, traffic } = measures;
+    const { calls, loopDelays, peers, traffic } = stats;
     this.#node = node;
     const begin = (): void => grants.begin(node.machine);
     begin();
@@ -99,7 +99,7 @@ export class MetricsPage {
     addCallMetrics(metrics, calls, traffic);
     addEtcdRequests(metrics, calls);
     addPeerMetrics(metrics, { node, transport, peers, clock });
-    addStoreMetrics(metrics, { node, member, space, store, measures, writtenBytes, cluster, quotaBytes });
+    addStoreMetrics(metrics, { node, member, space, store, stats, writtenBytes, cluster, quotaBytes });
     addOwnMetrics(metrics, { node, cluster, grants, build });
   }
 

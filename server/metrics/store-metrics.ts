@@ -15,7 +15,7 @@ export interface StoreMetricsParts {
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   readonly member: Pick<KvMember, 'openReads' | 'watchLoad'>;
   readonly space: Pick<SpaceAlarm, 'shares'>;
-  readonly measures: Stats;
+  readonly stats: Stats;
   readonly writtenBytes: () => number;
   readonly cluster: ClusterStats;
   /** 0 means no quota. */
@@ -25,25 +25,21 @@ export interface StoreMetricsParts {
 const DEFRAGMENT = '/etcdserverpb.Maintenance/Defragment';
 
 export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): void {
-  const { node, store, measures, writtenBytes, quotaBytes } = parts;
-  metrics.histogram(
-    'etcd_disk_wal_fsync_duration_seconds',
-    'Latency of disk writes with fsync.',
-    measures.syncs.lifetime,
-  );
+  const { node, store, stats, writtenBytes, quotaBytes } = parts;
+  metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of disk writes with fsync.', stats.syncs.lifetime);
   metrics.histogram(
     'etcd_disk_backend_commit_duration_seconds',
     'Latency of all disk writes. The log and the state share each write.',
-    measures.writes.lifetime,
+    stats.writes.lifetime,
   );
   metrics.histogram(
     'etcd_disk_backend_snapshot_duration_seconds',
     'Time to read a snapshot for a peer or a backup.',
-    measures.snapshots,
+    stats.snapshots,
   );
   metrics.gauge('etcd_disk_wal_write_bytes_total', 'Bytes written to the storage engine.', writtenBytes);
   metrics.gauge('etcd_disk_defrag_inflight', '1 while a Defragment call is running.', () => {
-    const { started: begun, ended } = measures.calls.method(DEFRAGMENT, 'unary');
+    const { started: begun, ended } = stats.calls.method(DEFRAGMENT, 'unary');
     return Number(begun > ended.reduce((sum, count) => sum + count, 0));
   });
   const files = new CachedValue(() => store.allocatedBytes());
@@ -78,9 +74,9 @@ function addSpace(metrics: MetricSet, { node, space }: StoreMetricsParts): void 
   });
 }
 
-function addKeys(metrics: MetricSet, { node, member, cluster, measures }: StoreMetricsParts): void {
+function addKeys(metrics: MetricSet, { node, member, cluster, stats }: StoreMetricsParts): void {
   const applied = (kind: string): number => cluster.ops.get(kind)?.durations.count ?? 0;
-  metrics.counter('etcd_mvcc_range_total', 'Reads served by this member.', () => rangesOf(measures.calls));
+  metrics.counter('etcd_mvcc_range_total', 'Reads served by this member.', () => rangesOf(stats.calls));
   metrics.counter('etcd_mvcc_put_total', 'Puts applied, excluding those in transactions.', () => applied('put'));
   metrics.counter('etcd_mvcc_delete_total', 'Deletes applied, excluding those in transactions.', () =>
     applied('deleteRange'),

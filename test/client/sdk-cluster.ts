@@ -45,7 +45,7 @@ export class SdkCluster {
   }
 
   async start(id: bigint): Promise<void> {
-    const { kv, leases, sessions, grants, auth, diagnosis, stats: stats, process } = await this.nodes.start(id);
+    const { kv, leases, sessions, grants, auth, diagnosis, stats, process } = await this.nodes.start(id);
     const door = new InProcessServer(process);
     registerClientServices(door.methods, new RequestLimiter(), {
       member: kv,

@@ -109,7 +109,7 @@ export async function serveMember({
       store,
       kv,
       transport,
-      stats: stats,
+      stats,
       clock: systemClock,
       clusterId: 0xc1n,
       electionMs,
