@@ -1,4 +1,4 @@
-/** Bugs that are planted to see whether the matrix finds them: each check of somebody's rights is left out in turn. */
+/** Mutants that the authorization matrix must catch. Each removes or weakens one permission check. */
 import type { Mutant } from '../sim/mutants/mutant.js';
 
 const AUTHORIZE = 'state/auth/authorize.ts';
@@ -7,8 +7,8 @@ const REQUESTS = 'member/requests.ts';
 
 export const RIGHTS_MUTANTS: readonly Mutant[] = [
   {
-    name: 'nested transaction not looked into',
-    hazard: 'Whoever puts a write into a transaction inside of another may write everything.',
+    name: 'nested transaction not checked',
+    hazard: 'A user can write any key from inside a nested transaction.',
     replacements: [
       {
         file: AUTHORIZE,
@@ -29,20 +29,20 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'second branch not looked at',
-    hazard: 'A comparison that fails opens every key.',
+    name: 'failure branch not checked',
+    hazard: 'A user can access any key through a comparison that fails.',
     replacements: [{ file: AUTHORIZE, find: 'action.failure.every((op) => this.allows(op))', replace: 'true' }],
   },
   {
-    name: 'comparison without the right to read',
-    hazard: 'Values can be guessed, one comparison after the other.',
+    name: 'comparison without read permission',
+    hazard: 'A user can guess values through repeated comparisons.',
     replacements: [
       { file: AUTHORIZE, find: 'action.compares.every((compare) => this.#allowsCompare(compare))', replace: 'true' },
     ],
   },
   {
-    name: 'comparison of a grant without the right to read',
-    hazard: 'Who holds a lock can be guessed.',
+    name: 'grant comparison without read permission',
+    hazard: 'A user can find out who holds a lock.',
     replacements: [
       {
         file: AUTHORIZE,
@@ -52,18 +52,18 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'old value of a put without the right to read',
-    hazard: 'Whoever may write a key reads it.',
+    name: 'prev_kv of a put without read permission',
+    hazard: 'A write-only user can read a key by overwriting it.',
     replacements: [{ file: AUTHORIZE, find: ' || (put.prevKv && !this.#rights.mayRead(key))', replace: '' }],
   },
   {
-    name: 'old values of a deletion without the right to read',
-    hazard: 'Whoever may delete keys reads them.',
+    name: 'prev_kv of a delete without read permission',
+    hazard: 'A write-only user can read keys by deleting them.',
     replacements: [{ file: AUTHORIZE, find: ' && (!action.prevKv || rights.mayRead(action))', replace: '' }],
   },
   {
-    name: 'fence without the right to write',
-    hazard: 'Anybody can lock the holder out, with a high token.',
+    name: 'fence without write permission',
+    hazard: 'Any user can lock out the holder with a high token.',
     replacements: [{ file: AUTHORIZE, find: 'return rights.mayWrite(keyOf(action.key));', replace: 'return true;' }],
   },
   {
@@ -72,15 +72,15 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [{ file: 'state/auth/entry-rules.ts', find: '!rights.mayRead(keyOf(op.key))', replace: 'false' }],
   },
   {
-    name: 'key hung on any lease',
-    hazard: 'The end of a lease deletes what others hang on it.',
+    name: 'key attached to any lease',
+    hazard: "A user can attach keys to another user's lease, whose end then deletes them.",
     replacements: [
       { file: AUTHORIZE, find: 'return put.lease === 0n || this.#ownsLease(put.lease);', replace: 'return true;' },
     ],
   },
   {
     name: 'any lease revoked',
-    hazard: "Whoever ends a lease deletes other users' keys.",
+    hazard: "A user can delete other users' keys by revoking their lease.",
     replacements: [
       {
         file: AUTHORIZE,
@@ -91,7 +91,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'any lease renewed',
-    hazard: 'A lock whose holder is dead stays taken.',
+    hazard: 'Any user can keep the lock of a dead holder alive.',
     replacements: [
       {
         file: AUTHORIZE,
@@ -101,13 +101,13 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'names on a lease forgotten',
-    hazard: "Whoever ends a lease releases other users' locks.",
+    name: 'lease ownership ignores locks',
+    hazard: "A user can release other users' locks by revoking their lease.",
     replacements: [{ file: AUTHORIZE, find: ' && this.#ownsNames(grants.namesOnLease(id))', replace: '' }],
   },
   {
-    name: 'keys of any lease told',
-    hazard: 'Names of keys are known to whoever may not read them.',
+    name: 'keys of any lease listed',
+    hazard: 'A user learns the names of keys without read permission.',
     replacements: [
       {
         file: AUTHORIZE,
@@ -117,8 +117,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'watch without the right to read',
-    hazard: 'Whoever may not read a key is told of each of its values.',
+    name: 'watch without read permission',
+    hazard: 'A user receives every value of a key without read permission.',
     replacements: [
       {
         file: AUTHORIZE,
@@ -128,13 +128,13 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lock of any name taken',
-    hazard: 'Anybody can keep the others waiting.',
+    name: 'any lock acquired',
+    hazard: 'Any user can acquire any lock and block its legitimate users.',
     replacements: [{ file: AUTHORIZE, find: 'this.#ownsNames(action.names) && ', replace: '' }],
   },
   {
-    name: 'lock taken on any lease',
-    hazard: 'The end of a lease releases what others hang on it.',
+    name: 'lock acquired on any lease',
+    hazard: "A user can attach locks to another user's lease, whose end then releases them.",
     replacements: [
       {
         file: AUTHORIZE,
@@ -144,8 +144,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lock of anybody released',
-    hazard: 'A holder loses its lock to whoever guesses its attempt.',
+    name: 'any lock released',
+    hazard: "A user who guesses the attempt ID can release another user's lock.",
     replacements: [
       {
         file: AUTHORIZE,
@@ -155,18 +155,18 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'queues of any name told',
-    hazard: 'Who holds what, and why, is known to everybody.',
+    name: 'any lock queue listed',
+    hazard: 'Every user can see the holders and waiters of every lock.',
     replacements: [{ file: AUTHORIZE, find: 'return this.#mayReadGrants(action);', replace: 'return true;' }],
   },
   {
-    name: 'end of a range of names not looked at',
-    hazard: 'The locks of a name are told to whoever may read up to that name.',
+    name: 'end of a lock name range not checked',
+    hazard: 'A user whose read permission ends just before a lock name can list that lock.',
     replacements: [{ file: AUTHORIZE, find: 'if (name >= key && !rights', replace: 'if (name < key && !rights' }],
   },
   {
-    name: 'everybody administers',
-    hazard: 'Any user removes members, or gives itself the role root.',
+    name: 'any user administers',
+    hazard: 'Any user can remove members or grant itself the root role.',
     replacements: [
       {
         file: AUTHORIZE,
@@ -176,28 +176,28 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'roles side by side not merged',
-    hazard: 'What two roles allow together is refused.',
+    name: 'adjacent permissions not merged',
+    hazard: 'A range that two roles cover together is denied.',
     replacements: [{ file: RIGHTS, find: 'last.to < next.from', replace: 'last.to <= next.from' }],
   },
   {
     name: 'first key of a permission left out',
-    hazard: 'A range ends one key too late at its beginning.',
+    hazard: 'The first key of a permitted range is denied.',
     replacements: [{ file: RIGHTS, find: "?? '') <= key)", replace: "?? '') < key)" }],
   },
   {
-    name: 'one key more than a permission has',
-    hazard: 'The first key of the neighbour is open, too.',
+    name: 'permission includes one key too many',
+    hazard: 'The first key after a permitted range is accessible.',
     replacements: [{ file: RIGHTS, find: 'to <= interval.to)', replace: 'to <= `${interval.to}\\0`)' }],
   },
   {
     name: 'roles merged over a gap',
-    hazard: 'A key between two roles is open to whoever has both.',
+    hazard: 'A user with two roles can access a key between their ranges.',
     replacements: [{ file: RIGHTS, find: 'last.to < next.from', replace: '`${last.to}\\0` < next.from' }],
   },
   {
-    name: 'nobody asked when a write is applied',
-    hazard: 'A member that is behind lets somebody write who has lost the right.',
+    name: 'write not authorized at apply',
+    hazard: 'A lagging member lets a user write after the permission was revoked.',
     replacements: [
       {
         file: 'state/state-machine.ts',
@@ -207,8 +207,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'nobody asked before a read is answered',
-    hazard: 'Everybody reads everything.',
+    name: 'read not authorized',
+    hazard: 'Every user can read every key.',
     replacements: [
       {
         file: REQUESTS,
@@ -218,8 +218,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'leases of others listed',
-    hazard: 'Everybody knows of every lease.',
+    name: "other users' leases listed",
+    hazard: 'Every user can list every lease.',
     replacements: [
       {
         file: 'member/lease-member.ts',
@@ -229,8 +229,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'no token at all is good enough',
-    hazard: 'Whoever does not say who it is may do everything.',
+    name: 'request without a token accepted',
+    hazard: 'An unauthenticated client can do everything.',
     replacements: [
       {
         file: AUTHORIZE,
@@ -240,8 +240,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'old login goes on',
-    hazard: 'Whoever knew the old password goes on with the token it got for it.',
+    name: 'old token survives a password change',
+    hazard: 'A token obtained with the old password stays valid.',
     replacements: [
       {
         file: 'state/auth/auth-table.ts',

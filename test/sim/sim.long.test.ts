@@ -18,7 +18,7 @@ const MUTANT_NAMES = [
   'read answered before apply',
   'reply forgotten one too early',
   'promotion of a dead lease',
-  'assertHeld goes by what a timer has noted',
+  'assertHeld relies on a timer',
 ];
 const MINUTE_MS = 60_000;
 

@@ -1,4 +1,4 @@
-/** Planted bugs in how the SDK runs schedules. Each undoes what keeps one hazard away. */
+/** Mutants of the SDK's cron scheduler. */
 import type { Mutant } from './mutant.js';
 
 const CLAIM = 'client/cron/claim.ts';
@@ -6,15 +6,15 @@ const SCHEDULE = 'client/cron/schedule.ts';
 
 export const CRON_MUTANTS: readonly Mutant[] = [
   {
-    name: 'slot remembered by its lock alone',
-    hazard: 'A short job has given the lock back before a late instance asks, and runs once more.',
+    name: 'slot guarded only by its lock',
+    hazard: 'A short job releases the lock before a late instance claims the same slot, so the slot runs twice.',
     replacements: [
       { file: CLAIM, find: 'last.value.lessThan(slotText(oldest))', replace: "last.value.greaterThan('')" },
     ],
   },
   {
-    name: 'missed slots counted from the start of the instance',
-    hazard: 'What was due while no instance was there is lost without a word.',
+    name: 'missed slots counted from instance start',
+    hazard: 'Slots that were due while no instance was running are silently lost.',
     replacements: [
       {
         file: SCHEDULE,
@@ -30,24 +30,24 @@ export const CRON_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rule change drops pending slots',
-    hazard: 'A run that both the old and the new rule name is lost during a deploy.',
+    hazard: 'A slot that matches both the old and the new rule is lost during a deploy.',
     replacements: [{ file: 'client/cron/rule-change.ts', find: 'return common;', replace: 'return [];' }],
   },
   {
-    name: 'claim that outlives its runner',
-    hazard: 'Nobody sees that the instance has died, and its run is never tried again.',
+    name: 'claim outlives its instance',
+    hazard: 'The claim has no lease, so the death of the instance goes unnoticed and its run is never retried.',
     replacements: [
       { file: CLAIM, find: 'put(keys.liveAt(slot), this.id, { lease })', replace: 'put(keys.liveAt(slot), this.id)' },
     ],
   },
   {
-    name: 'several slots claimed by the newest alone',
-    hazard: 'An instance whose view is old runs again what others have run since.',
-    replacements: [{ file: CLAIM, find: 'slotText(oldest)', replace: 'slotText(this.#slot)' }],
+    name: 'multi-slot claim checks only the newest slot',
+    hazard: 'An instance with a stale view repeats slots that other instances have already run.',
+    replacements: [{ file: CLAIM, find: 'slotText(oldest)', replace: 'slotText(this.#parts.slot)' }],
   },
   {
     name: 'old slot runs after a newer one',
-    hazard: 'Its instance stood still between its claim and the lock.',
+    hazard: 'An instance that pauses between claiming a slot and acquiring the lock runs the slot out of order.',
     replacements: [
       {
         file: 'client/cron/run-lock.ts',
@@ -57,8 +57,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'attempt that has begun is begun again',
-    hazard: 'A job that fails is tried again for ever, and nobody can tell one attempt from the other.',
+    name: 'retry reuses the attempt number',
+    hazard: 'A failing job is retried forever, and its attempts cannot be told apart.',
     replacements: [
       {
         file: 'client/cron/schedule-state.ts',
@@ -68,8 +68,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'run by hand that stays due',
-    hazard: 'Once somebody has asked for a run, the schedule never gets beyond it.',
+    name: 'manual run stays due',
+    hazard: 'After a manually triggered run, the schedule never advances.',
     replacements: [
       {
         file: 'client/cron/calendar.ts',
@@ -79,8 +79,8 @@ export const CRON_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'slots due by the clock of the instance',
-    hazard: "A machine that is a day ahead runs tomorrow's slots today, and nobody does tomorrow.",
+    name: 'slots due by the local clock',
+    hazard: "An instance whose clock is a day ahead runs tomorrow's slots today, so they do not run tomorrow.",
     replacements: [
       { file: 'client/cron/trusted-time.ts', find: 'return Math.min(own, member);', replace: 'return own;' },
     ],

@@ -1,4 +1,4 @@
-/** Bugs in grants: what they are given by, in which turn, under which token, and what is told of them. */
+/** Mutants of the server's grants: queue order, fencing tokens, lock-delay and notifications. */
 import type { Mutant } from './mutant.js';
 
 const TABLE = 'state/grant/grant-table.ts';
@@ -8,7 +8,7 @@ const MEMBER = 'member/grant-member.ts';
 export const GRANT_MUTANTS: readonly Mutant[] = [
   {
     name: 'promotion of a dead lease',
-    hazard: 'A session that died while it waited holds the lock, and nobody will ever release it.',
+    hazard: 'A waiter whose lease has ended gets the lock and never releases it.',
     replacements: [
       {
         file: TABLE,
@@ -19,8 +19,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'token minted at enqueue',
-    hazard: 'Who overtakes by priority has a lower token than the holder before it.',
+    name: 'token assigned at enqueue',
+    hazard: 'A waiter that overtakes others by priority gets a higher token than the holders that follow it.',
     replacements: [
       {
         file: TABLE,
@@ -30,8 +30,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: "token from a member's counter",
-    hazard: 'After a restart tokens begin anew, on one member and not on the others.',
+    name: 'token from a member-local counter',
+    hazard: 'A restarted member issues tokens from 1 again and diverges from the other members.',
     replacements: [
       {
         file: TABLE,
@@ -46,13 +46,13 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'tokens that come with a grant are granted again',
-    hazard: 'Who has the lock next is taken for one that had it before.',
+    name: 'reserved tokens issued again',
+    hazard: 'The next holder gets a token from the range reserved for the previous holder.',
     replacements: [{ file: TABLE, find: 'lastToken: token + next.tokens - 1 };', replace: 'lastToken: token };' }],
   },
   {
-    name: 'token counter does not come back from the disk',
-    hazard: 'Tokens that were used before are used again.',
+    name: 'token counter not restored from disk',
+    hazard: 'After a restart, fencing tokens are reused.',
     replacements: [
       {
         file: TABLE,
@@ -63,7 +63,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'release by name only',
-    hazard: 'Who has lost a lock releases it for its next holder.',
+    hazard: 'A client that has lost a lock releases the grant of the next holder.',
     replacements: [
       {
         file: TABLE,
@@ -75,8 +75,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'retry that queues twice',
-    hazard: 'The answer was lost, and the client stands behind itself.',
+    name: 'retried acquire queues twice',
+    hazard: 'After a lost response, the client waits behind its own first request.',
     replacements: [
       {
         file: TABLE,
@@ -92,7 +92,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lock-delay skipped',
-    hazard: 'The next holder begins while the one before does not know yet.',
+    hazard: 'The next holder starts before the previous holder has noticed its loss.',
     replacements: [
       {
         file: TABLE,
@@ -103,7 +103,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shared granted past a waiting writer',
-    hazard: 'Readers that keep coming starve the writer.',
+    hazard: 'A steady stream of readers starves the writer.',
     replacements: [
       {
         file: TABLE,
@@ -120,8 +120,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'weights beyond the capacity',
-    hazard: 'More is given away than there is.',
+    name: 'weights exceed the capacity',
+    hazard: 'A semaphore grants more permits than it has.',
     replacements: [
       {
         file: QUEUE,
@@ -132,7 +132,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'several names granted when one is free',
-    hazard: 'Two hold the same name.',
+    hazard: 'Two clients hold the same exclusive lock.',
     replacements: [
       {
         file: TABLE,
@@ -142,8 +142,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'abandoned attempt keeps its place',
-    hazard: 'The lock is given to somebody who has gone away.',
+    name: 'abandoned attempt stays queued',
+    hazard: 'The lock is granted to a client that has stopped waiting.',
     replacements: [
       {
         file: TABLE,
@@ -153,8 +153,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'a free place is given on with the next request only',
-    hazard: 'Those who wait wait for somebody else to come.',
+    name: 'waiter promoted only by the next request',
+    hazard: 'A released lock stays free until another acquire request arrives.',
     replacements: [
       {
         file: TABLE,
@@ -164,8 +164,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'token that is lost is current while the lock is kept free',
-    hazard: 'A holder that was taken for dead writes under its token.',
+    name: 'lost token valid during lock-delay',
+    hazard: 'A holder that has lost its grant can still write with its token.',
     replacements: [
       {
         file: QUEUE,
@@ -175,8 +175,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'fence that lets the last one through',
-    hazard: 'A write of the holder before comes after those of the present one.',
+    name: 'fence accepts the previous token',
+    hazard: 'A write of the previous holder is applied after writes of the current holder.',
     replacements: [
       {
         file: 'state/mvcc/fence-mark.ts',
@@ -186,8 +186,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'observer told of the same state again',
-    hazard: 'Whoever takes each word for a change acts twice.',
+    name: 'observer notified twice of one state',
+    hazard: 'An observer that treats every notification as a change acts twice.',
     replacements: [
       {
         file: MEMBER,
@@ -197,8 +197,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'state before the attempt asked about it',
-    hazard: 'A member that is behind tells a client that its place is lost.',
+    name: 'attempt looked up in a stale state',
+    hazard: 'A lagging member reports to a client that its queue entry is gone.',
     replacements: [
       {
         file: MEMBER,
@@ -208,8 +208,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'proclamation under a token that is over',
-    hazard: 'Observers hear a leader that is none any more.',
+    name: 'proclaim accepts a stale token',
+    hazard: 'Observers receive a value from a former leader of the election.',
     replacements: [
       {
         file: TABLE,
@@ -219,8 +219,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'forced by name only',
-    hazard: 'An operator takes a grant away that is not the one that was meant.',
+    name: 'force release by name only',
+    hazard: 'An operator force-releases a different grant than the one that the token identifies.',
     replacements: [
       {
         file: QUEUE,
@@ -237,8 +237,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lock-delay counted from the last time told',
-    hazard: "The cluster's time was told a while ago, so the delay is shorter by that.",
+    name: 'lock-delay counted from stale cluster time',
+    hazard: 'The delay is shortened by the time since the last cluster time update.',
     replacements: [
       {
         file: TABLE,
@@ -261,8 +261,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lock-delay begins with the first time told',
-    hazard: 'The time that is told first after a loss was on its way before it, for as long as the leader was cut off.',
+    name: 'lock-delay starts at the first time update',
+    hazard: 'The first cluster time update after a loss may predate the loss by as long as the leader was partitioned.',
     replacements: [
       {
         file: TABLE,
@@ -272,8 +272,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lock-delay whose time nobody tells',
-    hazard: 'The time is told in its own rhythm only, so a short delay becomes a long one.',
+    name: 'lock-delay triggers no time update',
+    hazard: 'Cluster time advances only at its regular interval, so a short lock-delay lasts much longer.',
     replacements: [
       {
         file: 'node/propose/cluster-time.ts',
@@ -283,8 +283,9 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'time waits for room',
-    hazard: "The leader's own entries are refused like writes, so an overload keeps the locks of dead holders.",
+    name: 'time update subject to backpressure',
+    hazard:
+      "The leader's own entries are rejected like client writes, so dead holders keep their locks under overload.",
     replacements: [
       {
         file: 'raft/raft.ts',
@@ -295,8 +296,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'try leaves a place',
-    hazard: 'Who did not want to wait waits all the same.',
+    name: 'failed try stays queued',
+    hazard: 'A client that did not want to wait is queued anyway.',
     replacements: [
       {
         file: TABLE,
@@ -312,12 +313,12 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'hand-over ignored',
-    hazard: 'Whoever is named as the next one waits for its turn as before.',
+    hazard: 'The designated successor does not move to the front of the queue.',
     replacements: [{ file: TABLE, find: '{ ...next, isFirst: true }', replace: '{ ...next, isFirst: false }' }],
   },
   {
     name: 'grant forgotten at a restart',
-    hazard: 'That a waiter was promoted is not written to the disk.',
+    hazard: 'The promotion of a waiter is not persisted.',
     replacements: [
       {
         file: TABLE,
@@ -330,7 +331,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fence does not raise its mark',
-    hazard: 'Only the first token is ever marked.',
+    hazard: 'The fence stores only the first token, so it never rejects a later stale token.',
     replacements: [
       {
         file: 'state/mvcc/fence-mark.ts',
@@ -340,8 +341,8 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'end of a lease wakes nobody',
-    hazard: 'Who is promoted because a lease ended is told when anything else happens to the name.',
+    name: 'lease expiry wakes no waiter',
+    hazard: 'A waiter promoted by a lease expiry is not notified until the next change to the lock.',
     replacements: [
       {
         file: 'state/lease-commands.ts',
@@ -351,23 +352,23 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'snapshot wakes nobody',
-    hazard: 'Who waits while a snapshot becomes the state is not told what it says.',
+    name: 'snapshot install wakes no waiter',
+    hazard: 'Waiters are not notified of changes that arrive in a snapshot.',
     replacements: [{ file: 'node/raft-node.ts', find: '          this.stateListeners.allChanged();\n', replace: '' }],
   },
   {
-    name: 'holders told in the order of their last word',
-    hazard: 'The order in which holders are told depends on who proclaimed, and is another one after a restart.',
+    name: 'holders listed in update order',
+    hazard: 'The order of holders depends on which one proclaimed last, and changes after a restart.',
     replacements: [{ file: QUEUE, find: '.sort((a, b) => a.token - b.token);', replace: ';' }],
   },
   {
-    name: 'place told as a grant',
-    hazard: 'The service answers whoever waits as soon as it has a place, with the token of nobody.',
+    name: 'queue entry reported as a grant',
+    hazard: 'The service responds to a waiter as soon as it is queued, with token 0.',
     replacements: [
       {
         file: 'rpc/coordination/coordination-service.ts',
-        find: '    if (answer.place === 0 || answer.token > 0) return acquireToWire(answer);',
-        replace: '    if (answer.place >= 0) return acquireToWire(answer);',
+        find: '    if (result.place === 0 || result.token > 0) return acquireToWire(result);',
+        replace: '    if (result.place >= 0) return acquireToWire(result);',
       },
     ],
   },

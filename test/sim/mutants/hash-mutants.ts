@@ -1,10 +1,10 @@
-/** Bugs in how members compare their states, and one that only the comparison finds at once. */
+/** Mutants of the state hash comparison, and one divergence that only this comparison detects promptly. */
 import type { Mutant } from './mutant.js';
 
 export const HASH_MUTANTS: readonly Mutant[] = [
   {
     name: 'one member applies a command differently',
-    hazard: 'Some members write another time to live of a lease to their disks than they have in memory.',
+    hazard: 'Some members persist a different lease TTL than they hold in memory.',
     replacements: [
       {
         file: 'storage/engine-member-store.ts',
@@ -17,8 +17,8 @@ export const HASH_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'leases left out of the sum over the state',
-    hazard: 'Members whose leases differ have the same sum, and nobody notices.',
+    name: 'leases left out of the state hash',
+    hazard: 'Members with different leases have the same hash, so the divergence goes undetected.',
     replacements: [
       {
         file: 'storage/codec/write-term.ts',
@@ -30,8 +30,10 @@ export const HASH_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'states of different indexes compared',
-    hazard: 'A member answers with the state that it has now, so a leader that is right takes itself for wrong.',
+    name: 'hashes of different indexes compared',
+    hazard:
+      'A member responds with its latest hash instead of the requested one, so a correct leader appears to have ' +
+      'diverged.',
     replacements: [
       {
         file: 'node/apply/hash-check.ts',
@@ -41,8 +43,8 @@ export const HASH_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'a new member compared where it had heard more than it had applied',
-    hazard: 'Whoever joins seems to differ from the others, and right members stop.',
+    name: 'new member compared before it has caught up',
+    hazard: 'A joining member appears to have diverged, and correct members stop.',
     replacements: [
       {
         file: 'node/apply/hash-check.ts',

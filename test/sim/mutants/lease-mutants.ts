@@ -1,4 +1,4 @@
-/** Bugs in the time of leases and in what hangs on them. */
+/** Mutants of lease timing and of the keys attached to leases. */
 import type { Mutant, Replacement } from './mutant.js';
 
 const KEEPER = 'node/lease/lease-keeper.ts';
@@ -6,7 +6,7 @@ const COMMANDS = 'state/lease-commands.ts';
 const WRITER = 'state/mvcc/revision-writer.ts';
 const TABLE = 'state/lease/lease-table.ts';
 
-/** The lease table's own assertions: what hangs where is not looked at any more. */
+/** Removes the lease table's assertions about attached keys, so that a simulator check must catch the bug. */
 const WITHOUT_TABLE_ASSERTIONS: readonly Replacement[] = [
   {
     file: TABLE,
@@ -25,7 +25,7 @@ const WITHOUT_TABLE_ASSERTIONS: readonly Replacement[] = [
   },
 ];
 
-/** A deposed leader goes on counting, and whatever it says about leases is carried to its successor. */
+/** Makes a deposed leader keep timing leases and forward its lease commands to the new leader. */
 const DEPOSED_LEADER_CONTINUES: readonly Replacement[] = [
   {
     file: 'node/lease/leases.ts',
@@ -66,7 +66,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: 'lease expired by an old leader',
     hazard:
-      'A deposed leader goes on counting and has its successor take up its word; whose term it was is not looked at when it is applied.',
+      'A deposed leader keeps expiring leases and forwards the commands to its successor. ' +
+      'Apply does not check their term.',
     replacements: [
       {
         file: COMMANDS,
@@ -77,9 +78,10 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'note of an old leader is taken',
+    name: 'checkpoint of an old leader applied',
     hazard:
-      'A deposed leader goes on noting what is left and has its successor take up its word; whose term it was is not looked at when it is applied.',
+      'A deposed leader keeps checkpointing leases and forwards the commands to its successor. ' +
+      'Apply does not check their term.',
     replacements: [
       {
         file: COMMANDS,
@@ -91,7 +93,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new leader shortens leases',
-    hazard: 'A new leader gives the leases of before half of their time.',
+    hazard: 'A new leader gives existing leases only half of their remaining TTL.',
     replacements: [
       {
         file: KEEPER,
@@ -102,12 +104,12 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'renewal answered by a deposed leader',
-    hazard: 'A leader renews without asking its quorum whether it still leads.',
+    hazard: 'A leader renews a lease without confirming its leadership with a quorum.',
     replacements: [{ file: KEEPER, find: 'this.#arrived.push(request);', replace: 'this.#serve(request);' }],
   },
   {
     name: 'renewal answered by a follower',
-    hazard: 'A member that knows a lease answers for the leader.',
+    hazard: 'A follower acknowledges a keepalive without contacting the leader.',
     replacements: [
       {
         file: 'node/lease/leases.ts',
@@ -120,8 +122,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'renewal answered while the end is under way',
-    hazard: 'A lease whose end stands in the log already is renewed, and ends.',
+    name: 'renewal answered during expiry',
+    hazard: 'A lease whose expiry is already in the log is renewed, and then expires anyway.',
     replacements: [
       {
         file: KEEPER,
@@ -131,8 +133,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'office taken before the log is applied',
-    hazard: 'A new leader counts, and answers, with the leases of an old state.',
+    name: 'leases served before the log is applied',
+    hazard: 'A new leader times leases and answers keepalives from a stale state.',
     replacements: [
       {
         file: 'node/lease/leases.ts',
@@ -147,8 +149,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'what is noted of a lease is ignored',
-    hazard: 'A new leader gives a lease its whole time, though less was noted as left: it may live for ever.',
+    name: 'lease checkpoint ignored',
+    hazard: 'Each new leader restores the full TTL despite a checkpoint, so the lease may never expire.',
     replacements: [
       {
         file: KEEPER,
@@ -158,8 +160,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'nothing is noted of leases',
-    hazard: 'Nobody writes down what is left of a long lease: with every new leader it begins anew.',
+    name: 'leases never checkpointed',
+    hazard: 'The remaining TTL of a long lease is not recorded, so every new leader restores the full TTL.',
     replacements: [
       {
         file: KEEPER,
@@ -169,20 +171,20 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'renewal leaves the note in the log',
-    hazard: 'A lease is renewed, and the next leader goes by what was left of it before.',
+    name: 'renewal does not clear the checkpoint',
+    hazard: 'After a renewal, the next leader uses the remaining TTL from before the renewal.',
     replacements: [
       { file: KEEPER, find: 'lease.remainingMs > 0 || this.#checkpoint?.ids.has(id) === true || ', replace: '' },
     ],
   },
   {
-    name: 'note on its way forgotten at a renewal',
-    hazard: 'A lease is renewed while a note of what was left of it is in flight, and the next leader goes by that.',
+    name: 'renewal ignores an in-flight checkpoint',
+    hazard: 'A lease is renewed while its checkpoint is uncommitted, and the next leader uses that checkpoint.',
     replacements: [{ file: KEEPER, find: 'this.#checkpoint?.ids.has(id) === true || ', replace: '' }],
   },
   {
     name: 'expiry overtakes a renewal',
-    hazard: 'A lease ends when its first time is over, whatever was answered since.',
+    hazard: 'A lease expires at its original deadline, regardless of later renewals.',
     replacements: [
       {
         file: 'node/lease/lease-deadlines.ts',
@@ -193,22 +195,22 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry a tick early',
-    hazard: 'A lease is ended when its time will be over before the next look.',
+    hazard: 'A lease expires early if its deadline falls before the next tick.',
     replacements: [
       { file: 'node/lease/lease-deadlines.ts', find: 'first.heapAt <= now;', replace: 'first.heapAt <= now + 20;' },
       { file: 'node/lease/lease-deadlines.ts', find: 'timed.deadline <= now)', replace: 'timed.deadline <= now + 20)' },
     ],
   },
   {
-    name: 'leases of before are not counted',
-    hazard: 'A new leader looks only at leases that were granted or asked for under it.',
+    name: 'inherited leases never expire',
+    hazard: 'A new leader times only the leases that were granted or queried during its term.',
     replacements: [
       { file: KEEPER, find: '    this.#untimed = parts.leases.all();', replace: '    this.#untimed = undefined;' },
     ],
   },
   {
-    name: 'expiry that was refused is not tried again',
-    hazard: 'A lease whose end the log did not take at once lives for as long as its leader.',
+    name: 'rejected expiry not retried',
+    hazard: 'If the expiry proposal is rejected once, the lease lives until the leader changes.',
     replacements: [
       {
         file: KEEPER,
@@ -218,8 +220,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'old answer about the time is taken',
-    hazard: 'What was left of a lease before this process was paused is told after it.',
+    name: 'stale TTL response accepted',
+    hazard: 'A member reports a remaining TTL that it received before a process pause.',
     replacements: [
       {
         file: 'node/lease/lease-requests.ts',
@@ -229,8 +231,10 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'word about a lease meets the next one of its id',
-    hazard: 'A lease is revoked and granted anew under its id while its end is on the way: the new one ends at once.',
+    name: 'expiry hits a new lease with the same ID',
+    hazard:
+      'A lease is revoked and granted again under the same ID while its expiry is in flight, so the new lease ' +
+      'expires at once.',
     replacements: [
       {
         file: COMMANDS,
@@ -241,7 +245,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry leaves a key',
-    hazard: 'The end of a lease forgets one of its keys. The lease table looks away.',
+    hazard: "One key survives the end of its lease. The lease table's assertions are removed.",
     replacements: [
       {
         file: WRITER,
@@ -252,8 +256,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'revoke leaves attachments',
-    hazard: 'A lease is revoked, and its keys stay. The lease table looks away.',
+    name: 'revoke leaves keys',
+    hazard: "The keys of a revoked lease are not deleted. The lease table's assertions are removed.",
     replacements: [
       {
         file: COMMANDS,
@@ -264,8 +268,10 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'key that moved goes with the lease it left',
-    hazard: 'A key that is put under another lease hangs on the old one, too. The lease table looks away.',
+    name: 'moved key stays on its old lease',
+    hazard:
+      'A key that is put with another lease also stays attached to the old lease. ' +
+      "The lease table's assertions are removed.",
     replacements: [
       {
         file: TABLE,
@@ -281,8 +287,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'key put under a lease that ended',
-    hazard: 'Whether the lease of a put is there is not looked at. The lease table looks away.',
+    name: 'key put with an ended lease',
+    hazard: "A put does not check that its lease exists. The lease table's assertions are removed.",
     replacements: [
       {
         file: 'state/mvcc/txn.ts',
@@ -293,8 +299,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'keys of a lease go in several revisions',
-    hazard: 'Whoever reads in between sees half of what hung on a lease.',
+    name: 'lease keys deleted in several revisions',
+    hazard: "A read between those revisions sees only some of the lease's keys.",
     replacements: [
       {
         file: COMMANDS,
@@ -311,13 +317,13 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'keys of a lease go in the order in which they came',
-    hazard: 'The order of events is that of each member, for it is another one after a restart.',
+    name: 'lease keys deleted in attachment order',
+    hazard: 'Members emit events in different orders, because a restart changes the attachment order.',
     replacements: [{ file: TABLE, find: '.sort(compareByteStrings);', replace: ';' }],
   },
   {
     name: 'lease forgotten at a restart',
-    hazard: 'A grant is not written to the disk.',
+    hazard: 'A granted lease is not persisted.',
     replacements: [{ file: COMMANDS, find: "writes: [{ kind: 'putLease', lease }],", replace: 'writes: [],' }],
   },
 ];

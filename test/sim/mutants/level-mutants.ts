@@ -1,10 +1,10 @@
-/** Bugs in how members of two releases agree on what may be written. */
+/** Mutants of the feature level negotiation between members of different releases. */
 import type { Mutant } from './mutant.js';
 
 export const LEVEL_MUTANTS: readonly Mutant[] = [
   {
-    name: 'learners not asked for their level',
-    hazard: 'The level rises while a learner runs the older release: it applies the log, too.',
+    name: 'feature level ignores learners',
+    hazard: 'The feature level rises while a learner, which also applies the log, runs the older release.',
     replacements: [
       {
         file: 'node/propose/cluster-level.ts',
@@ -14,8 +14,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'member that is away taken for a new one',
-    hazard: 'The level rises while a member is down, which may come back with the older release.',
+    name: 'feature level ignores disconnected members',
+    hazard: 'The feature level rises while a member is down, although it may come back with the older release.',
     replacements: [
       {
         file: 'node/propose/cluster-level.ts',
@@ -25,8 +25,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'forwarded command placed at any level',
-    hazard: 'What a follower forwards enters the log before every member knows it.',
+    name: 'forwarded command skips the level check',
+    hazard: 'A forwarded command enters the log before every member supports it.',
     replacements: [
       {
         file: 'node/propose/router.ts',
@@ -36,8 +36,8 @@ export const LEVEL_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'level forgotten at a restart',
-    hazard: 'A member that was restarted, or took a snapshot, believes in the level of the beginning.',
+    name: 'feature level forgotten at a restart',
+    hazard: 'A member falls back to the initial feature level after a restart or a snapshot install.',
     replacements: [
       {
         file: 'node/apply/rebuild.ts',

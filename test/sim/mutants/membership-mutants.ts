@@ -1,10 +1,10 @@
-/** Bugs in how members are replaced, added and removed by the commands of the product. */
+/** Mutants of the commands that add, remove and replace members. */
 import type { Mutant } from './mutant.js';
 
 export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
   {
-    name: 'successor votes at once',
-    hazard: 'Two votes change in one step: a majority of before and one of after need not share a member.',
+    name: 'replacement member votes at once',
+    hazard: 'Two voters change in one step, so the old and the new majority need not overlap.',
     replacements: [
       {
         file: 'raft/membership.ts',
@@ -14,8 +14,8 @@ export const MEMBERSHIP_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'list of members does not follow the configuration',
-    hazard: 'Clients and members are told of some that are gone, and not of those that came.',
+    name: 'member list does not follow the configuration',
+    hazard: 'The member list keeps removed members and lacks added ones.',
     replacements: [
       {
         file: 'node/apply/applier.ts',

@@ -1,10 +1,10 @@
-/** Bugs in the driver: the order of sync, send, apply and answer. */
+/** Mutants of the node (the Raft driver): the order of sync, send, apply and respond. */
 import type { Mutant } from './mutant.js';
 
 export const NODE_MUTANTS: readonly Mutant[] = [
   {
     name: 'read answered before apply',
-    hazard: 'A confirmed read does not wait until this member has applied as far as it must.',
+    hazard: 'A linearizable read does not wait until the member has applied up to the read index.',
     replacements: [
       {
         file: 'node/read/reads.ts',
@@ -14,8 +14,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'reads answered from the old state while a snapshot is loaded',
-    hazard: 'The log is at the snapshot already, the state in memory is not.',
+    name: 'reads served from the old state during a snapshot load',
+    hazard: 'The log has advanced to the snapshot, but reads still see the old in-memory state.',
     replacements: [
       {
         file: 'node/raft-node.ts',
@@ -26,7 +26,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'applied index skipped on a refused command',
-    hazard: 'What the disk says is applied stays behind when a command is refused.',
+    hazard: 'The persisted applied index does not advance when a command is refused.',
     replacements: [
       {
         file: 'node/apply/applier.ts',
@@ -57,9 +57,10 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'step-down answers by index alone',
+    name: 'proposal matched by index alone',
     hazard:
-      'A proposal is answered by whatever is applied at its index, though another leader put something else there. The end of its term does not drop it any more.',
+      "A proposal gets the result of another leader's entry at the same index. " +
+      'The check that drops it after a term change is removed.',
     replacements: [
       {
         file: 'node/apply/applier.ts',
@@ -86,8 +87,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'forward placed twice',
-    hazard: 'A forward that the network doubles, or that is sent again, is appended again.',
+    name: 'forwarded proposal appended twice',
+    hazard: 'The leader appends a duplicated or retransmitted forward again.',
     replacements: [
       {
         file: 'node/propose/forwards.ts',
@@ -97,8 +98,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'forward sent again under a new number',
-    hazard: 'The leader cannot tell that it took the silent one already, and appends it again.',
+    name: 'forward retransmitted under a new number',
+    hazard: 'The leader cannot recognize the retransmission and appends the proposal twice.',
     replacements: [
       {
         file: 'node/propose/proposals.ts',
@@ -108,8 +109,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'forward refused that may stand in the log',
-    hazard: 'A deposed leader says that it never took what it took, and its sender proposes it again.',
+    name: 'appended forward reported as rejected',
+    hazard: 'A deposed leader rejects a forward that it has appended, so the sender proposes it again.',
     replacements: [
       {
         file: 'node/propose/forwards.ts',
@@ -119,8 +120,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'timeout told as a definite failure',
-    hazard: 'A write that stands in a log when its time is up counts as not done, and is applied later.',
+    name: 'timeout reported as a definite failure',
+    hazard: 'A write that times out while in the log is reported as not applied, and is applied later.',
     replacements: [
       {
         file: 'node/propose/proposals.ts',
@@ -130,8 +131,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'snapshot over an open proposal told as a definite failure',
-    hazard: 'The snapshot that replaced the log may well hold the write.',
+    name: 'proposal covered by a snapshot reported as dropped',
+    hazard: 'The write is reported as not applied, although the snapshot that replaced the log may contain it.',
     replacements: [
       {
         file: 'node/propose/proposals.ts',
@@ -142,7 +143,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'applied point keeps its first configuration',
-    hazard: 'Snapshots and restarts bring back members that were removed, and forget those that were added.',
+    hazard: 'Snapshots and restarts restore removed members and lose added ones.',
     replacements: [
       {
         file: 'node/apply/applier.ts',
@@ -152,8 +153,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'failed write taken for a good one',
-    hazard: 'The member goes on and promises what its disk has refused.',
+    name: 'disk write error ignored',
+    hazard: 'The member keeps running and acknowledges data that its disk did not store.',
     replacements: [
       {
         file: 'node/persist/save-queue.ts',
@@ -164,7 +165,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot of a deposed leader accepted',
-    hazard: 'The term in which a snapshot was sent is not looked at.',
+    hazard: 'The term in which a snapshot was sent is not checked.',
     replacements: [
       {
         file: 'node/raft-node.ts',
@@ -174,8 +175,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'promise sent without waiting for the sync under way',
-    hazard: 'An answer that needs no sync of its own overtakes the one that it speaks of.',
+    name: 'acknowledgement overtakes a running sync',
+    hazard: 'A response that needs no sync of its own is sent before the earlier sync that it depends on completes.',
     replacements: [
       {
         file: 'node/raft-node.ts',
@@ -187,7 +188,8 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   {
     name: 'log trimmed before the state is durable',
     hazard:
-      'The log goes, synced, before the state that stands for it is written. No tail is kept, which would hide it, and the assertions of lane and store are gone, too.',
+      'The log is trimmed before the state that replaces it is durable. ' +
+      'The catch-up tail and the assertions in the save queue and the store are removed.',
     replacements: [
       {
         file: 'node/persist/log-trim.ts',

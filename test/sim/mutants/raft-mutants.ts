@@ -1,10 +1,10 @@
-/** Bugs in the consensus core. */
+/** Mutants of the Raft core. */
 import type { Mutant } from './mutant.js';
 
 const electionMutants: readonly Mutant[] = [
   {
     name: 'vote answered before it is durable',
-    hazard: 'A voter that loses power forgets whom it promised its vote, and votes for another one in the same term.',
+    hazard: 'A voter forgets its vote in a power loss and votes for another candidate in the same term.',
     replacements: [
       {
         file: 'raft/follower.ts',
@@ -15,7 +15,7 @@ const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'vote in a known term is not synced',
-    hazard: 'The hard state is written without a sync when the vote alone changes.',
+    hazard: 'The hard state is not synced when only the vote changes.',
     replacements: [
       {
         file: 'raft/raft.ts',
@@ -26,7 +26,7 @@ const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'votes counted per message',
-    hazard: 'A doubled answer counts for a voter that has not answered.',
+    hazard: 'A duplicated response counts for a voter that has not responded.',
     replacements: [
       {
         file: 'raft/candidate.ts',
@@ -38,9 +38,10 @@ const electionMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'candidate asks before its term is durable',
+    name: 'votes requested before the term is durable',
     hazard:
-      'After a power cut it runs again in the same term with a shorter log, and wins by votes granted to the longer one.',
+      'After a power loss, the candidate campaigns in the same term with a shorter log and wins with votes ' +
+      'granted to the longer log.',
     replacements: [
       {
         file: 'raft/candidate.ts',
@@ -51,7 +52,7 @@ const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'vote granted to a log that lacks entries',
-    hazard: 'Whoever asks in a free term is voted for, so a leader may lack what is committed.',
+    hazard: 'Voters skip the up-to-date check, so a leader may lack committed entries.',
     replacements: [
       {
         file: 'raft/follower.ts',
@@ -62,7 +63,7 @@ const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'logs compared by their last term alone',
-    hazard: 'A log that ends in the same term wins however short it is, and what only the longer ones have is lost.',
+    hazard: 'A shorter log with the same last term can win an election, which loses committed entries.',
     replacements: [
       {
         file: 'raft/log.ts',
@@ -73,7 +74,7 @@ const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'quorum off by one at even size',
-    hazard: 'Half of the members count as a majority: two halves elect and commit each for itself.',
+    hazard: 'Half of the voters count as a majority, so two halves can each elect a leader and commit.',
     replacements: [
       {
         file: 'raft/quorum.ts',
@@ -87,7 +88,9 @@ const electionMutants: readonly Mutant[] = [
 const commitMutants: readonly Mutant[] = [
   {
     name: 'older-term entry committed by counting',
-    hazard: 'A leader commits an entry of an earlier term by its copies, and a later leader replaces it (Raft §5.4.2).',
+    hazard:
+      'A leader commits an entry of an earlier term by counting replicas, and a later leader overwrites it ' +
+      '(Raft §5.4.2).',
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -98,7 +101,7 @@ const commitMutants: readonly Mutant[] = [
   },
   {
     name: 'leader does not wait for its own sync',
-    hazard: 'The leader counts itself for what is only in its memory; followers apply it and answer.',
+    hazard: 'The leader counts its own unsynced entries toward the quorum, and followers apply and acknowledge them.',
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -111,7 +114,7 @@ const commitMutants: readonly Mutant[] = [
   },
   {
     name: 'append accepted before it is durable',
-    hazard: 'A follower is counted for entries that its next power cut takes back.',
+    hazard: 'A follower acknowledges entries that a power loss can still erase.',
     replacements: [
       {
         file: 'raft/follower.ts',
@@ -122,7 +125,7 @@ const commitMutants: readonly Mutant[] = [
   },
   {
     name: 'truncation on a stale append',
-    hazard: 'A short, late append cuts off what follows it, although nothing conflicts.',
+    hazard: 'A short, delayed append truncates the entries after it although none of them conflicts.',
     replacements: [
       {
         file: 'raft/follower.ts',
@@ -135,8 +138,8 @@ const commitMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'commit index taken beyond what the append carries',
-    hazard: 'A follower commits the tail of its own log, which may conflict with the leader.',
+    name: 'follower commits beyond the append',
+    hazard: "A follower commits the tail of its own log, which may conflict with the leader's log.",
     replacements: [
       {
         file: 'raft/follower.ts',
@@ -146,9 +149,10 @@ const commitMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'heartbeat tells a commit index beyond the match',
+    name: 'heartbeat commits beyond the match index',
     hazard:
-      'A follower commits entries that the leader does not know it to have; they may conflict. It takes less where its log ends earlier, instead of asserting.',
+      "A follower commits entries that may conflict with the leader's log. " +
+      'It clamps the index to its last entry instead of asserting.',
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -164,7 +168,7 @@ const commitMutants: readonly Mutant[] = [
   },
   {
     name: "match raised by an old term's ack",
-    hazard: 'An acknowledgement of an earlier term speaks of entries that were replaced meanwhile.',
+    hazard: 'An acknowledgement from an earlier term refers to entries that have since been overwritten.',
     replacements: [
       {
         file: 'raft/raft.ts',
@@ -175,7 +179,7 @@ const commitMutants: readonly Mutant[] = [
   },
   {
     name: 'learner counted',
-    hazard: 'The acknowledgement of a member without a vote helps to commit.',
+    hazard: "A learner's acknowledgement counts toward the commit quorum.",
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -191,8 +195,7 @@ const commitMutants: readonly Mutant[] = [
 const membershipMutants: readonly Mutant[] = [
   {
     name: 'configuration change before own-term commit',
-    hazard:
-      'Two leaders in a row change the members and end in majorities that do not overlap (Ongaro, raft-dev 2015).',
+    hazard: 'Two successive leaders change the membership and end up with disjoint majorities (Ongaro, raft-dev 2015).',
     replacements: [
       {
         file: 'raft/raft.ts',
@@ -203,7 +206,7 @@ const membershipMutants: readonly Mutant[] = [
   },
   {
     name: 'two pending configuration changes',
-    hazard: 'A change starts before the one before it is committed: old and new majorities need not overlap.',
+    hazard: 'A change starts before the previous one is committed, so the old and the new majority need not overlap.',
     replacements: [
       {
         file: 'raft/raft.ts',
@@ -214,7 +217,7 @@ const membershipMutants: readonly Mutant[] = [
   },
   {
     name: "removed member's acks counted",
-    hazard: 'A member that was removed is still replicated to, and its acknowledgements still help to commit.',
+    hazard: 'The leader keeps replicating to a removed member and counts its acknowledgements toward the quorum.',
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -237,9 +240,10 @@ const membershipMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'first entry does not tell who began',
+    name: 'first entry omits the initial members',
     hazard:
-      'A member that joins by the log knows no configuration before its own entry, and passes that on with its snapshots.',
+      'A member that joins through the log has no configuration before its own entry, and sends snapshots with ' +
+      'an empty one.',
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -247,7 +251,7 @@ const membershipMutants: readonly Mutant[] = [
         replace: 'const isFirst = core.log.lastIndex < 0;',
       },
       {
-        // It would notice at once, wherever such a member is.
+        // This invariant would detect such a member immediately.
         file: 'raft/invariants.ts',
         find: ' && now.lastIndex === 0;',
         replace: ';',
@@ -261,7 +265,7 @@ const membershipMutants: readonly Mutant[] = [
   },
   {
     name: 'truncation keeps the configuration',
-    hazard: 'The configuration of an entry that was cut off stays in force.',
+    hazard: 'The configuration of a truncated entry stays in effect.',
     replacements: [
       {
         file: 'raft/core.ts',
@@ -269,7 +273,7 @@ const membershipMutants: readonly Mutant[] = [
         replace: '',
       },
       {
-        // It would notice the next one.
+        // This assertion would fail at the next configuration entry.
         file: 'raft/membership.ts',
         find: "    assert(entry.index > this.currentIndex, 'configuration entries out of order', { index: entry.index });\n",
         replace: '',
@@ -281,7 +285,7 @@ const membershipMutants: readonly Mutant[] = [
 const readMutants: readonly Mutant[] = [
   {
     name: 'no own-term commit before ReadIndex',
-    hazard: 'A new leader confirms reads before it knows what is committed (Thesis §6.4).',
+    hazard: 'A new leader confirms reads before it knows the commit index (Thesis §6.4).',
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -293,7 +297,7 @@ const readMutants: readonly Mutant[] = [
   {
     name: 'ReadIndex token reused on retry',
     hazard:
-      'A round that is asked again keeps its token: a late answer to the first question confirms reads that came later.',
+      'A retried round keeps its token, so a late response to the first request confirms reads that arrived later.',
     replacements: [
       {
         file: 'raft/raft.ts',
@@ -315,8 +319,8 @@ const readMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'leader reads without asking anybody',
-    hazard: 'A leader that is cut off answers reads from the past.',
+    name: 'leader reads without a quorum',
+    hazard: 'A partitioned leader serves stale reads.',
     replacements: [
       {
         file: 'raft/read-index.ts',
@@ -329,9 +333,10 @@ const readMutants: readonly Mutant[] = [
 
 const snapshotMutants: readonly Mutant[] = [
   {
-    name: 'snapshot accepted that is older',
+    name: 'outdated snapshot accepted',
     hazard:
-      'A snapshot replaces the log whatever is committed and whatever follows it there. Gone, too: the assertions behind the decision, in the log and in the store.',
+      'A snapshot replaces the log even if later entries are committed. ' +
+      'The assertions in the log and the store are removed.',
     replacements: [
       {
         file: 'raft/follower.ts',
@@ -354,8 +359,8 @@ const snapshotMutants: readonly Mutant[] = [
 
 const progressMutants: readonly Mutant[] = [
   {
-    name: 'lost append is not sent again',
-    hazard: 'A follower that missed the last append, or a probe, waits for ever.',
+    name: 'lost append not retransmitted',
+    hazard: 'A follower that missed the last append or a probe never catches up.',
     replacements: [
       {
         file: 'raft/leader.ts',
@@ -365,8 +370,8 @@ const progressMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'refusal of a probe ignored',
-    hazard: 'The leader never finds the place where the logs agree.',
+    name: 'probe rejection ignored',
+    hazard: 'The leader never finds the index at which the logs match.',
     replacements: [
       {
         file: 'raft/progress.ts',
@@ -376,8 +381,8 @@ const progressMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'failed snapshot is not tried again',
-    hazard: 'A follower whose snapshot was cut off on its way is forgotten.',
+    name: 'failed snapshot not retried',
+    hazard: 'A follower whose snapshot transfer was interrupted never catches up.',
     replacements: [
       {
         file: 'raft/progress.ts',

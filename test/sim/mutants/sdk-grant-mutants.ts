@@ -1,4 +1,4 @@
-/** Bugs in what the SDK makes of leases and grants: in what it believes to hold, and in what it does about that. */
+/** Mutants of the SDK's leases and grants: when the client considers them held, and how it releases them. */
 import type { Mutant } from './mutant.js';
 
 const LEASE = 'client/api/lease.ts';
@@ -12,18 +12,18 @@ const KEPT = 'client/recipes/kept-lock.ts';
 
 export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
-    name: 'kept lock had again under the same token',
-    hazard: 'A mark cannot tell what the use before has sent from what this one sends.',
+    name: 'cached lock reuses its token',
+    hazard: 'A fence cannot distinguish writes of the previous use of the lock from writes of the current use.',
     replacements: [{ file: KEPT, find: 'token: grant.token + 1 };', replace: 'token: grant.token };' }],
   },
   {
-    name: 'kept lock stays though somebody waits',
-    hazard: 'Nobody uses it, and nobody else gets it.',
+    name: 'cached lock kept despite a waiter',
+    hazard: 'An idle cached lock is never released, so other clients wait forever.',
     replacements: [{ file: KEPT, find: '        if (isWanted) break;\n', replace: '        void isWanted;\n' }],
   },
   {
-    name: 'kept lock goes back while it is used',
-    hazard: 'Two hold it, and the first one does not know.',
+    name: 'cached lock released while in use',
+    hazard: 'A second client gets the lock while the first still considers it held.',
     replacements: [
       {
         file: KEPT,
@@ -33,8 +33,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lease counted from the answer to its renewal',
-    hazard: 'The answer may be late by any time, and the time of the lease runs meanwhile.',
+    name: 'TTL counted from the keepalive response',
+    hazard: 'The response can be delayed arbitrarily while the TTL runs on the server.',
     replacements: [
       {
         file: KEEPER,
@@ -44,8 +44,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lease counted from the answer to its grant',
-    hazard: 'The same, for a lease that was never renewed.',
+    name: 'TTL counted from the grant response',
+    hazard: 'A delayed grant response makes the client overestimate the TTL until the first renewal.',
     replacements: [
       {
         file: LEASE,
@@ -55,8 +55,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'lease renewed by the sending',
-    hazard: 'A renewal that nobody has answered counts.',
+    name: 'lease renewed on send',
+    hazard: 'An unacknowledged keepalive counts as a renewal.',
     replacements: [
       {
         file: KEEPER,
@@ -68,17 +68,17 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'drift margin left out',
-    hazard: "The server's clock may run faster than the client's.",
+    hazard: "The client overestimates the TTL when the server's clock runs faster than its own.",
     replacements: [{ file: DEADLINE, find: 'CLOCK_DRIFT = 0.01;', replace: 'CLOCK_DRIFT = 0;' }],
   },
   {
-    name: 'wall clock not looked at',
-    hazard: 'The monotonic clock stands still while the machine sleeps, and the lease ends.',
+    name: 'wall clock ignored',
+    hazard: 'The monotonic clock stops while the machine is suspended, so the client misses the expiry of its lease.',
     replacements: [{ file: DEADLINE, find: 'at.wall - this.#sent.wall);', replace: '0);' }],
   },
   {
-    name: 'assertHeld goes by what a timer has noted',
-    hazard: 'After a pause no timer has run yet.',
+    name: 'assertHeld relies on a timer',
+    hazard: 'After a process pause the expiry timer has not fired yet, so an expired lease passes as held.',
     replacements: [
       {
         file: LEASE,
@@ -89,8 +89,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'broken stream told as a loss',
-    hazard: 'The lease lives on, and with it the lock.',
+    name: 'broken stream reported as a loss',
+    hazard: 'The client reports a loss although the lease and its lock are still alive.',
     replacements: [
       {
         file: KEEPER,
@@ -101,8 +101,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'loss by force never told',
-    hazard: 'The lease lives, so nothing else tells.',
+    name: 'force release never reported',
+    hazard: 'The lease stays alive, so the holder never learns that its grant was force-released.',
     replacements: [
       {
         file: GRANT,
@@ -112,8 +112,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'grant relied on while it is given back',
-    hazard: 'Somebody else may have it before the answer comes.',
+    name: 'grant considered held during release',
+    hazard: 'Another client may get the lock before the release response arrives.',
     replacements: [
       {
         file: GRANT,
@@ -123,8 +123,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'giving back told as a loss',
-    hazard: 'Who watches for the loss is told that there is no such grant any more.',
+    name: 'release reported as a loss',
+    hazard: "The holder's own release triggers its loss notification.",
     replacements: [
       {
         file: GRANT,
@@ -134,20 +134,20 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'release told as it was wished',
-    hazard: 'It was lost before, and somebody else may have had it.',
+    name: 'release of a lost grant reports success',
+    hazard: 'The caller does not learn that the grant was lost earlier and that another client may have held the lock.',
     replacements: [
       { file: GRANT, find: '      return wasHeld;\n', replace: '      return wasHeld || this.#isReleased;\n' },
     ],
   },
   {
-    name: 'attempt given up is not given back',
-    hazard: 'Its lease is shared and lives on: nobody ever gets past it.',
+    name: 'abandoned attempt not released',
+    hazard: "The attempt's shared lease stays alive, so the attempt blocks the queue forever.",
     replacements: [{ file: ACQUIRE, find: 'void releaseAbandoned(ports, id, use);', replace: 'use.end(true);' }],
   },
   {
-    name: 'release in doubt left to its lease',
-    hazard: 'Others of the process keep that alive, and may wait for the very lock.',
+    name: 'unconfirmed release left to lease expiry',
+    hazard: 'Other users in the process keep the shared lease alive, and may be waiting for that same lock.',
     replacements: [
       {
         file: GRANT,
@@ -162,8 +162,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'acquire asked again under another name',
-    hazard: 'The first attempt may stand in the queue, before the second.',
+    name: 'acquire retried under a new attempt ID',
+    hazard: 'The first attempt may already be queued, and then blocks the second.',
     replacements: [
       {
         file: ACQUIRE,
@@ -178,8 +178,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'whatever fails is told as taken',
-    hazard: 'A try that was not answered says that somebody else has it.',
+    name: 'any failed try reported as taken',
+    hazard: 'A try that got no response reports that another client holds the lock.',
     replacements: [
       {
         file: ACQUIRE,
@@ -189,8 +189,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'run gives back before its body has settled',
-    hazard: 'A body that takes long works on without the lock.',
+    name: 'run releases before its body settles',
+    hazard: 'A long-running body continues without the lock.',
     replacements: [
       {
         file: MUTEX,
@@ -204,8 +204,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'term begins while the work of the last one goes on',
-    hazard: 'Two terms overlap in one process.',
+    name: 'new term starts before the old callback ends',
+    hazard: 'Two leadership terms overlap in one process.',
     replacements: [
       {
         file: ELECTION,
@@ -216,8 +216,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'overrun forgotten at once',
-    hazard: 'The object leads again while the work of a lost term goes on.',
+    name: 'overrunning callback forgotten',
+    hazard: 'The candidate leads again while the callback of a lost term is still running.',
     replacements: [
       {
         file: ELECTION,
@@ -227,8 +227,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'requirement left out',
-    hazard: 'The transaction is applied whatever has become of the grant.',
+    name: 'required grant left out of a transaction',
+    hazard: 'The transaction is applied even if the grant is lost.',
     replacements: [
       {
         file: 'client/api/txn.ts',
@@ -238,8 +238,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'refusal of a token told as not yet known',
-    hazard: 'What was fenced is told as in doubt.',
+    name: 'fenced transaction reported as unknown',
+    hazard: 'A transaction that was definitely rejected is reported with an unknown outcome.',
     replacements: [
       {
         file: 'client/api/txn.ts',
@@ -250,8 +250,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'observer believes whoever it asks',
-    hazard: 'A member that is behind takes it back.',
+    name: 'observer accepts stale state',
+    hazard: 'After the observer reconnects to a lagging member, it goes back to an older state.',
     replacements: [
       {
         file: 'client/calls/stream/observe-stream.ts',

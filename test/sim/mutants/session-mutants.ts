@@ -1,11 +1,11 @@
-/** Bugs in sessions: in what the members remember of them, and in what the SDK makes of that. */
+/** Mutants of sessions (exactly-once writes), in the state machine and in the SDK. */
 import type { Mutant, Replacement } from './mutant.js';
 
 const TABLE = 'state/session/session-table.ts';
 const SESSION = 'state/session/session.ts';
 const LEDGER = 'client/core/session-ledger.ts';
 
-/** The session's own assertions: which replies are there is not looked at any more. */
+/** Removes the session's assertions about order and cached replies, so that a simulator check must catch the bug. */
 const WITHOUT_SESSION_ASSERTIONS: readonly Replacement[] = [
   {
     file: SESSION,
@@ -22,7 +22,8 @@ const WITHOUT_SESSION_ASSERTIONS: readonly Replacement[] = [
 export const SESSION_MUTANTS: readonly Mutant[] = [
   {
     name: 'reply cache not in the snapshot',
-    hazard: 'Whoever takes a snapshot does not know what was applied. The session looks away.',
+    hazard:
+      "A member that installs a snapshot loses the replies of applied writes. The session's assertions are removed.",
     replacements: [
       {
         file: 'storage/snapshot/snapshot-reader.ts',
@@ -39,7 +40,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sessions end by local clocks',
-    hazard: "Each member goes by its own clock instead of the leader's word.",
+    hazard: 'Each member expires sessions by its own clock instead of cluster time.',
     replacements: [
       {
         file: 'node/apply/applier.ts',
@@ -63,12 +64,13 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session ends a period early',
-    hazard: 'The last contact is younger than it is noted, by up to a period, and the session is not given that time.',
+    hazard: 'The recorded last contact can be up to one period too old, and the session gets no margin for that.',
     replacements: [{ file: SESSION, find: 'this.#identity.ttlMs + marginMs;', replace: 'this.#identity.ttlMs;' }],
   },
   {
     name: 'window off by one',
-    hazard: 'A session keeps one reply more than there are places on the disk. Another limit that hides it is lifted.',
+    hazard:
+      'A session keeps one more reply than it has slots on disk. Another limit that would hide the bug is raised.',
     replacements: [
       { file: TABLE, find: 'if (replies.size >= WINDOW_REPLIES) {', replace: 'if (replies.size > WINDOW_REPLIES) {' },
       {
@@ -85,7 +87,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'resend under a new sequence',
-    hazard: 'The SDK sends a write again, after its stream broke, as if it were another one.',
+    hazard: 'After a stream breaks, the SDK resends a write as a new write, so it is applied twice.',
     replacements: [
       {
         file: LEDGER,
@@ -101,8 +103,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'settled up to the last answer',
-    hazard: 'The SDK gives up the replies of all writes before the one that was answered.',
+    name: 'settled up to the latest response',
+    hazard: 'The SDK lets the server discard the replies of earlier writes that are still pending.',
     replacements: [
       {
         file: 'client/core/sequence-window.ts',
@@ -121,15 +123,15 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reply forgotten one too early',
-    hazard: 'What a client has settled takes the reply after it along. The session looks away.',
+    hazard: "Settling a sequence number also discards the next reply. The session's assertions are removed.",
     replacements: [
       { file: SESSION, find: 'if (sequence > settled) break;', replace: 'if (sequence > settled + 1) break;' },
       ...WITHOUT_SESSION_ASSERTIONS,
     ],
   },
   {
-    name: 'session that has ended lives again',
-    hazard: 'A write of a session that is not there any more begins it fields, with nothing remembered.',
+    name: 'expired session revived',
+    hazard: 'A write recreates its expired session with an empty reply cache.',
     replacements: [
       {
         file: TABLE,
@@ -147,16 +149,16 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'order of a session not kept',
-    hazard: 'A write is taken although the one before it is missing. The session looks away.',
+    name: 'session writes applied out of order',
+    hazard: "A write is applied although its predecessor is missing. The session's assertions are removed.",
     replacements: [
       { file: TABLE, find: 'return sequence === next ? undefined', replace: 'return sequence >= next ? undefined' },
       ...WITHOUT_SESSION_ASSERTIONS,
     ],
   },
   {
-    name: 'write that comes again is applied again',
-    hazard: 'The reply that is kept is not looked for. The session looks away.',
+    name: 'duplicate write applied again',
+    hazard: "A retried write is applied again despite its cached reply. The session's assertions are removed.",
     replacements: [
       {
         file: TABLE,
@@ -167,8 +169,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'reply told again at the present revision',
-    hazard: 'A write that comes again is told the revision of now instead of its own.',
+    name: 'cached reply has the current revision',
+    hazard: 'A retried write returns the current revision instead of its original one.',
     replacements: [
       {
         file: 'state/state-machine.ts',
@@ -179,7 +181,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'contact forgotten at a restart',
-    hazard: 'That a session was heard of, by a write that came again, is not written to the disk.',
+    hazard: "The session's last contact is not persisted when a duplicate write updates it.",
     replacements: [
       {
         file: TABLE,
@@ -189,8 +191,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'given up in flight is told as not applied',
-    hazard: 'The SDK says of a write that is under way, and given up, that it never happened.',
+    name: 'abandoned in-flight write reported as not applied',
+    hazard: 'The SDK reports a write that was abandoned in flight as not applied, although it may be applied.',
     replacements: [
       {
         file: LEDGER,
@@ -200,8 +202,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'stream that broke leaves no doubt',
-    hazard: 'The SDK takes what was sent and not answered, when its stream broke, for what was never sent.',
+    name: 'write on a broken stream treated as unsent',
+    hazard: 'The SDK treats an unanswered write on a broken stream as never sent, although it may be applied.',
     replacements: [
       {
         file: LEDGER,
@@ -212,7 +214,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session read does not wait',
-    hazard: 'A member answers a read of a session from a state that is older than what the client has seen.',
+    hazard: 'A member serves a session read from a state older than the client has already seen.',
     replacements: [
       {
         file: 'member/requests.ts',
@@ -222,8 +224,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'session read does not say what was seen',
-    hazard: 'The SDK asks any member, and forgets to say how new its state must be.',
+    name: 'session read omits the seen revision',
+    hazard: 'The SDK does not send the minimum revision, so a lagging member serves a stale read.',
     replacements: [
       {
         file: 'client/wire/client-frames.ts',

@@ -1,4 +1,4 @@
-/** Planted bugs in what a cluster does that has no space left. */
+/** Mutants of the NOSPACE alarm. */
 import type { Mutant } from './mutant.js';
 
 const ALARMS = 'state/alarms.ts';
@@ -6,12 +6,12 @@ const ALARMS = 'state/alarms.ts';
 export const SPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'alarm forgotten at a restart',
-    hazard: 'A member that was restarted, or took a snapshot, stores what all others refuse.',
+    hazard: 'After a restart or a snapshot install, a member accepts writes that all other members reject.',
     replacements: [{ file: 'node/apply/rebuild.ts', find: 'rebuild.addAlarms(slice)', replace: 'void slice' }],
   },
   {
-    name: 'put in the other branch overlooked',
-    hazard: 'Transactions go on filling a full disk.',
+    name: 'put in the failure branch overlooked',
+    hazard: 'Transactions keep filling a full disk.',
     replacements: [
       {
         file: ALARMS,
@@ -22,7 +22,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'alarm of a missing member never cleared',
-    hazard: 'One member that is gone for good keeps the whole cluster from writing.',
+    hazard: 'A permanently lost member blocks writes to the whole cluster.',
     replacements: [
       {
         file: 'member/maintenance/space-alarm.ts',
@@ -33,7 +33,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deletes refused without space',
-    hazard: 'Nobody can make room any more.',
+    hazard: 'Clients cannot free space while the alarm is active.',
     replacements: [
       {
         file: ALARMS,

@@ -1,10 +1,10 @@
-/** Bugs in the state machine: members that apply the same log come to differ, or history is told wrong. */
+/** Mutants of the state machine: members that apply the same log diverge, or return wrong history. */
 import type { Mutant } from './mutant.js';
 
 export const STATE_MUTANTS: readonly Mutant[] = [
   {
     name: 'compaction drops the newest version',
-    hazard: 'The version of a key that is current at the compacted revision is removed from the disk.',
+    hazard: 'The version of a key that is current at the compacted revision is deleted from disk.',
     replacements: [
       {
         file: 'state/mvcc/key-history.ts',
@@ -25,8 +25,8 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'iteration order decides something visible',
-    hazard: 'A delete numbers its keys in the order in which this member last read their history, which no log tells.',
+    name: 'delete order depends on local reads',
+    hazard: 'A delete orders its keys by when this member last read their history, which is not replicated.',
     replacements: [
       {
         file: 'state/mvcc/key-history.ts',
@@ -47,7 +47,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'clock read in apply',
-    hazard: 'A put is refused or not by the time at which a member comes to apply it.',
+    hazard: 'Whether a put is refused depends on the wall time at which each member applies it.',
     replacements: [
       {
         file: 'node/apply/applier.ts',
@@ -71,7 +71,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'compacted revision forgotten at a restart',
-    hazard: 'A restarted member answers from history that the others refuse as compacted.',
+    hazard: 'A restarted member serves history that the other members reject as compacted.',
     replacements: [
       {
         file: 'state/state-machine.ts',
@@ -81,8 +81,8 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'deletion applied before all of it is prepared',
-    hazard: 'A deletion of many keys leaves some of them.',
+    name: 'deletion applied while partly prepared',
+    hazard: 'A large range deletion leaves some of its keys.',
     replacements: [
       {
         file: 'state/prepared-deletion.ts',

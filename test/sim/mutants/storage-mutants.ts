@@ -1,10 +1,11 @@
-/** Bugs between the driver and the disk: what belongs together is written apart, what must be repeated is not. */
+/** Mutants of the storage layer: atomicity, syncs and checksums. */
 import type { Mutant } from './mutant.js';
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'applied index in a separate write',
-    hazard: 'A power cut between the two leaves a state that is ahead of its applied index, and replays what is in it.',
+    hazard:
+      'A power loss between the two writes leaves the state ahead of its applied index, so entries are applied twice.',
     replacements: [
       {
         file: 'storage/engine-member-store.ts',
@@ -20,7 +21,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'txn not atomic over a crash',
-    hazard: 'All writes of a request but the first are a batch of their own.',
+    hazard:
+      'The first write of a transaction is stored in a different batch than the rest, so a crash can separate them.',
     replacements: [
       {
         file: 'node/persist/save-queue.ts',
@@ -43,7 +45,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'lost unsynced write not repeated',
     hazard:
-      'An unsynced batch is not carried into the next one: a power cut may take it and leave what came after it. State is written at once instead of after 50 ms, so that there are such batches.',
+      'An unsynced batch is not repeated in the next one, so a power loss can erase it but keep later batches. ' +
+      'The 50 ms write delay is removed to produce such batches.',
     replacements: [
       { file: 'node/limits.ts', find: 'lazyWriteMs: 50,', replace: 'lazyWriteMs: 0,' },
       {
@@ -54,8 +57,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'replaced entries stay behind the new end of the log',
-    hazard: 'A truncated suffix is not deleted: after a restart it stands in the log again.',
+    name: 'truncated entries stay on disk',
+    hazard: 'A truncated log suffix is not deleted, so it reappears after a restart.',
     replacements: [
       {
         file: 'storage/engine-member-store.ts',
@@ -65,8 +68,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'damaged record taken for a good one',
-    hazard: 'Nobody compares the checksum of a record with what is stored.',
+    name: 'record checksum not verified',
+    hazard: 'A corrupt record is accepted as valid.',
     replacements: [
       {
         file: 'storage/codec/record.ts',
@@ -77,8 +80,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'boots not counted',
-    hazard:
-      'Numbers of forwards, proposals and reads come again in the next life: an old answer settles a new request.',
+    hazard: 'Forward, proposal and read IDs repeat after a restart, so an old response completes a new request.',
     replacements: [
       {
         file: 'storage/open-member-store.ts',
@@ -90,7 +92,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot installed without a sync',
     hazard:
-      'A follower says that it has the snapshot, and a power cut takes it back. Neither the write after it nor the lane makes up for that by a sync of theirs.',
+      'A follower acknowledges a snapshot that a power loss can still erase. ' +
+      'The later syncs that would hide the bug are removed.',
     replacements: [
       {
         file: 'storage/engine-member-store.ts',
@@ -98,7 +101,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
         replace: 'this.#saveHardState(ops, hardState);\n    await this.#write(ops, false);',
       },
       {
-        // Its sync would cover the switch.
+        // Syncing this batch would also make the snapshot install durable.
         file: 'node/persist/save-queue.ts',
         find: 'await this.#store.save(batch, { sync: pending.mustSync });',
         replace: 'await this.#store.save(batch, { sync: pending.mustSync && pending.snapshot === undefined });',

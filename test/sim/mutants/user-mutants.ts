@@ -1,4 +1,4 @@
-/** Planted bugs in who may do what. Each undoes what keeps one hazard away. */
+/** Mutants of authentication and authorization that the simulator must catch. */
 import type { Mutant } from './mutant.js';
 
 const MACHINE = 'state/state-machine.ts';
@@ -6,8 +6,8 @@ const REQUESTS = 'member/requests.ts';
 
 export const USER_MUTANTS: readonly Mutant[] = [
   {
-    name: 'rights asked at the door alone',
-    hazard: 'What was taken from a user still counts for all that is on its way.',
+    name: 'permissions not checked at apply',
+    hazard: 'A revoked permission still holds for writes that are in flight.',
     replacements: [
       {
         file: MACHINE,
@@ -17,8 +17,8 @@ export const USER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'rights asked before the read is confirmed',
-    hazard: 'A member that is behind answers by the rights of another time.',
+    name: 'permissions checked before the read is confirmed',
+    hazard: 'A lagging member authorizes a read with outdated permissions.',
     replacements: [
       { file: REQUESTS, find: '      this.assertAllowed(action, options);\n', replace: '' },
       {
@@ -30,8 +30,8 @@ export const USER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'refused without a second look',
-    hazard: 'Who was just allowed to do something, and told so, is refused by a member that has not heard of it.',
+    name: 'request denied from stale permissions',
+    hazard: 'A lagging member rejects a user whose new permission is already committed.',
     replacements: [
       {
         file: REQUESTS,
@@ -41,8 +41,8 @@ export const USER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'old login goes on counting',
-    hazard: 'Whoever knew the password that was changed writes on.',
+    name: 'old login stays valid',
+    hazard: 'A client that logged in with the old password can still write after a password change.',
     replacements: [
       {
         file: 'state/auth/auth-table.ts',
@@ -52,8 +52,8 @@ export const USER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'users not in the snapshot',
-    hazard: 'A member that was far behind accepts unauthenticated clients.',
+    name: 'auth settings not in the snapshot',
+    hazard: 'A member that installs a snapshot accepts unauthenticated clients.',
     replacements: [
       {
         file: 'storage/snapshot/snapshot-reader.ts',
@@ -68,8 +68,8 @@ export const USER_MUTANTS: readonly Mutant[] = [
     ],
   },
   {
-    name: 'permissions of adjacent keys overlap by one',
-    hazard: 'The first key behind what a role may touch can be touched as well.',
+    name: 'permission range includes its end',
+    hazard: 'A role can also access the first key after its range.',
     replacements: [
       {
         file: 'state/auth/key-rights.ts',

@@ -1,11 +1,11 @@
-/** Bugs in what watchers are told: events lost, doubled, cut apart or too early, and marks that say too much. */
+/** Mutants of watches: events that are lost, duplicated, split or early, and wrong progress notifications. */
 import type { Mutant } from './mutant.js';
 
-/** Live events, buffers, and who is behind. */
+/** Live events, buffering and lagging watchers. */
 const hubMutants: readonly Mutant[] = [
   {
     name: 'event dropped on a full buffer',
-    hazard: 'A watcher whose stream has no room for an event goes on after it.',
+    hazard: "A watcher skips an event that did not fit into its stream's buffer.",
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -16,7 +16,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'stream filled beyond its limit',
-    hazard: 'A reader that is slow makes the member hold everything for it.',
+    hazard: 'A slow reader makes the member buffer events without limit.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -27,7 +27,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'watch from a future revision gets an old event',
-    hazard: 'What happens before the revision that a watcher begins with is told as well.',
+    hazard: 'A watcher receives events from before its start revision.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -38,7 +38,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'events of one revision split in two',
-    hazard: 'A transaction is told piece by piece: who reads one of them sees a state that never was.',
+    hazard: "A transaction's events arrive in separate responses, so the client sees a state that never existed.",
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -55,8 +55,8 @@ const hubMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'stream that falls behind goes on one revision early',
-    hazard: 'What was put into the stream just before it was full is told once more.',
+    name: 'lagging stream resumes one revision early',
+    hazard: 'The last revision buffered before the stream became full is delivered twice.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -67,7 +67,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'catch-up ends one revision early',
-    hazard: 'A watcher counts as synced before the newest revision was fed to it.',
+    hazard: 'A watcher counts as synced before it has received the newest revision.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -78,7 +78,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'slice ended in the middle of a revision',
-    hazard: 'A busy key ends a slice early, and the rest of its last revision is passed over.',
+    hazard: 'A heavily watched key ends a history slice early, and the rest of its last revision is skipped.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -88,8 +88,8 @@ const hubMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'watcher moved on though its stream had no room',
-    hazard: 'Events of history that find no room count as told.',
+    name: 'watcher advanced despite a full stream',
+    hazard: 'Historical events that did not fit into the buffer count as delivered.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -100,8 +100,8 @@ const hubMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'stream that has room again is not fed',
-    hazard: 'Whoever has read all that waited gets no more history until something else happens on the member.',
+    name: 'drained stream does not resume catch-up',
+    hazard: 'A client that has emptied its buffer gets no more history until another event occurs on the member.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -112,7 +112,8 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'prev_kv from within the transaction',
-    hazard: 'The key before is what another operation of the same request made of it.',
+    hazard:
+      'The previous value comes from an earlier operation of the same transaction instead of the previous revision.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -123,7 +124,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'range end inclusive',
-    hazard: 'A range ends behind the key that names its end.',
+    hazard: 'A range watcher also receives events for its exclusive end key.',
     replacements: [
       {
         file: 'watch/interval-tree.ts',
@@ -138,8 +139,8 @@ const hubMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'interval tree forgets how far its left side reaches',
-    hazard: 'A long range that begins early is not found once the tree has turned.',
+    name: "interval tree ignores the left subtree's end",
+    hazard: 'A long range with a low start key is not found after a tree rotation.',
     replacements: [
       {
         file: 'watch/interval-tree.ts',
@@ -150,7 +151,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'filter applied to the wrong kind',
-    hazard: 'Who wants no puts gets no deletes.',
+    hazard: 'The filter for puts drops deletes, and the filter for deletes drops puts.',
     replacements: [
       {
         file: 'watch/watcher.ts',
@@ -161,11 +162,11 @@ const hubMutants: readonly Mutant[] = [
   },
 ];
 
-/** Marks, creation and the end of a watcher. */
+/** Progress notifications, and the creation and cancellation of watchers. */
 const streamMutants: readonly Mutant[] = [
   {
     name: 'progress before queued events',
-    hazard: 'A mark overtakes the events that it says were told.',
+    hazard: 'A progress notification overtakes the events that it covers.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -179,7 +180,7 @@ const streamMutants: readonly Mutant[] = [
   },
   {
     name: 'progress of an unsynced watcher',
-    hazard: 'A watcher that is behind is told that it has everything.',
+    hazard: 'A lagging watcher receives a progress notification for the current revision.',
     replacements: [
       {
         file: 'watch/watcher.ts',
@@ -189,8 +190,8 @@ const streamMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'progress answered for some of a stream',
-    hazard: 'The mark of a whole stream is told as soon as one of its watchers has everything.',
+    name: 'stream progress with only one watcher synced',
+    hazard: 'A progress notification for the whole stream is sent as soon as one of its watchers is synced.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -201,7 +202,7 @@ const streamMutants: readonly Mutant[] = [
   },
   {
     name: 'progress before the start of a watch',
-    hazard: 'A watcher from the future is told a mark that is before everything it asked for.',
+    hazard: 'A watcher with a future start revision receives a progress notification for an earlier revision.',
     replacements: [
       {
         file: 'watch/watcher.ts',
@@ -211,8 +212,8 @@ const streamMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'creation shows a revision beyond the events',
-    hazard: 'Who goes on after a broken stream from what the creation showed passes over history.',
+    name: 'create response has a revision beyond the events',
+    hazard: 'A client that resumes from the revision of the create response skips history.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -222,8 +223,8 @@ const streamMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'watch from now on misses the next revision',
-    hazard: 'A watcher begins one revision later than its creation says.',
+    name: 'watch from now misses the next revision',
+    hazard: 'A watcher starts one revision later than its create response states.',
     replacements: [
       {
         file: 'watch/watcher.ts',
@@ -233,8 +234,8 @@ const streamMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'cancel leaves events coming',
-    hazard: 'A watcher that was told to end stays where events find it.',
+    name: 'canceled watcher still gets events',
+    hazard: 'A canceled watcher stays registered for events.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -245,8 +246,8 @@ const streamMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'chosen watch id taken although it is in use',
-    hazard: 'Two watchers of a stream go by one name.',
+    name: 'duplicate watch ID accepted',
+    hazard: 'Two watchers on one stream share an ID.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -257,7 +258,7 @@ const streamMutants: readonly Mutant[] = [
   },
   {
     name: 'closed stream leaves its watchers',
-    hazard: 'Whoever goes away is remembered for ever.',
+    hazard: 'The watchers of a closed stream are never removed, which leaks memory.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -272,7 +273,7 @@ const streamMutants: readonly Mutant[] = [
 const historyMutants: readonly Mutant[] = [
   {
     name: 'delete at the compaction revision lost',
-    hazard: 'A tombstone goes with the compaction at its own revision, and who watches from there never hears of it.',
+    hazard: 'A compaction removes a tombstone at its own revision, so a watch from that revision misses the delete.',
     replacements: [
       {
         file: 'state/mvcc/key-history.ts',
@@ -290,8 +291,8 @@ const historyMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'watcher at the compaction revision ended',
-    hazard: 'A watcher that needs nothing of what a compaction takes is ended by it.',
+    name: 'watcher at the compaction revision canceled',
+    hazard: 'A compaction cancels a watcher that needs none of the compacted revisions.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -301,8 +302,8 @@ const historyMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'compacted history passed over in silence',
-    hazard: 'A watcher whose next revision is gone goes on with what is left, and is not told.',
+    name: 'compacted history silently skipped',
+    hazard: 'A watcher whose next revision is compacted continues with later revisions and gets no error.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -313,7 +314,7 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'history read without a pin',
-    hazard: 'A compaction takes what is being read.',
+    hazard: 'A compaction removes revisions while they are being read.',
     replacements: [
       {
         file: 'member/watch/watch-history.ts',
@@ -323,8 +324,8 @@ const historyMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'pin of a history read kept',
-    hazard: 'Old revisions stay on the disk for ever.',
+    name: 'history pin never released',
+    hazard: 'Compacted revisions stay on disk forever.',
     replacements: [
       {
         file: 'member/watch/watch-history.ts',
@@ -335,12 +336,13 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'history read before it is written',
-    hazard: 'What was applied and is not yet on the disk is missing from the slice.',
+    hazard: 'A history slice lacks revisions that are applied but not yet on disk.',
     replacements: [{ file: 'member/watch/watch-history.ts', find: '      await this.#node.written();\n', replace: '' }],
   },
   {
     name: 'history cut within a revision',
-    hazard: 'A slice that has become too large ends anywhere, and says that its last revision is whole.',
+    hazard:
+      'A slice that reaches its size limit ends in the middle of a revision but reports that revision as complete.',
     replacements: [
       {
         file: 'member/watch/watch-history.ts',
@@ -351,7 +353,7 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'prev_kv of the wrong revision',
-    hazard: 'History shows a key before a change as it was one revision too early.',
+    hazard: 'Historical events carry the previous value from one revision too early.',
     replacements: [
       {
         file: 'member/watch/watch-history.ts',
@@ -362,8 +364,9 @@ const historyMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'prev_kv left out for whoever comes second',
-    hazard: 'History is read without what was before when the first who needs it does not want it.',
+    name: 'prev_kv decided by the first watcher',
+    hazard:
+      'History is read without previous values if the first watcher does not want them, even if another watcher does.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -374,7 +377,7 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'events lost at a snapshot install',
-    hazard: 'What happened between the old state and the new one is told to nobody.',
+    hazard: 'Watchers miss the events between the old state and the snapshot.',
     replacements: [
       {
         file: 'watch/watch-hub.ts',
@@ -384,8 +387,8 @@ const historyMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'newest events kept over a snapshot',
-    hazard: 'The events of the new state are counted on from those of the old one.',
+    name: 'recent events kept across a snapshot',
+    hazard: 'The cache of recent events serves events of the old state as revisions of the new state.',
     replacements: [
       {
         file: 'watch/recent-events.ts',
@@ -395,14 +398,13 @@ const historyMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'who waits for a snapshot to be loaded forgotten',
-    hazard:
-      'Watchers that were behind before the state was replaced are not told that there is something to read again.',
+    name: 'lagging watchers not woken after a snapshot',
+    hazard: 'Watchers that were lagging before a snapshot install do not resume catching up.',
     replacements: [{ file: 'watch/watch-hub.ts', find: '    if (this.#behind.size > 0) this.#wake();\n', replace: '' }],
   },
   {
-    name: 'history of the old state fed to watchers of the new one',
-    hazard: 'A slice that was read while a snapshot replaced the state counts, whatever was still there to be read.',
+    name: 'history read across a snapshot install',
+    hazard: 'A history slice that was read while a snapshot replaced the state is used although it may be incomplete.',
     replacements: [
       {
         file: 'member/watch/watch-history.ts',
@@ -413,29 +415,29 @@ const historyMutants: readonly Mutant[] = [
   },
 ];
 
-/** What the gRPC door makes of it. */
+/** Merging, fragmentation and flow control of gRPC responses. */
 const grpcMutants: readonly Mutant[] = [
   {
-    name: 'fragments that do not say so',
-    hazard: 'A part of a batch passes for all of it.',
+    name: 'fragment flag missing',
+    hazard: 'The client treats part of a fragmented response as the whole response.',
     replacements: [
       {
         file: 'rpc/watch/watch-response.ts',
-        find: '(place < fragments.length - 1 ? [moreField] : [])',
-        replace: '(place < fragments.length - 2 ? [moreField] : [])',
+        find: '(index < fragments.length - 1 ? [moreField] : [])',
+        replace: '(index < fragments.length - 2 ? [moreField] : [])',
       },
     ],
   },
   {
-    name: 'batches joined over what was said between them',
-    hazard: 'Events overtake the mark, the end or the creation that was said before them.',
+    name: 'batches merged across a control response',
+    hazard: 'Events overtake an earlier progress, cancel or create response.',
     replacements: [
       { file: 'watch/watch-stream.ts', find: '      waiting.controlCount === this.#controlCount &&\n', replace: '' },
     ],
   },
   {
-    name: 'joined batch shows the revision of its last part too early',
-    hazard: 'Of several batches that wait together, only the last one is sent, with the revision of them all.',
+    name: 'merged batch keeps only its last part',
+    hazard: 'When queued batches are merged, only the events of the last batch are sent.',
     replacements: [
       {
         file: 'watch/watch-stream.ts',
@@ -445,8 +447,8 @@ const grpcMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'call that is drained is not filled again',
-    hazard: 'Once a reader was slow it is told nothing more, until something new happens.',
+    name: 'drained call does not resume writing',
+    hazard: 'After backpressure, the client receives nothing until a new event occurs.',
     replacements: [
       {
         file: 'rpc/watch/watch-call.ts',
