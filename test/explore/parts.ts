@@ -14,7 +14,9 @@ interface Part {
 }
 
 /** Lower seeds lack features that were added to the simulator later. See test/sim/plan/draw-plan.ts. */
-const ALL_KINDS_FROM_SEED = 3_000_000_000;
+const ALL_KINDS_FROM_SEED = 4_260_000_000;
+/** Keeps the explored seeds below the simulator's maximum of 2^32 - 1. */
+const SEED_RANGE = 30_000_000;
 
 export const PARTS: readonly Part[] = [
   {
@@ -22,7 +24,11 @@ export const PARTS: readonly Part[] = [
     share: 6,
     steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'integration', [])],
   },
-  { name: 'simulator', share: 24, steps: ({ seed, minutes }) => [simulatorStep(ALL_KINDS_FROM_SEED + seed, minutes)] },
+  {
+    name: 'simulator',
+    share: 24,
+    steps: ({ seed, minutes }) => [simulatorStep(ALL_KINDS_FROM_SEED + (seed % SEED_RANGE), minutes)],
+  },
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   {
