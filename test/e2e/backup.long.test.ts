@@ -53,6 +53,6 @@ async function checkBackups(member: ClusterMember, engine: string): Promise<void
     await Promise.all(writers);
   }
   const log = member.logTail(Infinity);
-  expect(log.match(/starts worker script .*backup-thread\.js/g)).toHaveLength(BACKUPS);
+  expect(log.match(/starts worker script .*backup\/worker\.js/g)).toHaveLength(BACKUPS);
   expect(log).not.toContain('cannot start the backup worker');
 }
