@@ -13,7 +13,6 @@ export interface Holder {
 export interface Observed {
   /** The cluster-wide counter of grant changes at this observation. A higher value means a newer state. */
   readonly change: number;
-  /** The store revision at this observation. */
   readonly revision: number;
   /** The holders, ordered by fencing token. Excludes lost grants that only block others during their lock-delay. */
   readonly holders: readonly Holder[];

@@ -1,5 +1,7 @@
 /** A command's access to the cluster: the admin client for sessionless calls, full clients for writes and watches. */
+import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
+import { failureOf } from '../core/failure.js';
 import type { Host } from '../core/host.js';
 import type { Settings } from '../settings/settings.js';
 import { type Target, targetOf } from './target.js';
@@ -81,5 +83,29 @@ export class Cluster {
 
   #closeAdmins(): void {
     for (const admin of this.#admins) admin.close();
+  }
+}
+
+const RETRY_PAUSE_MS = 500;
+
+export interface RetryOptions extends ClientOptions {
+  /** When to stop retrying, as a `performance.now()` value. Default: never. */
+  readonly giveUpAt?: number;
+  /** Called once, with the error message of the first failed attempt. */
+  readonly onWait: (reason: string) => void;
+}
+
+/** Connects for long-running commands, retrying while the cluster is unavailable. */
+export async function connectWithRetry(cluster: Cluster, options: RetryOptions): Promise<Client> {
+  const { giveUpAt = Infinity, signal, onWait } = options;
+  for (let failures = 0; ; failures += 1) {
+    try {
+      return await cluster.client(options);
+    } catch (error) {
+      const { exit, message } = failureOf(error);
+      if (signal?.aborted === true || exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;
+      if (failures === 0) onWait(message);
+    }
+    await delay(RETRY_PAUSE_MS, undefined, { signal });
   }
 }

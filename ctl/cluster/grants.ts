@@ -10,6 +10,7 @@ import { formatDuration } from '../core/duration.js';
 import { jsonBytes, formatBytes, textOf } from '../output/text.js';
 import type { Cluster } from './cluster.js';
 import { hexId } from './ids.js';
+import { type Entry, readRange } from './keys.js';
 import { prefixRange, type WireRange } from './ranges.js';
 
 /** The SDK stores a lock as `KIND/NAME`, so that equal names of different kinds do not collide. */
@@ -171,4 +172,20 @@ function attemptFrom(entry: GrantEntry): QueueEntry {
     priority,
     isBar,
   };
+}
+
+/** Reads a lock or election of etcd's concurrency API: the leased keys under `NAME/`, oldest (the holder) first. */
+export async function readEtcdQueue(
+  admin: Admin,
+  name: string,
+  serializable: boolean,
+): Promise<readonly (Entry & { readonly lease: string })[]> {
+  const prefix = Buffer.from(`${name}/`);
+  const { entries } = await readRange(admin, prefixRange(prefix), { serializable });
+  return entries
+    .filter((entry): entry is Entry & { readonly lease: string } => {
+      const { key, lease } = entry;
+      return lease !== undefined && key.subarray(prefix.length).toString('latin1') === lease.replace(/^0+/, '');
+    })
+    .toSorted((a, b) => a.createRevision - b.createRevision);
 }

@@ -1,5 +1,6 @@
 /** Helpers that resolve member names, IDs and client addresses. */
 import { type Admin, type Member, type MemberReport, parseEndpoints } from '@quorate/client';
+import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';
 
 /**
@@ -42,4 +43,19 @@ export function findMember(text: string, members: readonly Member[]): Member {
   throw new Failure('notFound', `there is no member ${JSON.stringify(text)}`, {
     hint: `members: ${known}`,
   });
+}
+
+const INSPECT_TIMEOUT_MS = 1_000;
+
+/** Builds the note for `--local` reads, which names the member that responded and warns if its data may be stale. */
+export async function localReadNote(admin: Admin, member: string): Promise<string> {
+  try {
+    const seen = await admin.diagnosis.inspect({ endpoint: member, timeout: INSPECT_TIMEOUT_MS });
+    const age =
+      seen.leader === undefined ? `, which has had no leader for ${formatDuration(seen.leaderSilenceMs)}` : '';
+    return `from ${seen.name === '' ? member : seen.name}${age}`;
+  } catch {
+    // etcd and older releases lack the Diagnosis service.
+    return `from ${member}, which may be stale`;
+  }
 }

@@ -1,7 +1,7 @@
 /** `check load` and `check disk`: benchmarks with a pass or fail verdict. */
 import { randomUUID } from 'node:crypto';
 import { formatDuration } from '../core/duration.js';
-import { Failure } from '../core/failure.js';
+import { Failure, messageOf } from '../core/failure.js';
 import type { Finding } from '../doctor/finding.js';
 import { loadFindings, SYNC_MS } from '../doctor/load.js';
 import { collectClusterView } from '../doctor/collect.js';
@@ -69,7 +69,7 @@ export const load: Command = async ({ opts, output, cluster, signal }) => {
 export const disk: Command = async ({ args: [directory = ''], opts, output, signal }) => {
   const result = await probeDisk(directory, opts.duration('time', 1_000) ?? DISK_MS, signal).catch((error: unknown) => {
     signal.throwIfAborted();
-    throw new Failure('failed', `cannot write a test file: ${error instanceof Error ? error.message : String(error)}`);
+    throw new Failure('failed', `cannot write a test file: ${messageOf(error)}`);
   });
   const passed = result.p99Ms <= SYNC_MS;
   return showVerdict(output, {

@@ -2,8 +2,7 @@
 import type { Observation } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
 import { ageText, findQueues, listQueues, queueJson, splitFullName, describeClient } from '../cluster/grants.js';
-import { localReadNote } from '../cluster/local-read.js';
-import { allAddresses } from '../cluster/members.js';
+import { allAddresses, localReadNote } from '../cluster/members.js';
 import { readRenewals } from '../cluster/renewals.js';
 import { Failure, ifDenied } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';

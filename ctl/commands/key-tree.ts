@@ -1,7 +1,7 @@
 /** The `ls` and `tree` commands, which show keys as directories separated by `/`. */
 import { type Child, childrenOf, listDir } from '../cluster/key-tree.js';
 import { readRange } from '../cluster/keys.js';
-import { localReadNote } from '../cluster/local-read.js';
+import { localReadNote } from '../cluster/members.js';
 import { prefixRange } from '../cluster/ranges.js';
 import { pluralize, jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines } from '../output/view.js';

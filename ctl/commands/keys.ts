@@ -13,14 +13,15 @@ import {
 } from '@quorate/client';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/etcd/kv.js';
 import { type Entry, type Found, type ReadOptions, readRange } from '../cluster/keys.js';
-import { localReadNote } from '../cluster/local-read.js';
+import { localReadNote } from '../cluster/members.js';
 import { hexId, idFrom } from '../cluster/ids.js';
 import { clientRange, isSingle, rangeFrom, type WireRange } from '../cluster/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { ParsedOptions } from '../core/options.js';
-import { pluralize, escapeMultiline, oneLine, formatBytes } from '../output/text.js';
+import { escapeMultiline, formatBytes, jsonText, oneLine, pluralize } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
+import { parseTxn } from './txn-script.js';
 
 const orders = { ascend: RangeRequest_SortOrder.ASCEND, descend: RangeRequest_SortOrder.DESCEND } as const;
 const targets = {
@@ -178,3 +179,21 @@ function notAsExpected(key: string, current: KeyValue | null): Failure {
     outcome: 'notApplied',
   });
 }
+
+export const txn: Command = async ({ output, host, cluster }) => {
+  const { conditions, success, failure } = parseTxn(await host.readInput());
+  const client = await (await cluster()).client();
+  const { ok, revision, results } = await client
+    .txn()
+    .if(...conditions)
+    .then(...success)
+    .else(...failure)
+    .commit();
+  const lines = results.map((result) => jsonText(result));
+  await output.show({
+    json: { ok, revision, results },
+    text: () => [ok ? 'the conditions hold' : 'a condition does not hold', ...lines].map(oneLine).join('\n'),
+    raw: () => lines.map((line) => `${line}\n`).join(''),
+  });
+  return ok ? 'done' : 'conditionFalse';
+};

@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Grant, Lease } from '@quorate/client';
-import { connectWithRetry } from '../cluster/waiting-client.js';
+import { connectWithRetry } from '../cluster/cluster.js';
 import { failureOf } from '../core/failure.js';
 import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.js';
 import { SupervisedRun } from '../supervisor/supervised-run.js';

@@ -3,21 +3,20 @@ import { hostname, userInfo } from 'node:os';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { findDeadlocks, deadlockText } from '../cluster/deadlocks.js';
 import type { Cluster } from '../cluster/cluster.js';
-import { readEtcdQueue } from '../cluster/etcd-queues.js';
 import {
-  type QueueEntry,
   ageText,
   attemptJson,
+  describeClient,
   findQueues,
   listQueues,
   lockKinds,
   type Queue,
+  type QueueEntry,
   queueJson,
+  readEtcdQueue,
   readGrants,
-  describeClient,
 } from '../cluster/grants.js';
-import { localReadNote } from '../cluster/local-read.js';
-import { allAddresses } from '../cluster/members.js';
+import { allAddresses, localReadNote } from '../cluster/members.js';
 import { readRenewals, type Renewal } from '../cluster/renewals.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';

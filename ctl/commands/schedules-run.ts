@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { exitCodeOf, signalCode } from '../supervisor/exit-code.js';
 import { type SupervisedEnd, SupervisedRun } from '../supervisor/supervised-run.js';
-import { connectWithRetry } from '../cluster/waiting-client.js';
+import { connectWithRetry } from '../cluster/cluster.js';
 import { usageError } from '../core/failure.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
 import { checkPlatform } from '../supervisor/platform.js';

@@ -2,11 +2,12 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Cluster } from '../cluster/cluster.js';
 import { formatDuration } from '../core/duration.js';
+import { messageOf } from '../core/failure.js';
 import { queryMembers } from '../doctor/query-members.js';
-import { type BusyPrefix, busyPrefixes } from '../doctor/prefixes.js';
 import { isReachable, type MemberView, roleOf } from '../doctor/cluster-view.js';
 import { averageMs, type Requests, requestsBetween, type SharedRequests, sharedRequests } from '../doctor/requests.js';
 import { type Column, grid } from '../output/grid.js';
+import { formatBytes } from '../output/text.js';
 import type { View } from '../output/view.js';
 import type { Command } from './command.js';
 import { memberJson } from './member-json.js';
@@ -40,7 +41,7 @@ export const top: Command = async ({ opts, output, host, cluster, signal }) => {
     await delay(intervalMs, undefined, { signal });
     const now = await takeSample(target).catch((error: unknown) => {
       signal.throwIfAborted();
-      output.note(error instanceof Error ? error.message : String(error));
+      output.note(messageOf(error));
       return undefined;
     });
     if (now !== undefined) {
@@ -156,3 +157,35 @@ const slowColumns: readonly Column<Slow>[] = [
   { title: 'ENDED', of: ({ wallTimeMs }) => new Date(wallTimeMs).toISOString() },
   { title: 'BECAUSE', of: ({ reason }) => reason },
 ];
+
+interface BusyPrefix {
+  /** The key prefix, including its trailing slash. The empty prefix collects all remaining keys. */
+  readonly folder: string;
+  /** Reads per second. */
+  readonly reads: number;
+  readonly writes: number;
+  /** Requests per second at each member, highest first. */
+  readonly by: readonly { readonly member: string; readonly rate: number }[];
+}
+
+const MINUTE_MS = 60_000;
+
+/** Returns the prefixes, busiest first. */
+function busyPrefixes(members: readonly MemberView[]): readonly BusyPrefix[] {
+  const folders = new Map<string, BusyPrefix>();
+  for (const { name: member, report } of members.filter(isReachable)) {
+    const seconds = Math.max(1, Math.min(report?.upMs ?? 0, MINUTE_MS) / 1_000);
+    for (const load of report?.folders ?? []) {
+      const folder = formatBytes(load.folder);
+      const [reads, writes] = [load.reads / seconds, load.writes / seconds];
+      const known = folders.get(folder) ?? { folder, reads: 0, writes: 0, by: [] };
+      folders.set(folder, {
+        folder,
+        reads: known.reads + reads,
+        writes: known.writes + writes,
+        by: [...known.by, { member, rate: reads + writes }].toSorted((a, b) => b.rate - a.rate),
+      });
+    }
+  }
+  return [...folders.values()].toSorted((a, b) => b.reads + b.writes - a.reads - a.writes);
+}

@@ -97,7 +97,7 @@ function textOf({ code, detail, message }: ClientError): string {
 
 export function failureOf(error: unknown): Failure {
   if (error instanceof Failure) return error;
-  if (!isClientError(error)) return new Failure('failed', error instanceof Error ? error.message : String(error));
+  if (!isClientError(error)) return new Failure('failed', messageOf(error));
   const { code, outcome } = error;
   const message = textOf(error);
   const isInDoubt = outcome === 'unknown' && code !== 'CANCELED';
@@ -113,4 +113,9 @@ export function failureOf(error: unknown): Failure {
 export function ifDenied(error: unknown): undefined {
   if (failureOf(error).code === 'PERMISSION_DENIED') return undefined;
   throw error;
+}
+
+/** Returns the message of any thrown value. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
 }

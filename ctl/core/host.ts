@@ -8,7 +8,6 @@ export interface Host {
   printError(text: string): void;
   /** Whether stdout is a terminal. This affects colors and screen refreshes, but not the data. */
   readonly isTerminal: boolean;
-  /** Whether stdin is a terminal. */
   readonly isInputTerminal: boolean;
   /** Reads all of stdin. */
   readInput(): Promise<Buffer>;

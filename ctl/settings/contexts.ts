@@ -5,7 +5,7 @@
 import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { Failure, usageError } from '../core/failure.js';
+import { Failure, messageOf, usageError } from '../core/failure.js';
 
 /** The settings that a context can hold, by their names in the file. */
 export const contextFields = ['endpoints', 'user', 'passwordFile', 'caFile', 'certFile', 'keyFile', 'timeout'] as const;
@@ -49,8 +49,7 @@ export async function readContexts(file: string): Promise<Contexts> {
   try {
     return contextsFrom(JSON.parse(text));
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new Failure('failed', `${file} cannot be used: ${reason}`, { cause: error });
+    throw new Failure('failed', `${file} cannot be used: ${messageOf(error)}`, { cause: error });
   }
 }
 

@@ -118,6 +118,6 @@ condition did not hold.
 Requests are put, get and del, with the flags of etcdctl. Double quotes take Go's escapes, such as
 \\n and \\xff. If a line is invalid, the error names it and nothing changes.`,
     options: [{ name: 'interactive', summary: 'accepted for etcdctl compatibility; has no effect', aliases: ['i'] }],
-    load: async () => (await import('../commands/txn.js')).txn,
+    load: async () => (await import('../commands/keys.js')).txn,
   },
 ];

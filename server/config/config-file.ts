@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import stripJsonComments from 'strip-json-comments';
 import type * as Yaml from 'yaml';
+import { messageOf } from '../lib/quorate-error.js';
 import { decodeSavedText } from '../lib/saved-text.js';
 
 export interface FileEntry {
@@ -100,7 +101,7 @@ function readText(path: string): string {
     if (bytes.length > FILE_BYTES_MAX) throw new Error(`${bytes.length} bytes, more than ${FILE_BYTES_MAX}`);
     return decodeSavedText(bytes);
   } catch (error) {
-    throw new Error(`config file ${path}: ${error instanceof Error ? error.message : String(error)}`, { cause: error });
+    throw new Error(`config file ${path}: ${messageOf(error)}`, { cause: error });
   }
 }
 

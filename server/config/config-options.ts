@@ -1,6 +1,7 @@
 /** The table of a member's options. Flags, QUORATE_* variables, config file keys and help all derive from it. */
 import { isIP } from 'node:net';
 import { z } from 'zod';
+import { messageOf } from '../lib/quorate-error.js';
 import { parseTokenKind } from './auth-token.js';
 import { parseEndpointUrl } from '../lib/endpoint-url.js';
 import { cipherSuite } from '../tls/cipher-suites.js';
@@ -282,8 +283,7 @@ function retention() {
     if (/^\d{1,15}$/.test(String(value))) return { count: Number(value) };
     const ms = durationMs(value);
     if (ms !== undefined) return { ms };
-    context.addIssue({ code: 'custom', message: rule });
-    return z.NEVER;
+    return reject(context, rule);
   });
 }
 
@@ -292,8 +292,7 @@ function tokenKind() {
     try {
       return parseTokenKind(text, durationMs);
     } catch (error) {
-      context.addIssue({ code: 'custom', message: error instanceof Error ? error.message : String(error) });
-      return z.NEVER;
+      return reject(context, messageOf(error));
     }
   });
 }
@@ -344,41 +343,41 @@ function endpoint(text: string, context: z.RefinementCtx<string>) {
   try {
     return parseEndpointUrl(text);
   } catch (error) {
-    context.addIssue({ code: 'custom', message: error instanceof Error ? error.message : String(error) });
-    return z.NEVER;
+    return reject(context, messageOf(error));
   }
 }
 
 function name(text: string, context: z.RefinementCtx<string>) {
   if (text !== '') return text;
-  context.addIssue({ code: 'custom', message: 'must not contain an empty name' });
-  return z.NEVER;
+  return reject(context, 'must not contain an empty name');
 }
 
 function origin(text: string, context: z.RefinementCtx<string>) {
   const plain = text.toLowerCase().replace(/\/$/, '');
   if (plain === '*' || /^[a-z][a-z0-9+.-]*:\/\/[^/?#\s]+$/.test(plain)) return plain;
-  context.addIssue({ code: 'custom', message: `"${text}" is not an origin such as https://example.com, or *` });
-  return z.NEVER;
+  return reject(context, `"${text}" is not an origin such as https://example.com, or *`);
 }
 
 function hostName(text: string, context: z.RefinementCtx<string>) {
   if (text === '*' || isIP(text) !== 0 || /^[a-z0-9._-]+$/i.test(text)) return text.toLowerCase();
-  context.addIssue({ code: 'custom', message: `"${text}" is not a host name: omit the scheme and the port` });
-  return z.NEVER;
+  return reject(context, `"${text}" is not a host name: omit the scheme and the port`);
 }
 
 function cipher(text: string, context: z.RefinementCtx<string>) {
   const known = cipherSuite(text);
   if (known !== undefined) return known;
-  context.addIssue({ code: 'custom', message: `cipher suite "${text}" is not supported by this Node.js` });
-  return z.NEVER;
+  return reject(context, `cipher suite "${text}" is not supported by this Node.js`);
 }
 
 function namedEndpoint(text: string, context: z.RefinementCtx<string>) {
   const separator = text.indexOf('=');
   // The name may be empty: etcdctl prints none for a member that has not started yet.
   if (separator >= 0) return { name: text.slice(0, separator), endpoint: endpoint(text.slice(separator + 1), context) };
-  context.addIssue({ code: 'custom', message: `"${text}" is not of the form name=http://host:port` });
+  return reject(context, `"${text}" is not of the form name=http://host:port`);
+}
+
+/** Reports an invalid value to zod, from inside a transform. */
+function reject(context: z.RefinementCtx, message: string): never {
+  context.addIssue({ code: 'custom', message });
   return z.NEVER;
 }

@@ -3,6 +3,7 @@
  * validated later. An unknown flag or key is an error, so that a misspelled option does not silently keep its default.
  */
 import { parseArgs } from 'node:util';
+import { messageOf } from '../lib/quorate-error.js';
 import { readConfigFile } from './config-file.js';
 import { isOptionName, isSwitch, optionNames, optionsSchema, type OptionName } from './config-options.js';
 import { etcdFlags, classifyEtcdOption, renamedOptions } from './etcd-options.js';
@@ -169,6 +170,6 @@ function readFile(path: string, into: Collection): void {
       into.take(key, typeof value === 'string' ? unquote(value) : value.map(unquote), `${place}: ${key}`, canonical);
     }
   } catch (error) {
-    into.problems.push(error instanceof Error ? error.message : String(error));
+    into.problems.push(messageOf(error));
   }
 }

@@ -26,7 +26,6 @@ const generalFlags: readonly FlagHelp[] = [
   { name: 'help', variable: undefined, defaultValue: '', description: 'Print the help text and exit' },
 ];
 
-/** Returns the help for every flag, grouped by topic. */
 export function flagsByTopic(): readonly (readonly [topic: string, flags: readonly FlagHelp[]])[] {
   const helpOf = ([name, type]: readonly [string, z.ZodType]): FlagHelp => ({
     name,

@@ -10,8 +10,7 @@ import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../lib/endpoi
 import type { Health } from '../member/health.js';
 import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.js';
 import { ListenError } from '../rpc/listener/listeners.js';
-import type { Certificates } from '../tls/certificates.js';
-import { useCertificates } from '../tls/secure-server.js';
+import { type Certificates, useCertificates } from '../tls/certificates.js';
 import { logLimitCloses } from './limit-closes.js';
 import { addProbes } from './probes.js';
 import { reply } from './reply.js';

@@ -129,3 +129,8 @@ export class QuorateError extends Error {
     super(detail === '' ? code : `${code}: ${detail}`, options);
   }
 }
+
+/** Returns the message of any thrown value. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -8,17 +8,18 @@ import { isLearner, isVoter } from '../raft/membership.js';
 import type { MemberInfo } from '../state/model/result.js';
 import type { HashCursor } from '../state/mvcc/hash-cursor.js';
 import type { MemberStore } from '../storage/member-store.js';
-import { LINEARIZABLE, SERIALIZABLE } from './consistency.js';
-import type {
-  Admin,
-  AlarmChange,
-  AlarmsReply,
-  Backup,
-  HashReply,
-  ListedMember,
-  MemberChange,
-  MemberStatus,
-  RequestOptions,
+import {
+  type Admin,
+  type AlarmChange,
+  type AlarmsReply,
+  type Backup,
+  type HashReply,
+  LINEARIZABLE,
+  type ListedMember,
+  type MemberChange,
+  type MemberStatus,
+  type RequestOptions,
+  SERIALIZABLE,
 } from './member.js';
 import { cursorOf, type Requests, resultOf } from './requests.js';
 

@@ -18,9 +18,8 @@ import type { GrantEntry } from '../state/model/grant-entry.js';
 import { GRANT_CAPACITY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { endOf, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
-import { type Consistency, LINEARIZABLE } from './consistency.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
-import type { Header, RequestOptions } from './member.js';
+import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { Requests, resultOf } from './requests.js';
 

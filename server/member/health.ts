@@ -1,5 +1,6 @@
 /** A member's health checks. It probes the quorum in the background, so frequent polling adds no cluster load. */
 import type { Clock, Timer } from '../lib/clock.js';
+import { messageOf } from '../lib/quorate-error.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { isVoter } from '../raft/membership.js';
 import { durationText } from './diagnosis/format.js';
@@ -117,8 +118,7 @@ export class MemberHealth implements Health {
 
   #read(timeoutMs: number): Promise<string | undefined> {
     return new Promise((resolve) => {
-      const failed = (error: unknown): void =>
-        resolve(`RANGE ERROR:${error instanceof Error ? error.message : String(error)}`);
+      const failed = (error: unknown): void => resolve(`RANGE ERROR:${messageOf(error)}`);
       try {
         const deadline = this.#clock.now() + timeoutMs;
         this.#node.read({ deadline, ready: () => resolve(undefined), failed });

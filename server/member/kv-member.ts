@@ -1,4 +1,5 @@
 /** Serves the KV and watch APIs: converts requests to proposals and reads, and their results to responses. */
+import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { MeasuredHeap } from '../lib/heap-usage.js';
 import { isLearner } from '../raft/membership.js';
@@ -10,6 +11,7 @@ import type {
   PutCommand,
   RangeQuery,
   TxnCommand,
+  TxnOp,
 } from '../state/model/command.js';
 import { isReadOnlyTxn, isSerializableTxn } from '../state/read-only-txn.js';
 import type { MemberStore } from '../storage/member-store.js';
@@ -17,23 +19,24 @@ import type { WatchLoad } from '../watch/watch-hub.js';
 import type { WatchLimits } from '../watch/watch-limits.js';
 import { AdminMember } from './admin-member.js';
 import { Replies, map } from './replies.js';
-import { type Consistency, LINEARIZABLE, SERIALIZABLE } from './consistency.js';
-import type {
-  DeleteRangeReply,
-  Header,
-  Member,
-  PutReply,
-  RangeReply,
-  RequestOptions,
-  StreamReader,
-  TxnReply,
-  WatchSource,
-  WatchStream,
+import {
+  type Consistency,
+  type DeleteRangeReply,
+  type Header,
+  LINEARIZABLE,
+  type Member,
+  type PutReply,
+  type RangeReply,
+  type RequestOptions,
+  SERIALIZABLE,
+  type StreamReader,
+  type TxnReply,
+  type WatchSource,
+  type WatchStream,
 } from './member.js';
 import { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
-import { firstKeyOf } from './first-key.js';
 import { cursorOf, errorOf, Requests } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
 
@@ -166,5 +169,23 @@ export class KvMember implements Member, WatchSource {
 
   header(revision: number): Header {
     return this.#requests.header(revision);
+  }
+}
+
+/** Returns the first key that a request names, for the statistics by key prefix. Undefined if it names no key. */
+function firstKeyOf(request: Command | TxnOp): ByteString | undefined {
+  let found: Command | TxnOp | undefined = request;
+  while (found?.kind === 'txn') {
+    if (found.compares[0] !== undefined) return found.compares[0].key;
+    found = found.success[0] ?? found.failure[0];
+  }
+  switch (found?.kind) {
+    case 'range':
+    case 'put':
+    case 'deleteRange':
+    case 'fence':
+      return found.key;
+    default:
+      return undefined;
   }
 }

@@ -9,10 +9,9 @@ import { type Caller, NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand } from '../state/model/command.js';
 import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
-import { LINEARIZABLE, SERIALIZABLE } from './consistency.js';
 import type { LeaseTime } from '../node/lease/lease-keeper.js';
 import { LIMITS } from '../node/limits.js';
-import type { Header, RequestOptions } from './member.js';
+import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { Requests, resultOf } from './requests.js';
 

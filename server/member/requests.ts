@@ -7,16 +7,15 @@ import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Action } from '../state/auth/authorize.js';
+import type { GrantView } from '../state/grant/grant-table.js';
 import { NOBODY } from '../state/model/caller.js';
 import { denialOf } from '../state/auth/denial.js';
 import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
-import type { Command, Stamp, TxnCommand } from '../state/model/command.js';
+import type { Command, GrantAcquireCommand, Stamp, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
 import type { Applied, CommandResult, Outcome } from '../state/model/result.js';
 import type { Opened } from '../state/state-machine.js';
-import { type Consistency, LINEARIZABLE } from './consistency.js';
-import { assertGrantRoom } from './grant-room.js';
-import type { Header, RequestOptions } from './member.js';
+import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import { LIMITS } from '../node/limits.js';
 import type { ProposalWaiter } from '../node/propose/proposals.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -47,7 +46,6 @@ export class Requests {
     this.#clusterId = clusterId;
   }
 
-  /** Returns the response header for `revision`. */
   header(revision: number): Header {
     return { clusterId: this.#clusterId, memberId: this.#node.id, revision, raftTerm: this.#node.core.term };
   }
@@ -281,4 +279,17 @@ export function errorOf(refusal: Extract<Outcome, { ok: false }>): QuorateError 
 export function cursorOf<Cursor>(opened: Opened<Cursor>): Cursor {
   if (!opened.ok) throw errorOf(opened);
   return opened.cursor;
+}
+
+/**
+ * Maximum holders, waiters and lock-delays of all names together, so that the grant table's Maps stay below V8's limit.
+ * A member checks it before it proposes, so a log entry means the same to every release. Requests in flight can exceed
+ * it; a Map is safe up to 2^23 entries.
+ */
+export const GRANT_ENTRIES_MAX = 4_000_000;
+
+/** Throws NO_SPACE if the command would add an entry beyond the limit. A retry of a known attempt adds none. */
+function assertGrantRoom(grants: Pick<GrantView, 'size' | 'find'>, { attempt }: GrantAcquireCommand): void {
+  if (grants.size < GRANT_ENTRIES_MAX || grants.find(attempt) !== undefined) return;
+  throw new QuorateError('NO_SPACE', `locks have ${grants.size} holders and waiters, at most ${GRANT_ENTRIES_MAX}`);
 }

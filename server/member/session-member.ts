@@ -8,8 +8,7 @@ import { QuorateError } from '../lib/quorate-error.js';
 import { NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/model/command.js';
 import type { SessionWrite } from '../state/model/command-kinds.js';
-import type { Applied, SessionInfo } from '../state/model/result.js';
-import { isSessionOutcome } from '../state/session/session-outcome.js';
+import { type Applied, isSessionOutcome, type SessionInfo } from '../state/model/result.js';
 import {
   CLIENT_NAME_LENGTH_MAX,
   SETTLED_WHEN_CLOSED,
@@ -17,11 +16,19 @@ import {
   WINDOW_REPLIES,
 } from '../state/session/session-limits.js';
 import { Replies, map } from './replies.js';
-import { type Consistency, LINEARIZABLE } from './consistency.js';
 import type { AcquireReply } from './grant-member.js';
 import type { KvMember } from './kv-member.js';
 import { type LeaseGrantReply, type NodeLeaseMember, seconds } from './lease-member.js';
-import type { DeleteRangeReply, Header, PutReply, RangeReply, RequestOptions, TxnReply } from './member.js';
+import {
+  type Consistency,
+  type DeleteRangeReply,
+  type Header,
+  LINEARIZABLE,
+  type PutReply,
+  type RangeReply,
+  type RequestOptions,
+  type TxnReply,
+} from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type PendingWrite, errorOf, type Maybe, Requests, resultOf } from './requests.js';
 import type { Leadership } from '../node/status-notifier.js';

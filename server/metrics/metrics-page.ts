@@ -7,12 +7,11 @@ import type { Health } from '../member/health.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { PeerTransport } from '../node/ports.js';
-import type { NodeObserver } from '../node/observer.js';
+import type { NodeObserver } from '../node/node-parts.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { MemberStore } from '../storage/member-store.js';
 import { addCallMetrics } from './call-metrics.js';
 import { GcStats } from './gc-stats.js';
-import { addCertificateMetrics, type CertificateExpiries } from './certificate-metrics.js';
 import { ClusterStats } from './cluster-stats.js';
 import { GrantStats } from './grant-stats.js';
 import { addEtcdRequests } from './etcd-requests.js';
@@ -44,7 +43,6 @@ export interface MetricsPageParts {
   readonly logger: Logger;
 }
 
-/** An HTTP response. */
 interface HttpResponse {
   readonly status: number;
   readonly type: string;
@@ -121,4 +119,24 @@ export class MetricsPage {
   stop(): void {
     this.#gc.stop();
   }
+}
+
+const ports = ['client', 'peer'] as const;
+
+/** The certificate expiry of each port, in Unix milliseconds. Undefined if the port has no certificate. */
+export type CertificateExpiries = Readonly<
+  Record<(typeof ports)[number], { readonly endsAt: number | undefined } | undefined>
+>;
+
+/** Exports certificate expiry even during startup, when peers may be rejecting this member's certificate. */
+export function addCertificateMetrics(metrics: MetricSet, certificates: CertificateExpiries): void {
+  metrics.gauges(
+    'quorate_certificate_end_time_seconds',
+    'Earliest expiry in the certificate chain of a port, in Unix time.',
+    () =>
+      ports.flatMap((port) => {
+        const endsAt = certificates[port]?.endsAt;
+        return endsAt === undefined ? [] : [[{ port }, endsAt / 1_000] as const];
+      }),
+  );
 }

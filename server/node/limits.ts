@@ -45,7 +45,6 @@ export const LIMITS = {
   stateTieTimeoutMs: 30_000,
   /** Records read per slice while the in-memory state is rebuilt from disk. */
   rebuildSliceRecords: 2_000,
-  /** Keys processed per compaction slice. */
   compactionSliceKeys: 1_000,
   /** A deletion of more keys than this is prepared in slices of this size. */
   deletionSliceKeys: 2_000,

@@ -2,9 +2,10 @@
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
+import type { Command, Stamp } from '../state/model/command.js';
+import type { Applied } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
-import type { NodeObserver } from './observer.js';
 import type { NodeOptions } from './options.js';
 import type { PeerTransport } from './ports.js';
 
@@ -21,4 +22,14 @@ export interface NodeParts {
   readonly logger: Logger;
   readonly options: NodeOptions;
   readonly observer?: NodeObserver;
+}
+
+/** Hooks for collecting statistics about the node. They must not change state or throw. */
+export interface NodeObserver {
+  /** Called before a command is applied. */
+  applying(): void;
+  /** Called after a command was applied. `stamp` is set for session writes. */
+  applied(command: Command, applied: Applied, stamp: Stamp | undefined): void;
+  /** Called on the leader when a lease is renewed. `leftMs` is the time that the lease had left. */
+  renewed(leftMs: number, ttlMs: number): void;
 }

@@ -1,8 +1,10 @@
 /** Settings of the node. Durations are in milliseconds. */
 import { assert } from '../lib/assert.js';
+import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.js';
 import type { NodeId } from '../raft/types.js';
-import type { Features } from './features.js';
+import { levelOf } from '../state/model/command-kinds.js';
+import type { Command } from '../state/model/command.js';
 
 export interface NodeOptions {
   readonly heartbeatMs: number;
@@ -59,3 +61,12 @@ export function raftConfig(options: NodeOptions, id: NodeId, boot: number): Raft
     electionTicks: Math.round(options.electionMs / tickMs(options)),
   };
 }
+
+/** The feature levels of a release. Tests substitute other values to imitate other releases. */
+export interface Features {
+  readonly known: number;
+  /** Returns the feature level that the cluster must reach before `command` may be appended to the log. */
+  readonly levelOf: (command: Command) => number;
+}
+
+export const FEATURES: Features = { known: FEATURE_LEVEL, levelOf };

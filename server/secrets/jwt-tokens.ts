@@ -2,7 +2,7 @@
 import { createPublicKey } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { type Algorithm, createSigner, createVerifier } from 'fast-jwt';
-import { QuorateError } from '../lib/quorate-error.js';
+import { messageOf, QuorateError } from '../lib/quorate-error.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 
 export interface JwtParts {
@@ -56,9 +56,7 @@ async function loadKey<T>(file: string, make: (key: Buffer) => T): Promise<T> {
   try {
     return make(await readFile(file));
   } catch (error) {
-    throw new Error(`${file} cannot be used for tokens: ${error instanceof Error ? error.message : String(error)}`, {
-      cause: error,
-    });
+    throw new Error(`${file} cannot be used for tokens: ${messageOf(error)}`, { cause: error });
   }
 }
 

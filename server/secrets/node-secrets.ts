@@ -1,9 +1,10 @@
 /** Hashes passwords with scrypt and signs tokens with HMAC-SHA-256, using node:crypto. */
 import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } from 'node:crypto';
+import { createRequire } from 'node:module';
+import { Worker } from 'node:worker_threads';
 import { isBcrypt } from '../lib/bcrypt-hash.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
 import type { Secrets } from '../member/auth/secrets.js';
-import { matchesBcrypt } from './bcrypt.js';
 
 /** scrypt parameters: about 60 ms and 32 MiB per password. Each hash stores them, so they can be raised later. */
 const COST = { log2: 15, blockSize: 8, parallelization: 1 } as const;
@@ -63,5 +64,26 @@ function deriveKey(password: string, salt: Buffer, { log2, blockSize, paralleliz
   };
   return new Promise((resolve, reject) => {
     scrypt(password, salt, HASH_BYTES, options, (error, hash) => (error === null ? resolve(hash) : reject(error)));
+  });
+}
+
+const BCRYPT_SCRIPT = `
+  const { parentPort, workerData } = require('node:worker_threads');
+  const { library, password, hash } = workerData;
+  // Drop the priority inherited from the main thread. Only Linux sets it per thread, not per process.
+  if (process.platform === 'linux') try { require('node:os').setPriority(0); } catch {}
+  parentPort.postMessage(require(library).compareSync(password, hash));
+`;
+
+/**
+ * Verifies bcrypt password hashes, such as those of users imported from etcd. Node.js has no native bcrypt, and
+ * bcryptjs is pure JavaScript, so it runs in a worker thread and does not block other requests.
+ */
+function matchesBcrypt(password: string, hash: string): Promise<boolean> {
+  const library = createRequire(import.meta.url).resolve('bcryptjs');
+  return new Promise((resolve, reject) => {
+    const worker = new Worker(BCRYPT_SCRIPT, { eval: true, execArgv: [], workerData: { library, password, hash } });
+    worker.once('message', resolve);
+    worker.once('error', reject);
   });
 }

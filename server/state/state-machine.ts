@@ -43,10 +43,17 @@ import { Store } from './mvcc/store.js';
 import { comparedKeys, decidePath, executePath, validateDeleteRange, validatePath, validatePut } from './mvcc/txn.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
-import type { Applied, CommandResult, Event, MemberInfo, MemberRecord, Revision, StateWrite } from './model/result.js';
-import { checkAge } from './session/reply-age.js';
-import { isSessionOutcome } from './session/session-outcome.js';
-import { type Admission, SessionTable, type SessionView } from './session/session-table.js';
+import {
+  type Applied,
+  type CommandResult,
+  type Event,
+  isSessionOutcome,
+  type MemberInfo,
+  type MemberRecord,
+  type Revision,
+  type StateWrite,
+} from './model/result.js';
+import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
 
 export interface StateParts {
   readonly store: Store;

@@ -15,15 +15,13 @@ import { EngineMemberStore, type OpenedMember } from './engine-member-store.js';
 import type { StateHost } from './etcd-snapshot/backup.js';
 import type { Engine } from './engine/engine.js';
 import { SEEDED_LOG_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
-import { type Migration, MIGRATIONS, newestFormat } from './formats.js';
+import { type Migration, MIGRATIONS, newestFormat, type StoreVersion } from './formats.js';
 import { FIRST_NUMBER, type BootstrapDisks } from './data-dir/bootstrap-disks.js';
-import { hexId, identityMissing, readIdentity, writeIdentity } from './data-dir/identity.js';
-import type { IdentityFile, MemberIdentity, StoredIdentity } from './data-dir/identity.js';
+import { hexId, type IdentityFile, identityMissing, type MemberIdentity, readIdentity, type StoredIdentity, writeIdentity } from './data-dir/identity.js';
 import { everyKey, memberSubkey, metaKey, stateKey } from './codec/keys.js';
 import type { MemberStore } from './member-store.js';
-import { checkVersion, migrate } from './migrate.js';
 import { openRecord } from './codec/record.js';
-import { metaPut, stateOp } from './codec/record-ops.js';
+import { identityOp, metaPut, stateOp } from './codec/record-ops.js';
 import { CORRUPTION_ADVICE, DataDirectoryError, StorageCorruptionError } from './storage-errors.js';
 
 export interface OpenMemberStoreOptions extends StateHost {
@@ -181,4 +179,32 @@ async function nextBoot(options: OpenMemberStoreOptions, file: StoredIdentity | 
 function openMeta<T>(decode: (payload: Buffer) => T, key: Buffer, record: Buffer | undefined, what: string): T {
   if (record === undefined) throw new StorageCorruptionError(`${what} is missing from the data directory`);
   return codec.decodeStored(decode, openRecord(key, record, what), what);
+}
+
+/** Throws if the data is too new. Call it before decoding any other record, whose encoding may have changed. */
+function checkVersion({ format, level }: StoreVersion, known: StoreVersion): void {
+  if (format > known.format) refuseNewer(`format ${format}`, `format ${known.format}`);
+  if (level > known.level) refuseNewer(`feature level ${level}`, `level ${known.level}`);
+}
+
+function refuseNewer(found: string, newest: string): never {
+  const message = `the data directory has ${found}, this release reads up to ${newest}: start the release that wrote it, \
+or a newer one`;
+  throw new DataDirectoryError('FORMAT_UNKNOWN', message);
+}
+
+/** Runs the pending migrations that the stored feature level allows, and returns the resulting format. */
+async function migrate(
+  engine: Engine,
+  stored: MemberIdentity & StoreVersion,
+  migrations: readonly Migration[],
+): Promise<number> {
+  let { format } = stored;
+  for (const { to, level, run } of migrations) {
+    if (to !== format + 1 || level > stored.level) continue;
+    await run(engine);
+    format = to;
+    await engine.write([identityOp(stored, { format, level: stored.level })], { sync: true });
+  }
+  return format;
 }

@@ -12,12 +12,10 @@ import { decodeApplied, decodeLease, decodeMember, decodeNumber, decodeStored } 
 import { decodeRevision } from './codec/revision-codec.js';
 import type { EngineIterator, Pair } from './engine/engine.js';
 import { decodeAlarmRecord } from './codec/alarm-records.js';
-import { decodeAuthRecord } from './codec/auth-records.js';
-import { decodeGrantRecord } from './codec/grant-records.js';
 import { leaseSubkey, revisionOf, STATE_SUBKEY_START, stateSubkey, stateTable, tableOf } from './codec/keys.js';
 import type { AppliedPoint, StateRecords, StoredRevision } from './member-store.js';
 import { CRC_BYTES, checksumMismatch, isIntact, openRecord } from './codec/record.js';
-import { decodeSessionRecord } from './codec/session-records.js';
+import { decodeAuthRecord, decodeGrantRecord, decodeSessionRecord } from './codec/state-records.js';
 import { StorageCorruptionError } from './storage-errors.js';
 
 /** Records per engine read while reading the head: the records that sort before the revisions. */

@@ -4,12 +4,14 @@
  */
 import { type BigIntStats, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import type { ConnectionOptions, TLSSocket } from 'node:tls';
+import type { ConnectionOptions, SecureContext, Server, TLSSocket } from 'node:tls';
 import { X509Certificate } from 'node:crypto';
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
+import { messageOf } from '../lib/quorate-error.js';
 import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } from './certificate-problems.js';
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
+import { supportsPartialChains } from './pem.js';
 import { identityProblem } from './server-identity.js';
 import type { TlsSettings } from './tls-settings.js';
 
@@ -72,7 +74,6 @@ export class Certificates {
     return problem === undefined ? undefined : `the client certificate ${problem}`;
   }
 
-  /** The TLS options for outgoing connections. */
   get dialOptions(): ConnectionOptions {
     const { settings } = this;
     const { context, revoked } = this.#credentials;
@@ -129,7 +130,7 @@ export class Certificates {
     try {
       this.#credentials = this.#nextCredentials();
     } catch (error) {
-      const reason = reasonOf(error);
+      const reason = messageOf(error);
       if (fingerprint !== this.#failedFingerprint)
         logger.error('new certificate files cannot be used: the previous ones stay in use', { reason });
       this.#failedFingerprint = fingerprint;
@@ -187,7 +188,7 @@ function fileFingerprintSync(path: string): string {
   try {
     return textOf(statSync(path, { bigint: true }));
   } catch (error) {
-    return reasonOf(error);
+    return messageOf(error);
   }
 }
 
@@ -196,7 +197,7 @@ async function fileFingerprint(path: string): Promise<string> {
   try {
     return textOf(await stat(path, { bigint: true }));
   } catch (error) {
-    return reasonOf(error);
+    return messageOf(error);
   }
 }
 
@@ -204,6 +205,16 @@ function textOf({ ino, size, mtimeNs, ctimeNs }: BigIntStats): string {
   return [ino, size, mtimeNs, ctimeNs].join(':');
 }
 
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+/** Sets the certificates of `server` now, and again whenever the files change. */
+export function useCertificates(server: Server, certificates: Certificates): void {
+  const update = (): void => {
+    const { options } = certificates.current;
+    server.setSecureContext(options);
+    // tls.Server drops `allowPartialTrustChain` when it creates its context, and has no public way to reach that context.
+    const { _sharedCreds: created } = server as Server & { readonly _sharedCreds: SecureContext };
+    if (options.allowPartialTrustChain !== true || !supportsPartialChains(created)) return;
+    (created.context as { setAllowPartialTrustChain(): void }).setAllowPartialTrustChain();
+  };
+  update();
+  certificates.onChange(update);
 }

@@ -1,6 +1,6 @@
 /** Connects the diagnosis service to the parts of the member that it reports on. */
 import type { ServerConfig } from '../config/config.js';
-import { securityWarnings } from './security-warnings.js';
+import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { NodeDiagnosis, type NodeDiagnosisParts } from '../member/diagnosis/node-diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
@@ -40,4 +40,24 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
 function firstEndOf({ client, peer }: PortCertificates): number {
   const ends = [client, peer].flatMap((one) => one?.endsAt ?? []);
   return ends.length === 0 ? 0 : Math.min(...ends);
+}
+
+/** Returns a warning for each non-loopback client URL without TLS or authentication. Status responses include them. */
+export function securityWarnings(
+  { listenClientUrls, clientTls }: Pick<ServerConfig, 'listenClientUrls' | 'clientTls'>,
+  hasUsers: boolean,
+): readonly string[] {
+  return listenClientUrls
+    .filter((endpoint) => !isLoopback(endpoint))
+    .flatMap((endpoint) => {
+      const requiresCertificates = isSecure(endpoint) && clientTls.requiresCallerCert;
+      return [
+        ...(isSecure(endpoint)
+          ? []
+          : [`${endpoint.url} has no TLS: others on the network can read passwords and data`]),
+        ...(hasUsers || requiresCertificates
+          ? []
+          : [`${endpoint.url} accepts unauthenticated clients: see etcdctl auth enable`]),
+      ];
+    });
 }

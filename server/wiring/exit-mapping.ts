@@ -2,6 +2,7 @@
 import { type ExitReason, FatalError } from '../host/exit-codes.js';
 import { HeapError } from '../lib/heap-usage.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
+import { messageOf } from '../lib/quorate-error.js';
 import type { Fatal } from '../node/fatal.js';
 import { ListenError } from '../rpc/listener/listeners.js';
 import { EngineError } from '../storage/engine/engine.js';
@@ -11,8 +12,7 @@ import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/
 
 /** Wraps a startup error in a FatalError with its exit reason. Returns an error that has no exit code unchanged. */
 export function startFailure(error: unknown): unknown {
-  const fatal = (reason: ExitReason): FatalError =>
-    new FatalError(reason, error instanceof Error ? error.message : String(error), { cause: error });
+  const fatal = (reason: ExitReason): FatalError => new FatalError(reason, messageOf(error), { cause: error });
   if (isCorruption(error))
     return new FatalError('badDataDir', `${error.message}. ${CORRUPTION_ADVICE}`, { cause: error });
   if (error instanceof DataDirectoryError) return fatal('badDataDir');

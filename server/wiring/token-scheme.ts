@@ -1,5 +1,6 @@
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
+import { messageOf } from '../lib/quorate-error.js';
 import { type TokenScheme, Tokens } from '../member/auth/tokens.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
@@ -9,7 +10,6 @@ export async function tokenSchemeOf({ authToken, authTokenTtlMs }: ServerConfig)
   try {
     return await (await import('../secrets/jwt-tokens.js')).jwtTokens(authToken);
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
-    throw new FatalError('badConfig', `auth-token: ${message}`, { cause: error });
+    throw new FatalError('badConfig', `auth-token: ${messageOf(error)}`, { cause: error });
   }
 }

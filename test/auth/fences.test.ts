@@ -1,7 +1,6 @@
 import { expect, it } from 'vitest';
-import type { AuthChange } from '../../server/state/model/auth-change.js';
 import { MEMBER } from '../../server/state/model/caller.js';
-import type { TxnCommand } from '../../server/state/model/command.js';
+import type { AuthChange, TxnCommand } from '../../server/state/model/command.js';
 import { SdkCluster } from '../client/sdk-cluster.js';
 
 it('refuses a fence without read permission, but still applies such an entry of an older member', async () => {

@@ -2,7 +2,7 @@
 import { PutRequest } from '@quorate/proto/etcd/kv.js';
 import { expect, it } from 'vitest';
 import type { Connection } from '../../client/transport/transport.js';
-import type { AuthChange } from '../../server/state/model/auth-change.js';
+import type { AuthChange } from '../../server/state/model/command.js';
 import { MEMBER } from '../../server/state/model/caller.js';
 import { SdkCluster } from '../client/sdk-cluster.js';
 import { Heard, openFrame, request, requestsFrame } from '../server/rpc/session-client.js';

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import type { Client, ConnectOptions } from '../../client/index.js';
 import { cmp, get, isQuorateError, put } from '../../client/index.js';
-import type { AuthChange } from '../../server/state/model/auth-change.js';
+import type { AuthChange } from '../../server/state/model/command.js';
 import { MEMBER } from '../../server/state/model/caller.js';
 import { SdkCluster } from './sdk-cluster.js';
 

@@ -26,7 +26,6 @@ export interface MemberStreamOptions {
 export interface MemberStreamHooks {
   /** Called each time a stream opens, so that the owner can send its initial requests. */
   readonly onOpened: () => void;
-  /** Called for each message that the member sends. */
   readonly onMessage: (bytes: Uint8Array) => void;
   /** Called before reopening when the cluster's history was replaced. `revision` is its new revision. */
   readonly onHistory: (revision: Revision) => void;

@@ -4,8 +4,16 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { TxnOp } from '../../state/model/command.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { Header, RequestOptions, TxnReply } from '../member.js';
-import { retryRead } from './retry-read.js';
-import { callerIn, createdAt, deleteOf, type KeyQueueParts, putOf, type Ownership, KeyQueue } from './key-queue.js';
+import {
+  callerIn,
+  createdAt,
+  deleteOf,
+  KeyQueue,
+  type KeyQueueParts,
+  type Ownership,
+  putOf,
+  retryRead,
+} from './key-queue.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
 
 export interface Leadership {

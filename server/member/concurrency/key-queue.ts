@@ -6,13 +6,13 @@
  * - Ownership is reported only after one transaction has read both the caller's key and its predecessors.
  * - A call that reuses an existing key rewrites it, so a late cleanup by an earlier call does not delete it.
  */
+import { orAborted } from '../../lib/aborted.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Compare, DeleteRangeCommand, PutCommand, RangeQuery, TxnCommand } from '../../state/model/command.js';
 import { keyQuery } from '../../state/key-query.js';
 import type { KeyValue } from '../../state/model/result.js';
 import type { Header, Member, RequestOptions, TxnReply, WatchSource } from '../member.js';
-import { retryRead } from './retry-read.js';
 import { watchOf, watchOutputs } from '../watch/watch-outputs.js';
 
 export interface KeyQueueParts {
@@ -175,4 +175,15 @@ function unchangedSince(key: ByteString, revision: number): Compare {
 /** Returns a put that changes only the key's mod revision and version. */
 function markOf(key: ByteString): PutCommand {
   return { ...putOf(key, '', 0n), ignoreValue: true, ignoreLease: true };
+}
+
+/** Retries `read` after each TIMEOUT until `signal` is aborted, so that waiters outlast a time without a leader. */
+export async function retryRead<T>(read: () => Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  for (;;) {
+    try {
+      return await orAborted(read(), signal);
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== 'TIMEOUT') throw error;
+    }
+  }
 }

@@ -2,17 +2,16 @@
 import { bytesFrom } from '../../lib/bytes.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
+import { messageOf } from '../../lib/quorate-error.js';
 import type { Leadership } from '../../node/status-notifier.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
 import type { ConfState, LogIndex, NodeId } from '../../raft/types.js';
-import type { AuthChange } from '../../state/model/auth-change.js';
 import type { Caller } from '../../state/model/caller.js';
-import type { AlarmType, Command } from '../../state/model/command.js';
+import type { AlarmType, AuthChange, Command } from '../../state/model/command.js';
 import type { Applied, MemberInfo } from '../../state/model/result.js';
 import type { ClusterEvents } from './cluster-events.js';
 import type { Contact, Contacts } from './contacts.js';
-import { MassExpiry } from './mass-expiry.js';
 import { durationText, nameIn } from './format.js';
 
 export interface EventRecorderParts {
@@ -102,7 +101,7 @@ export class EventRecorder {
   snapshotFailed(to: NodeId, error: unknown): void {
     const name = this.#parts.nameOf(to);
     if (!this.#failures.isDue(name)) return;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     this.#parts.events.add('snapshot-failed', `${name} is far behind, and sending it a snapshot failed: ${reason}`);
   }
 
@@ -214,4 +213,44 @@ function namesIn(change: AuthChange): string {
     'role' in change ? change.role : undefined,
   ];
   return names.flatMap((name) => (name === undefined ? [] : JSON.stringify(name))).join(', ');
+}
+
+const MASS_EXPIRY_MIN = 10;
+/** Expiries within this window count as one group. */
+const TOGETHER_MS = 5_000;
+/** For this long after a report, only a group at least twice as large is reported. */
+const KNOWN_MS = 600_000;
+
+/**
+ * Detects many leases expiring together, which suggests a client or network outage. A few expiries are normal, and
+ * where mass expiry is routine it is reported only rarely.
+ */
+class MassExpiry {
+  readonly #clock: Pick<Clock, 'now'>;
+  #count = 0;
+  #since = 0;
+  #reportedCount = 0;
+  #reportedAt = -Infinity;
+
+  constructor(clock: Pick<Clock, 'now'>) {
+    this.#clock = clock;
+  }
+
+  expired(leases: number): void {
+    if (this.#count === 0) this.#since = this.#clock.now();
+    this.#count += leases;
+  }
+
+  /** Returns the size of a completed group of expiries if it is worth reporting, and otherwise undefined. */
+  take(): number | undefined {
+    const now = this.#clock.now();
+    if (this.#count === 0 || now - this.#since < TOGETHER_MS) return undefined;
+    const count = this.#count;
+    this.#count = 0;
+    const isKnown = now - this.#reportedAt < KNOWN_MS && count < 2 * this.#reportedCount;
+    if (count < MASS_EXPIRY_MIN || isKnown) return undefined;
+    this.#reportedCount = count;
+    this.#reportedAt = now;
+    return count;
+  }
 }

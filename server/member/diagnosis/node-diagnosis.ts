@@ -33,7 +33,6 @@ import { nameIn } from './format.js';
 export interface NodeDiagnosisParts {
   readonly node: RaftNode;
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
-  /** The transport that the node uses. */
   readonly transport: TransportTap;
   readonly stats: Stats;
   readonly clock: Clock;

@@ -13,7 +13,7 @@ import type { LoggedCommand } from '../codec/logged-command.js';
 import { commandsIn } from '../codec/entry-batch.js';
 import type { Leases } from '../lease/leases.js';
 import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../observer.js';
+import type { NodeObserver } from '../node-parts.js';
 import type { NodeOptions } from '../options.js';
 import type { Proposals } from '../propose/proposals.js';
 import type { SaveQueue } from '../persist/save-queue.js';

@@ -2,7 +2,7 @@
 import type * as wire from '@quorate/proto/quorate/internal/command.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
-import type { AuthChange } from '../../state/model/auth-change.js';
+import type { AuthChange } from '../../state/model/command.js';
 import { permissionFromWire, permissionToWire } from '../../storage/codec/auth-codec.js';
 
 type WireChange = NonNullable<wire.ChangeAuthCommand['change']>;

@@ -19,12 +19,11 @@ import type { LogIndex, Term } from '../../raft/types.js';
 import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.js';
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied, LeaseInfo } from '../../state/model/result.js';
+import type { ReadWaiter } from '../read/revision-waits.js';
 import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
 import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../observer.js';
-import type { ReadWaiter } from '../read/reads.js';
+import type { NodeObserver } from '../node-parts.js';
 
-/** The TTL and remaining time of a lease. */
 export interface LeaseTime {
   /** The granted TTL, or 0 if the lease does not exist. */
   readonly ttlMs: number;

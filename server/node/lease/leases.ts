@@ -13,7 +13,7 @@ import { LeaseRequests, type LeaseWaiter } from './lease-requests.js';
 import type { TimedLease } from './lease-deadlines.js';
 import { LeaseKeeper, type KeeperParts } from './lease-keeper.js';
 import { LIMITS } from '../limits.js';
-import type { NodeObserver } from '../observer.js';
+import type { NodeObserver } from '../node-parts.js';
 import { LEASE_CHECKPOINT_MS, type NodeOptions, requestTimeoutMs } from '../options.js';
 import type { LeaseAnswer, LeaseAnswers, LeaseRequest, LeaseQuestions, PeerTransport } from '../ports.js';
 

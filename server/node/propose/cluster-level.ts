@@ -9,7 +9,7 @@ import type { Raft } from '../../raft/raft.js';
 import type { EntryId, Term } from '../../raft/types.js';
 import type { Command } from '../../state/model/command.js';
 import type { StateMachine } from '../../state/state-machine.js';
-import type { Features } from '../features.js';
+import type { Features } from '../options.js';
 import type { PeerTransport } from '../ports.js';
 
 export interface ClusterLevelParts {

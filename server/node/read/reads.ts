@@ -10,10 +10,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { ReadState } from '../../raft/ready.js';
 import type { LogIndex } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
-import type { ReadWaiter } from './read-waiter.js';
-import { RevisionWaits } from './revision-waits.js';
-
-export type { ReadWaiter };
+import { type ReadWaiter, RevisionWaits } from './revision-waits.js';
 
 export interface ReadPoints {
   /** Starts a ReadIndex round and returns its token, or undefined if no leader is known. */

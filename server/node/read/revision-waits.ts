@@ -1,6 +1,5 @@
 /** Holds reads until this member has applied a revision that their client has already seen on another member. */
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { ReadWaiter } from './read-waiter.js';
 
 interface Waiting {
   readonly revision: number;
@@ -58,4 +57,13 @@ export class RevisionWaits {
     this.#waiting = this.#waiting.filter(stays);
     this.#lowest = this.#waiting.reduce((lowest, { revision }) => Math.min(lowest, revision), Infinity);
   }
+}
+
+/** A read request that waits until this member's state is fresh enough to serve it. */
+export interface ReadWaiter {
+  /** The time, in monotonic milliseconds, at which the read fails with TIMEOUT. */
+  readonly deadline: number;
+  /** Called when the read may be served. */
+  ready(): void;
+  failed(error: QuorateError): void;
 }

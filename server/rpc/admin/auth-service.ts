@@ -12,7 +12,7 @@ import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
 import type { Header, RequestOptions } from '../../member/member.js';
-import type { AuthChange } from '../../state/model/auth-change.js';
+import type { AuthChange } from '../../state/model/command.js';
 import type { Permission, Right } from '../../state/model/auth-records.js';
 import { headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls } from '../call/unary-calls.js';

@@ -11,7 +11,7 @@ import { createDeferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
 import { DESCRIBE_NAMES_MAX, EVERY_NAME, FORCE_REASON_MAX, type GrantMember } from '../../member/grant-member.js';
-import { LINEARIZABLE, SERIALIZABLE } from '../../member/consistency.js';
+import { LINEARIZABLE, SERIALIZABLE } from '../../member/member.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { acquireToWire, describeToWire, pageToWire, queueToWire } from './grant-response.js';
 import {

@@ -3,6 +3,7 @@
  * messages. Decoding rejects input that is not exactly one well-formed message.
  */
 import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
+import { messageOf } from '../../lib/quorate-error.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
 import { FLAT, type MessageShape, wireFault } from './wire-check.js';
 
@@ -50,7 +51,7 @@ function decoded<T>(type: MessageType<T>, reader: BinaryReader): T {
   try {
     return type.decode(reader);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new MalformedMessage(reason === 'premature EOF' ? 'unexpected EOF' : reason, { cause: error });
   }
 }

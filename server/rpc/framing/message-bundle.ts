@@ -26,7 +26,6 @@ export class MessageBundle {
   get isFull(): boolean {
     return this.#bytes >= bytesMax || this.#frames.length >= messagesMax;
   }
-  /** The number of messages. */
   get size(): number {
     return this.#frames.length;
   }

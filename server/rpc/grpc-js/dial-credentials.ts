@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { isIP } from 'node:net';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
-import { dialProblem } from '../../tls/dial-problems.js';
+import { dialProblem } from '../../tls/handshake-problems.js';
 
 type Connector = experimental.SecureConnector;
 /** Receives the reason when a handshake fails because of the TLS configuration, and not because of the network. */

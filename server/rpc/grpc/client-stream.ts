@@ -7,7 +7,7 @@ import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { status } from '@grpc/grpc-js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { addressOf, type EndpointUrl, isSecure, parseEndpointUrl, schemeOf } from '../../lib/endpoint-url.js';
-import { dialProblem } from '../../tls/dial-problems.js';
+import { dialProblem } from '../../tls/handshake-problems.js';
 import { type ResponseReader, ClientConnection } from '../http2/client-connection.js';
 import { FRAME_HEAD_BYTES } from '../http2/frames.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';

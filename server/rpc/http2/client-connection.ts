@@ -22,7 +22,6 @@ import { encodeHeaders } from './hpack-encoder.js';
 import { WriteBuffer } from './write-buffer.js';
 import { type DataReader, INITIAL_WINDOW_BYTES, Http2Stream, type StreamTransport, windowFrame } from './stream.js';
 
-/** Receives the response. */
 export interface ResponseReader extends DataReader {
   /** Called for the response headers, and again for the trailers. */
   headers(headers: RequestHeaders): void;

@@ -8,9 +8,8 @@ import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
-import type { Certificates } from '../../tls/certificates.js';
+import { type Certificates, useCertificates } from '../../tls/certificates.js';
 import { handshakeProblem } from '../../tls/handshake-problems.js';
-import { useCertificates } from '../../tls/secure-server.js';
 import { rejectConnection } from './reject.js';
 
 /** The time allowed from accepting a connection to its first HTTP bytes, including the TLS handshake. */

@@ -5,10 +5,9 @@ import type { Read, Request } from '@quorate/proto/quorate/v1/session.js';
 import { bytesFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
-import type { Consistency } from '../../member/consistency.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
-import type { Member, RequestOptions } from '../../member/member.js';
+import type { Consistency, Member, RequestOptions } from '../../member/member.js';
 import {
   type PendingWrite,
   type SessionMember,

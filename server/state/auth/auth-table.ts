@@ -5,7 +5,7 @@
 import { compareByteStrings } from '../../lib/bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import { FROM_KEY_ON } from '../model/key-range.js';
-import type { AuthChange } from '../model/auth-change.js';
+import type { AuthChange } from '../model/command.js';
 import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX, PERMISSIONS_PER_ROLE_MAX } from './auth-limits.js';
 import { ROLES_MAX, ROLES_PER_USER_MAX, USERS_MAX } from './auth-limits.js';
 import {

@@ -44,7 +44,6 @@ export const NO_GRANT_CHANGES: GrantChanges = { names: [], writes: [] };
 
 export type Acquired = Refusal | { readonly entry: GrantEntry | undefined; readonly changes: GrantChanges };
 
-/** A stored record of the grant table. */
 export type GrantRecord = Extract<StateWrite, { readonly kind: 'grantClock' | 'putGrant' }>;
 
 /** The read-only part of the table, for code outside apply. */

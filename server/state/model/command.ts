@@ -3,7 +3,7 @@
  * kind or version. The state machine rejects an unknown kind deterministically instead of crashing.
  */
 import type { ByteString } from '../../lib/bytes.js';
-import type { AuthChange } from './auth-change.js';
+import type { Permission } from './auth-records.js';
 import type { AcquireRequest } from './grant-entry.js';
 
 export type Command =
@@ -247,3 +247,14 @@ export type Compare = {
   /** Tests whether fencing token `operand` holds the lock named `key`. Only 'equal' and 'notEqual' are valid. */
   | { readonly target: 'grant'; readonly operand: number }
 );
+
+/** A change to users, roles, permissions or the authentication switch. */
+export type AuthChange =
+  | { readonly kind: 'enable'; readonly tokenKey: ByteString }
+  | { readonly kind: 'disable' }
+  /** `password` is the password hash, or '' for a user that authenticates by client certificate only. */
+  | { readonly kind: 'addUser' | 'setPassword'; readonly name: string; readonly password: string }
+  | { readonly kind: 'deleteUser' | 'addRole' | 'deleteRole'; readonly name: string }
+  | { readonly kind: 'grantRole' | 'revokeRole'; readonly user: string; readonly role: string }
+  /** A revocation matches the permission by its key range and ignores `right`. */
+  | { readonly kind: 'grantPermission' | 'revokePermission'; readonly role: string; readonly permission: Permission };

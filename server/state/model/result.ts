@@ -3,7 +3,7 @@ import type { ByteString } from '../../lib/bytes.js';
 import type { ErrorCode } from '../../lib/quorate-error.js';
 import type { AuthWrite } from './auth-records.js';
 import type { Alarm, RangeQuery } from './command.js';
-import type { SessionWrite } from './command-kinds.js';
+import { isSessionWriteKind, type SessionWrite } from './command-kinds.js';
 import type { GrantEntry } from './grant-entry.js';
 
 /** The position of a write: `main` is its request's store revision, and `sub` its 0-based index in the request. */
@@ -210,4 +210,8 @@ export interface RangeResult {
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;
   readonly count: number;
+}
+
+export function isSessionOutcome(outcome: Outcome): outcome is SessionOutcome {
+  return !outcome.ok || isSessionWriteKind(outcome.result.kind);
 }

@@ -15,7 +15,6 @@ import type {
   TxnOp,
 } from '../model/command.js';
 import { validateFence } from './fence-mark.js';
-import { LeaseRoom } from './lease-room.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { KeyValue, PendingRange, TxnOpResult } from '../model/result.js';
 import { endOf, FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
@@ -233,4 +232,34 @@ function executeOp(writer: RevisionWriter, op: TakenOp): TxnOpResult {
 function pendingRange(writer: RevisionWriter, query: RangeQuery): PendingRange {
   const at = query.revision > 0 ? afterAllOf(query.revision) : writer.point;
   return { kind: 'range', query, at, revision: writer.headerRevision };
+}
+
+interface Load {
+  keys: number;
+  bytes: number;
+}
+
+/**
+ * Checks the keys that one request attaches to leases against the per-lease limits, before anything is written. Keys
+ * that the request detaches are not subtracted, so near the limit every member may reject a request that would just
+ * fit.
+ */
+class LeaseRoom {
+  readonly #store: Store;
+  /** The keys and bytes added to each lease. Allocated lazily, because most puts have no lease. */
+  #loads: Map<bigint, Load> | undefined;
+
+  constructor(store: Store) {
+    this.#store = store;
+  }
+
+  add({ key, lease }: PutCommand): Refusal | undefined {
+    if (lease === 0n || this.#store.live(key)?.lease === lease) return undefined;
+    this.#loads ??= new Map();
+    const load = this.#loads.get(lease) ?? { keys: 0, bytes: 0 };
+    this.#loads.set(lease, load);
+    load.keys += 1;
+    load.bytes += key.length;
+    return this.#store.leases.checkRoom(lease, load.keys, load.bytes);
+  }
 }

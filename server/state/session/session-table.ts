@@ -6,7 +6,8 @@
 import { assert } from '../../lib/assert.js';
 import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { SessionOutcome, SessionInfo, StateWrite } from '../model/result.js';
+import type { Outcome, Revision, SessionInfo, SessionOutcome, StateWrite, TxnOpResult } from '../model/result.js';
+import { afterAllOf } from '../mvcc/revision.js';
 import { type KeptReply, Session } from './session.js';
 import {
   CLIENT_NAME_LENGTH_MAX,
@@ -28,7 +29,6 @@ export type Admission =
   | { readonly kind: 'known'; readonly reply: KeptReply; readonly writes: readonly StateWrite[] }
   | { readonly kind: 'refused'; readonly refusal: Refusal; readonly writes: readonly StateWrite[] };
 
-/** A stored record of the session table. */
 export type SessionRecord = Extract<StateWrite, { readonly kind: 'sessionClock' | 'putSession' | 'putReply' }>;
 
 /** The read-only part of the table, for code outside apply. */
@@ -212,4 +212,30 @@ function keepable(outcome: SessionOutcome): SessionOutcome {
   const bytes = replyBytes(outcome);
   if (bytes <= REPLY_BYTES_MAX) return outcome;
   return refuse('REPLY_TOO_LARGE', `the reply had ${bytes} bytes, at most ${REPLY_BYTES_MAX} are kept`);
+}
+
+/**
+ * Returns REPLY_TOO_OLD if a range in the stored reply reads compacted history, otherwise undefined. A stored reply
+ * holds the query and revision of each range instead of its result, so a retry reads again. The check uses the
+ * replicated compacted revision, so all members agree.
+ */
+export function checkAge(outcome: Outcome, compactedRevision: number): Refusal | undefined {
+  if (!outcome.ok || outcome.result.kind !== 'txn') return undefined;
+  const lost = firstLost(outcome.result.results, compactedRevision);
+  if (lost === undefined) return undefined;
+  return refuse('REPLY_TOO_OLD', `it reads revision ${lost.main}, compacted up to ${compactedRevision}`);
+}
+
+function firstLost(results: readonly TxnOpResult[], compactedRevision: number): Revision | undefined {
+  for (const result of results) {
+    if (result.kind === 'range' && isLost(result.at, compactedRevision)) return result.at;
+    const lost = result.kind === 'txn' ? firstLost(result.results, compactedRevision) : undefined;
+    if (lost !== undefined) return lost;
+  }
+  return undefined;
+}
+
+/** Whether a read position is compacted. In the compacted revision itself, only the end is still readable. */
+function isLost({ main, sub }: Revision, compactedRevision: number): boolean {
+  return main < compactedRevision || (main === compactedRevision && sub !== afterAllOf(main).sub);
 }

@@ -1,11 +1,9 @@
 /** Encodes and decodes alarms for the store and the log. Decoding checks that a record matches its key. */
 import * as wire from '@quorate/proto/quorate/internal/command.js';
 import type { Alarm, AlarmType } from '../../state/model/command.js';
-import { StorageCorruptionError } from '../storage-errors.js';
-import { decodeStored } from './codec.js';
+import { decodeKeyed } from './codec.js';
 import { alarmSubkey } from './keys.js';
 import { enumValueAt } from './query-codec.js';
-import { openRecord } from './record.js';
 
 /** Indexed by protobuf enum number. */
 const ALARM_TYPES: readonly AlarmType[] = ['noSpace', 'corrupt'];
@@ -27,12 +25,5 @@ export function encodeAlarm(alarm: Alarm): Uint8Array {
 }
 
 export function decodeAlarmRecord(subkey: Buffer, record: Buffer): Alarm {
-  const what = `the alarm ${subkey.toString('hex')}`;
-  const alarm = decodeStored(
-    (payload) => alarmFromWire(wire.Alarm.decode(payload)),
-    openRecord(subkey, record, what),
-    what,
-  );
-  if (subkey.equals(subkeyOfAlarm(alarm))) return alarm;
-  throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
+  return decodeKeyed('alarm', subkey, record, (payload) => alarmFromWire(wire.Alarm.decode(payload)), subkeyOfAlarm);
 }

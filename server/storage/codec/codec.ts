@@ -13,6 +13,7 @@ import type { MemberIdentity } from '../data-dir/identity.js';
 import type { AppliedPoint } from '../member-store.js';
 import type { StateHash } from '../state-hash.js';
 import { StorageCorruptionError } from '../storage-errors.js';
+import { openRecord } from './record.js';
 
 /** The generation of state and log that is in use (see keys.ts), and the entry after which its log starts. */
 export interface ActiveGeneration {
@@ -50,6 +51,20 @@ export function decodeStored<T>(decode: (payload: Buffer) => T, payload: Buffer,
   } catch (error: unknown) {
     throw new StorageCorruptionError(`${what} is corrupt: ${String(error)}`, index, { cause: error });
   }
+}
+
+/** Decodes a state record, and checks that it is stored under the subkey that its content implies. */
+export function decodeKeyed<T>(
+  name: string,
+  subkey: Buffer,
+  record: Buffer,
+  decode: (payload: Buffer, table: number | undefined) => T,
+  subkeyOf: (decoded: T) => Buffer,
+): T {
+  const what = `the ${name} ${subkey.toString('hex')}`;
+  const decoded = decodeStored((payload) => decode(payload, subkey[0]), openRecord(subkey, record, what), what);
+  if (subkey.equals(subkeyOf(decoded))) return decoded;
+  throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
 }
 
 /** A reused encode buffer for the records that are written with every request. */

@@ -208,7 +208,6 @@ export function revisionOf(key: Buffer, start = 0): Revision | undefined {
   return { main: readUint64(key, start + 1), sub: key.readUInt32BE(start + 9) };
 }
 
-/** Returns the key range of a generation's whole state. */
 export function stateRange(generation: number): KeyRange {
   return { gte: stateKey(generation, appliedSubkey), lt: stateKey(generation, Buffer.from([TABLE_END])) };
 }

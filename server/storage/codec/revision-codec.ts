@@ -3,11 +3,12 @@
  * changed key and reads all of them at startup. It must match the generated protobuf code.
  */
 import * as storageProto from '@quorate/proto/quorate/internal/storage.js';
+import { byteStringFrom } from '../../lib/bytes.js';
+import { safeInteger } from '../../lib/integers.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import type { WireWriter } from '../../lib/wire-writer.js';
 import type { DeleteCause, KeyValue, PutRevision } from '../../state/model/result.js';
 import type { StoredRevision } from '../member-store.js';
-import { keyValueFrom } from './stored-key-value.js';
 
 const tag = {
   key: 0x0a,
@@ -103,4 +104,25 @@ function decodeAny(payload: Buffer): DecodedRevision {
   const kv = keyValueFrom(stored);
   const cause = causeOf(stored.deleteCause);
   return { tombstone: stored.tombstone, kv, ...(cause !== undefined && { cause }) };
+}
+
+/** The fields that Quorate's and etcd's protobuf messages for a key-value pair have in common. */
+interface StoredKeyValue {
+  readonly key: Buffer;
+  readonly value: Buffer;
+  readonly createRevision: bigint;
+  readonly modRevision: bigint;
+  readonly version: bigint;
+  readonly lease: bigint;
+}
+
+export function keyValueFrom(stored: StoredKeyValue): KeyValue {
+  return {
+    key: byteStringFrom(stored.key),
+    value: byteStringFrom(stored.value),
+    createRevision: safeInteger(stored.createRevision),
+    modRevision: safeInteger(stored.modRevision),
+    version: safeInteger(stored.version),
+    lease: stored.lease,
+  };
 }

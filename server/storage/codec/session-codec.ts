@@ -15,7 +15,7 @@ import type {
   TxnOpResult,
 } from '../../state/model/result.js';
 import { queryFromWire, queryToWire } from './query-codec.js';
-import { keyValueFrom } from './stored-key-value.js';
+import { keyValueFrom } from './revision-codec.js';
 
 const writer = new ReusedWriter(() => new BinaryWriter());
 

@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
+import { messageOf } from '../../lib/quorate-error.js';
 import { BackupError } from '../storage-errors.js';
 import { openMeta } from './bolt-page.js';
 import { BoltReader, type ReadAt } from './bolt-reader.js';
@@ -59,8 +60,7 @@ export function refuseOtherFormat(head: Buffer, needsMeta: boolean): void {
 }
 
 export function unreadable(error: unknown): BackupError {
-  const reason = error instanceof Error ? error.message : String(error);
-  return new BackupError('UNREADABLE', `it cannot be read: ${reason}`, { cause: error });
+  return new BackupError('UNREADABLE', `it cannot be read: ${messageOf(error)}`, { cause: error });
 }
 
 async function checkHash(file: FileHandle, head: Buffer): Promise<void> {

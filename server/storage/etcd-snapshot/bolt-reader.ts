@@ -2,6 +2,7 @@
  * Reads the buckets of a bbolt database. The file may be corrupt or malicious, so each page is validated before use. A
  * traversal visits each page at most once, so no file can cause an endless loop.
  */
+import { messageOf } from '../../lib/quorate-error.js';
 import { BackupError } from '../storage-errors.js';
 import { type LeafElement, type MetaPage, openMeta, openPage, type Page } from './bolt-page.js';
 
@@ -134,8 +135,4 @@ function newestMeta(read: ReadAt): MetaPage {
 
 function corruptBackup(where: string, cause?: unknown): BackupError {
   return new BackupError('DAMAGED', `it is damaged: ${where}`, { cause });
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -21,9 +21,14 @@ import { appliedSubkey, compactedSubkey, stateKey, stateTable } from '../codec/k
 import type { AppliedPoint, SnapshotWriter } from '../member-store.js';
 import { CRC_BYTES, openRecord } from '../codec/record.js';
 import { decodeAlarmRecord } from '../codec/alarm-records.js';
-import { decodeAuthRecord, isAuthTable } from '../codec/auth-records.js';
-import { decodeGrantRecord, isGrantTable } from '../codec/grant-records.js';
-import { decodeSessionRecord, isSessionTable } from '../codec/session-records.js';
+import {
+  decodeAuthRecord,
+  decodeGrantRecord,
+  decodeSessionRecord,
+  isAuthTable,
+  isGrantTable,
+  isSessionTable,
+} from '../codec/state-records.js';
 import { SNAPSHOT_FORMAT } from '../formats.js';
 import { openChunk, openRecords } from './snapshot-frame.js';
 import type { Chunk, SnapshotRecord } from './snapshot-frame.js';

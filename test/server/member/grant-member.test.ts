@@ -1,7 +1,7 @@
 /** Tests grants on a cluster in virtual time: which responses each member gives, and when. */
 import { afterEach, describe, expect, it } from 'vitest';
 import type { QuorateError } from '../../../server/lib/quorate-error.js';
-import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../../server/member/consistency.js';
+import { type Consistency, LINEARIZABLE, SERIALIZABLE } from '../../../server/member/member.js';
 import type { QueuesReply } from '../../../server/member/grant-member.js';
 import { EVERY_NAME } from '../../../server/member/grant-member.js';
 import { rankedNames } from '../../../server/member/grant-ranking.js';

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { GRANT_ENTRIES_MAX } from '../../../server/member/grant-room.js';
+import { GRANT_ENTRIES_MAX } from '../../../server/member/requests.js';
 import { NodeCluster } from '../node/node-cluster.js';
 import { acquire, release } from '../state/grant-commands.js';
 

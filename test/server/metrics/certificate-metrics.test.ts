@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { addCertificateMetrics } from '../../../server/metrics/certificate-metrics.js';
+import { addCertificateMetrics } from '../../../server/metrics/metrics-page.js';
 import { MetricSet } from '../../../server/metrics/metric-set.js';
 import { parsePage } from '../../monitoring/scrape.js';
 

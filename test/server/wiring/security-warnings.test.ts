@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import type { ServerConfig } from '../../../server/config/config.js';
-import { securityWarnings } from '../../../server/wiring/security-warnings.js';
+import { securityWarnings } from '../../../server/wiring/diagnosis.js';
 import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
 
 function warningsFor(url: string, hasUsers: boolean, requiresCallerCert = false): readonly string[] {

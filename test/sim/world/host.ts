@@ -8,7 +8,7 @@ import type { KvMember } from '../../../server/member/kv-member.js';
 import type { LearnerPromotion } from '../../../server/membership/learner-promotion.js';
 import type { SpaceAlarm } from '../../../server/member/maintenance/space-alarm.js';
 import type { RaftNode } from '../../../server/node/raft-node.js';
-import type { Features } from '../../../server/node/features.js';
+import type { Features } from '../../../server/node/options.js';
 import type { PeerReceiver } from '../../../server/node/ports.js';
 import type { LogIndex, NodeId } from '../../../server/raft/types.js';
 import type { MemberRecord } from '../../../server/state/model/result.js';

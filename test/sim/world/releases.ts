@@ -4,7 +4,7 @@
  */
 import type { Random } from '../../../server/lib/random.js';
 import { LEVEL_RAISED } from '../../../server/node/propose/cluster-level.js';
-import { type Features, FEATURES } from '../../../server/node/features.js';
+import { type Features, FEATURES } from '../../../server/node/options.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Report } from '../checks/check-report.js';
 import { chance, streamOf } from '../plan/draws.js';

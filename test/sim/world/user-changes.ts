@@ -1,7 +1,7 @@
 /** A simulated administrator who changes users, roles and permissions at random times, through random members. */
 import type { Random } from '../../../server/lib/random.js';
 import { AS_MEMBER } from '../../../server/member/member.js';
-import type { AuthChange } from '../../../server/state/model/auth-change.js';
+import type { AuthChange } from '../../../server/state/model/command.js';
 import type { Permission, Right } from '../../../server/state/model/auth-records.js';
 import { between, pick, streamOf } from '../plan/draws.js';
 import type { World } from './world.js';

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import type { Credentials } from '../../../../server/member/auth/auth-member.js';
 import { type Caller, NOBODY } from '../../../../server/state/model/caller.js';
-import type { AuthChange } from '../../../../server/state/model/auth-change.js';
+import type { AuthChange } from '../../../../server/state/model/command.js';
 import { keyQuery } from '../../../../server/state/key-query.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { put, txn } from '../../node/requests.js';

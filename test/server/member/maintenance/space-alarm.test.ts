@@ -6,7 +6,7 @@ import type { Logger } from '../../../../server/lib/logger.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { SpaceAlarm } from '../../../../server/member/maintenance/space-alarm.js';
-import { FEATURES } from '../../../../server/node/features.js';
+import { FEATURES } from '../../../../server/node/options.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, get, getAll, put } from '../../node/requests.js';
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { LeaseKeeper, type LeaseTime } from '../../../../server/node/lease/lease-keeper.js';
 import { LIMITS } from '../../../../server/node/limits.js';
-import type { ReadWaiter } from '../../../../server/node/read/reads.js';
+import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
 import type { Command } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { grant, put, revoke } from '../../state/commands.js';

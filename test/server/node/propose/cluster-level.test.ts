@@ -1,6 +1,6 @@
 /** Tests clusters of mixed releases. In these tests, compaction is a command that only the newer release supports. */
 import { describe, expect, it } from 'vitest';
-import type { Features } from '../../../../server/node/features.js';
+import type { Features } from '../../../../server/node/options.js';
 import { NodeCluster, type RunningMember } from '../node-cluster.js';
 import { compact, put } from '../requests.js';
 

@@ -2,7 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { LIMITS } from '../../../../server/node/limits.js';
-import { Reads, type ReadPoints, type ReadWaiter } from '../../../../server/node/read/reads.js';
+import { type ReadPoints, Reads } from '../../../../server/node/read/reads.js';
+import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
 
 const RETRY_MS = 500;
 
