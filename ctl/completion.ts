@@ -1,6 +1,7 @@
 /** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
-import { type Candidate, nextWords } from './arguments/complete.js';
+import { nextWords } from './arguments/complete.js';
 import { optionsFor, readCommandLine } from './arguments/command-line.js';
+import type { Candidate } from './cluster/names.js';
 import { ParsedOptions } from './core/options.js';
 import type { Host } from './core/host.js';
 import { oneLine } from './output/text.js';

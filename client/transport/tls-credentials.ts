@@ -3,7 +3,6 @@ import { readFile } from 'node:fs/promises';
 import { isIP, type Socket } from 'node:net';
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
 import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
-import { messageOf } from '../core/quorate-error.js';
 import type { Logger } from '../lib/logger.js';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from './pem.js';
 import { identityProblem } from './server-identity.js';
@@ -53,7 +52,7 @@ export class TlsMaterial {
       this.#problem = '';
     } catch (error) {
       if (this.#last === undefined) throw error;
-      const problem = messageOf(error);
+      const problem = error instanceof Error ? error.message : String(error);
       if (problem !== this.#problem) {
         this.#logger.warn(`new certificate files cannot be used, the former ones stay in use: ${problem}`);
       }

@@ -219,11 +219,3 @@ export function freshnessOf({ kind, consistency }: Request<unknown>, seen: numbe
   const isSeen = seen !== undefined && consistency.revision <= seen;
   return isSeen ? sessionFreshness(consistency.revision) : linearizableFreshness;
 }
-
-/** Returns whether any member can serve the request from its local state, so that it can be load-balanced. */
-export function isLocalRead({ kind, consistency }: Request<unknown>, seen: number | undefined): boolean {
-  if (kind !== 'range' || consistency === undefined || consistency === 'linearizable') return false;
-  if (consistency === 'serializable' || (typeof consistency === 'object' && 'maxStalenessMs' in consistency))
-    return true;
-  return seen !== undefined && (consistency === 'session' || consistency.revision <= seen);
-}

@@ -1,12 +1,8 @@
 /** Computes shell completion candidates from the command table. */
+import type { Candidate } from '../cluster/names.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 import { optionsFor, readCommandLine } from './command-line.js';
 import { globalOptions } from '../spec/global-options.js';
-
-export interface Candidate {
-  readonly word: string;
-  readonly meaning: string;
-}
 
 export interface Wanted {
   readonly candidates: readonly Candidate[];

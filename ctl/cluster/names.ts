@@ -1,8 +1,13 @@
 /** Fetches names from the cluster for shell completion. */
-import type { Candidate } from '../arguments/complete.js';
 import type { Cluster } from './cluster.js';
 import { listDir } from './key-tree.js';
 import { ageText, listQueues, lockKinds, type Queue, describeClient } from './grants.js';
+
+/** A word that shell completion offers, with its description. */
+export interface Candidate {
+  readonly word: string;
+  readonly meaning: string;
+}
 
 const TIMEOUT_MS = 300;
 

@@ -3,9 +3,8 @@
  * current context. A context selected with `--context` overrides the environment, because the user chose that cluster
  * explicitly.
  */
-import { durationOf } from '../core/options.js';
+import { durationOf, type ParsedOptions } from '../core/options.js';
 import { Failure, usageError } from '../core/failure.js';
-import type { ParsedOptions } from '../core/options.js';
 import { type Context, type ContextField, type Contexts, contextFields } from './contexts.js';
 
 export interface Setting {

@@ -17,7 +17,15 @@ import type { Engine } from './engine/engine.js';
 import { SEEDED_LOG_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
 import { type Migration, MIGRATIONS, newestFormat, type StoreVersion } from './formats.js';
 import { FIRST_NUMBER, type BootstrapDisks } from './data-dir/bootstrap-disks.js';
-import { hexId, type IdentityFile, identityMissing, type MemberIdentity, readIdentity, type StoredIdentity, writeIdentity } from './data-dir/identity.js';
+import {
+  hexId,
+  type IdentityFile,
+  identityMissing,
+  type MemberIdentity,
+  readIdentity,
+  type StoredIdentity,
+  writeIdentity,
+} from './data-dir/identity.js';
 import { everyKey, memberSubkey, metaKey, stateKey } from './codec/keys.js';
 import type { MemberStore } from './member-store.js';
 import { openRecord } from './codec/record.js';

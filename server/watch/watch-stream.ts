@@ -4,8 +4,7 @@
  */
 import type { ErrorCode } from '../lib/quorate-error.js';
 import type { KeyRange } from '../state/model/key-range.js';
-import type { WatchBatch, WatchOutput, WatchRefusal, WatchSpec } from './watch-output.js';
-import { ALL_WATCHERS } from './watch-output.js';
+import { ALL_WATCHERS, type WatchBatch, type WatchOutput, type WatchRefusal, type WatchSpec } from './watch-output.js';
 import type { WatchLimits } from './watch-limits.js';
 import type { EventRun } from './event-run.js';
 import { type WaitingBatch, Watcher } from './watcher.js';

@@ -4,6 +4,7 @@
  */
 import { BACKOFF_CAP_MS } from '../../core/backoff.js';
 import type { Clock } from '../../lib/clock.js';
+import type { Request } from '../../wire/request.js';
 import type { PendingCall } from '../pending-call.js';
 import { ReadStream, type ReadStreamHooks, type ReadStreamOptions } from './read-stream.js';
 
@@ -76,4 +77,12 @@ export class ReadBalancer {
     });
     slot.stream = stream;
   }
+}
+
+/** Returns whether any member can serve the request from its local state, so that it can be load-balanced. */
+export function isLocalRead({ kind, consistency }: Request<unknown>, seen: number | undefined): boolean {
+  if (kind !== 'range' || consistency === undefined || consistency === 'linearizable') return false;
+  if (consistency === 'serializable' || (typeof consistency === 'object' && 'maxStalenessMs' in consistency))
+    return true;
+  return seen !== undefined && (consistency === 'session' || consistency.revision <= seen);
 }

@@ -15,13 +15,7 @@ import type { Random } from '../../lib/random.js';
 import type { Connection } from '../../transport/transport.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
-import {
-  cancelRequest,
-  type FramedRequest,
-  freshnessOf,
-  isLocalRead,
-  requestsFrame,
-} from '../../wire/client-frames.js';
+import { cancelRequest, type FramedRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
 import type { Request } from '../../wire/request.js';
 import {
   eachReply,
@@ -49,7 +43,7 @@ import { KnownLeader, LeaderTimeout } from './leader.js';
 import { PendingCall } from '../pending-call.js';
 import { PendingWrites } from '../pending-writes.js';
 import type { ReadStreamOptions } from './read-stream.js';
-import { ReadBalancer } from './read-balancer.js';
+import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { Reconnection } from './reconnection.js';
 import { SessionKeepalive } from './keepalive.js';
 import type { Tokens } from '../unary-caller.js';

@@ -4,8 +4,7 @@
  */
 import { memberName } from '../../lib/member-name.js';
 import type { ErrorCode } from '../../lib/quorate-error.js';
-import type { ConfChange } from '../../raft/membership.js';
-import { isLearner, isVoter } from '../../raft/membership.js';
+import { type ConfChange, isLearner, isVoter } from '../../raft/membership.js';
 import { isQuorum, quorumSize } from '../../raft/quorum.js';
 import type { ProposeResult, Raft } from '../../raft/raft.js';
 import type { NodeId, Term } from '../../raft/types.js';

@@ -10,8 +10,7 @@ import { appliedSubkey, stateSubkey } from '../codec/keys.js';
 import type { AppliedPoint, SnapshotReader } from '../member-store.js';
 import { isIntact, openRecord } from '../codec/record.js';
 import { formatAt } from '../formats.js';
-import { CHUNK_BYTES_TARGET, frameChunk, frameRecords } from './snapshot-frame.js';
-import type { SnapshotRecord } from './snapshot-frame.js';
+import { CHUNK_BYTES_TARGET, frameChunk, frameRecords, type SnapshotRecord } from './snapshot-frame.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 
 const SLICE_ENTRIES = 512;

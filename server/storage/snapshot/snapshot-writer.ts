@@ -30,8 +30,7 @@ import {
   isSessionTable,
 } from '../codec/state-records.js';
 import { SNAPSHOT_FORMAT } from '../formats.js';
-import { openChunk, openRecords } from './snapshot-frame.js';
-import type { Chunk, SnapshotRecord } from './snapshot-frame.js';
+import { type Chunk, openChunk, openRecords, type SnapshotRecord } from './snapshot-frame.js';
 import { decodeLeaseRecord, decodeRevisionRecord } from '../state-scan.js';
 import type { StateHash } from '../state-hash.js';
 import { SnapshotError } from '../storage-errors.js';
