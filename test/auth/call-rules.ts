@@ -28,7 +28,7 @@ import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { type Request, SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import { byteStringFrom as text } from '../../server/lib/bytes.js';
 import { keysIn, OPEN_END, type Span } from './key-space.js';
-import type { Hanging, Rights } from './rights.js';
+import type { Attached, Rights } from './rights.js';
 
 /** An authenticated user. */
 export interface Caller {
@@ -39,7 +39,7 @@ export interface Caller {
 
 /** The cluster state that authorization depends on. */
 export interface Holdings {
-  readonly leases: ReadonlyMap<bigint, Hanging>;
+  readonly leases: ReadonlyMap<bigint, Attached>;
   /** The lock names of each acquire attempt. */
   readonly attempts: ReadonlyMap<string, readonly string[]>;
 }
@@ -55,13 +55,13 @@ const spanOf = ({ key, rangeEnd }: { readonly key: Buffer; readonly rangeEnd: Bu
   rangeEnd: text(rangeEnd),
 });
 
-const NOTHING: Hanging = { keys: [], names: [] };
+const NOTHING: Attached = { keys: [], names: [] };
 
-const hangingOn = ({ leases }: Holdings, lease: bigint): Hanging => leases.get(lease) ?? NOTHING;
+const attachedTo = ({ leases }: Holdings, lease: bigint): Attached => leases.get(lease) ?? NOTHING;
 
 function mayPut({ rights }: Caller, { key, prevKv, lease }: PutRequest, holdings: Holdings): boolean {
   const name = text(key);
-  return rights.writes(name) && (!prevKv || rights.reads(name)) && rights.writesHanging(hangingOn(holdings, lease));
+  return rights.writes(name) && (!prevKv || rights.reads(name)) && rights.writesAttached(attachedTo(holdings, lease));
 }
 
 function mayDelete({ rights }: Caller, request: DeleteRangeRequest): boolean {
@@ -99,28 +99,28 @@ function mayTransact(caller: Caller, { compare, success, failure }: TxnRequest, 
 }
 
 function mayAcquire({ rights }: Caller, { names, lease }: GrantAcquireRequest, holdings: Holdings): boolean {
-  return rights.writesNames(names.map(text)) && rights.writesHanging(hangingOn(holdings, lease));
+  return rights.writesNames(names.map(text)) && rights.writesAttached(attachedTo(holdings, lease));
 }
 
 const mayMoveAttempt = ({ rights }: Caller, { attempt }: { readonly attempt: string }, holdings: Holdings): boolean =>
   rights.writesNames(holdings.attempts.get(attempt) ?? []);
 
 const mayEndOrRenew = ({ rights }: Caller, { ID }: { readonly ID: bigint }, holdings: Holdings): boolean =>
-  rights.writesHanging(hangingOn(holdings, ID));
+  rights.writesAttached(attachedTo(holdings, ID));
 
 function maySeeLease(
   { rights }: Caller,
   { ID, keys }: { readonly ID: bigint; readonly keys: boolean },
   holdings: Holdings,
 ): boolean {
-  return !keys || rights.reads(...hangingOn(holdings, ID).keys);
+  return !keys || rights.reads(...attachedTo(holdings, ID).keys);
 }
 
 /** etcd's lock recipe puts a key under the name's prefix with the caller's lease, and then reads the whole prefix. */
 function mayQueue({ rights }: Caller, name: string, lease: bigint, holdings: Holdings): boolean {
   // Without a lease, the member grants one, so the key ends in an arbitrary hexadecimal ID.
   const key = `${name}/${lease === 0n ? '1' : BigInt.asUintN(64, lease).toString(16)}`;
-  return rights.readsNames([name]) && rights.writes(key) && rights.writesHanging(hangingOn(holdings, lease));
+  return rights.readsNames([name]) && rights.writes(key) && rights.writesAttached(attachedTo(holdings, lease));
 }
 
 /** Proclaim and Resign compare the leader key and then write it. */
@@ -197,7 +197,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
     ElectionDefinition,
     ELECTION.proclaim,
     (caller, { leader }, held) =>
-      mayMoveLeader(caller, leader) && caller.rights.writesHanging(hangingOn(held, leader?.lease ?? 0n)),
+      mayMoveLeader(caller, leader) && caller.rights.writesAttached(attachedTo(held, leader?.lease ?? 0n)),
   ),
   rule(ElectionDefinition, ELECTION.resign, (caller, { leader }) => mayMoveLeader(caller, leader)),
   rule(ElectionDefinition, ELECTION.leader, ({ rights }, { name }) => rights.readsNames([text(name)])),
@@ -251,7 +251,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
 export type Asked = NonNullable<Request['request']>;
 
 /** Returns whether the caller may make this session request. */
-export function mayAsk(caller: Caller, asked: Asked, holdings: Holdings): boolean {
+export function maySend(caller: Caller, asked: Asked, holdings: Holdings): boolean {
   const { rights } = caller;
   switch (asked.$case) {
     case 'read':

@@ -8,7 +8,7 @@ import type { Answer, Verdict } from './answer.js';
 import { type Holdings, listedLeases, pathOf } from './call-rules.js';
 import type { Actor, Cast } from './cast.js';
 import { Draw } from './draw.js';
-import type { Asking } from './member-line.js';
+import type { PendingCall } from './member-line.js';
 import { type Line, type Question, type Subject, SUBJECTS, verdictOf } from './subjects.js';
 
 export interface Case {
@@ -22,7 +22,7 @@ export interface Case {
 export interface Asked {
   readonly one: Case;
   readonly line: Line;
-  readonly asking: Asking;
+  readonly pending: PendingCall;
 }
 
 const LIST = pathOf(LeaseDefinition, LeaseDefinition.methods.leaseLeases);
@@ -71,7 +71,7 @@ export function groupsOf(cases: readonly Case[]): readonly (readonly Case[])[] {
   ];
 }
 
-export const ask = (one: Case, line: Line): Asked => ({ one, line, asking: one.question.ask(line) });
+export const ask = (one: Case, line: Line): Asked => ({ one, line, pending: one.question.ask(line) });
 
 export interface Finding {
   readonly expected: Verdict;
@@ -81,9 +81,9 @@ export interface Finding {
 }
 
 /** Compares a response with the model. Pass `actor` if the user's permissions changed after the case was drawn. */
-export function findingOf({ one, line, asking }: Asked, held: Holdings, actor = one.actor): Finding {
+export function findingOf({ one, line, pending }: Asked, held: Holdings, actor = one.actor): Finding {
   const { subject, question } = one;
-  const answer: Answer = asking.answer ?? { verdict: 'allowed', said: 'nothing' };
+  const answer: Answer = pending.answer ?? { verdict: 'allowed', said: 'nothing' };
   const expected = verdictOf(question, actor.login, actor, held);
   const isServed = answer.verdict !== 'not served';
   const who = actor.name === '' ? 'an anonymous user' : actor.name;

@@ -5,7 +5,7 @@ import type { Random } from '../../server/lib/random.js';
 import { pick } from '../sim/plan/draws.js';
 import type { Actor } from './cast.js';
 import { MARKS, NAMES, OPEN_END, type Span } from './key-space.js';
-import type { Hanging } from './rights.js';
+import type { Attached } from './rights.js';
 
 export interface Attempt {
   readonly names: readonly string[];
@@ -15,7 +15,7 @@ export interface Attempt {
 /** Draws the arguments of one request, and records the leases and attempts that must exist before it is sent. */
 export class Draw {
   readonly actor: Actor;
-  readonly leases = new Map<bigint, Hanging>();
+  readonly leases = new Map<bigint, Attached>();
   readonly attempts = new Map<string, Attempt>();
   readonly #random: Random;
   /** The case number, which makes the request's lease IDs and names unique. */
@@ -80,7 +80,7 @@ export class Draw {
   }
 
   /** Draws a range to delete. */
-  doomed(): Span {
+  spanToDelete(): Span {
     const span = this.leases.size === 0 ? this.span() : { key: this.key(), rangeEnd: '' };
     this.#deletesRange ||= span.rangeEnd !== '';
     return span;

@@ -4,7 +4,7 @@ import { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { bytesFrom } from '../../server/lib/bytes.js';
 import type { Asked, Holdings } from './call-rules.js';
 import type { Draw } from './draw.js';
-import type { Hanging } from './rights.js';
+import type { Attached } from './rights.js';
 import type { SessionLine } from './session-line.js';
 
 const OPS_MAX = 128;
@@ -22,14 +22,14 @@ export async function placeHoldings(
   const attemptOn = new Map([...attempts].map(([attempt, { lease }]) => [lease, attempt]));
   await ask(until, root, [
     ...[...leases.keys()].map((ID): Asked => ({ $case: 'leaseGrant', value: { ID, TTL: 600n } })),
-    ...hangKeys(leases),
-    ...[...leases].flatMap(([lease, { names }]) => hangNames(lease, names, attemptOn.get(lease) ?? `on ${lease}`)),
+    ...attachKeys(leases),
+    ...[...leases].flatMap(([lease, { names }]) => attachNames(lease, names, attemptOn.get(lease) ?? `on ${lease}`)),
   ]);
   return { leases, attempts: new Map([...attempts].map(([attempt, { names }]) => [attempt, names])) };
 }
 
 /** Returns transactions that attach the keys to their leases, with at most `OPS_MAX` puts each. */
-function hangKeys(leases: ReadonlyMap<bigint, Hanging>): readonly Asked[] {
+function attachKeys(leases: ReadonlyMap<bigint, Attached>): readonly Asked[] {
   const puts = [...leases].flatMap(([lease, { keys }]) =>
     keys.map((key) => ({ request: { $case: 'requestPut', value: { key: bytesFrom(key), lease } } }) as const),
   );
@@ -39,15 +39,15 @@ function hangKeys(leases: ReadonlyMap<bigint, Hanging>): readonly Asked[] {
   });
 }
 
-function hangNames(lease: bigint, names: readonly string[], attempt: string): readonly Asked[] {
+function attachNames(lease: bigint, names: readonly string[], attempt: string): readonly Asked[] {
   if (names.length === 0) return [];
   const value = GrantAcquireRequest.fromPartial({ attempt, lease, names: names.map(bytesFrom) });
   return [{ $case: 'grantAcquire', value }];
 }
 
-async function ask(until: Until, root: SessionLine, wishes: readonly Asked[]): Promise<void> {
-  const askings = wishes.map((wish) => root.ask(wish));
-  await until(() => askings.every(({ answer }) => answer !== undefined));
-  const failed = askings.findIndex(({ answer }) => answer?.said !== 'done');
-  if (failed !== -1) throw new Error(`${wishes[failed]?.$case}: ${askings[failed]?.answer?.said}`);
+async function ask(until: Until, root: SessionLine, requests: readonly Asked[]): Promise<void> {
+  const pendingCalls = requests.map((wish) => root.ask(wish));
+  await until(() => pendingCalls.every(({ answer }) => answer !== undefined));
+  const failed = pendingCalls.findIndex(({ answer }) => answer?.said !== 'done');
+  if (failed !== -1) throw new Error(`${requests[failed]?.$case}: ${pendingCalls[failed]?.answer?.said}`);
 }

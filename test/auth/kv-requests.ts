@@ -31,7 +31,7 @@ export function put(draw: Draw): PutRequest {
 }
 
 export function deletion(draw: Draw): DeleteRangeRequest {
-  return DeleteRangeRequest.fromPartial({ ...spanToWire(draw.doomed()), prevKv: draw.flag() });
+  return DeleteRangeRequest.fromPartial({ ...spanToWire(draw.spanToDelete()), prevKv: draw.flag() });
 }
 
 export function acquire(draw: Draw): GrantAcquireRequest {

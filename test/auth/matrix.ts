@@ -27,22 +27,22 @@ const CASES_A_CLUSTER = 2_000;
 /** The number of cases whose leases and attempts are set up together. */
 const CASES_A_WAVE = 250;
 /** A call with no response after this much virtual time counts as authorized and blocked, for example on a lock. */
-const PATIENCE_MS = 30;
+const TIMEOUT_MS = 30;
 /** The number of additional cases per cluster that are sent to a lagging member. */
 const LATE_CASES = 100;
 /** The timeout of the lagging member's cases, whose lost messages are resent only after an election timeout. */
-const LATE_PATIENCE_MS = 2_000;
+const LATE_TIMEOUT_MS = 2_000;
 
 export class Matrix {
   readonly #seed: number;
-  readonly #tell: (mismatch: string) => void;
+  readonly #report: (mismatch: string) => void;
   readonly #verdicts = new Map<Verdict, number>();
   readonly #notServed = new Set<string>();
 
   /** `report` is called for each response that differs from the model. */
-  constructor(seed: number, tell: (mismatch: string) => void) {
+  constructor(seed: number, report: (mismatch: string) => void) {
     this.#seed = seed;
-    this.#tell = tell;
+    this.#report = report;
   }
 
   async run(cases: number): Promise<MatrixResult> {
@@ -74,7 +74,7 @@ export class Matrix {
     const held = await placeHoldings(stage.until, rootOf(lines), wave);
     for (const group of groupsOf(wave)) {
       const asked = group.flatMap((one) => (lines.get(one.actor) ?? []).map((line) => ask(one, line)));
-      await answered(stage, asked, PATIENCE_MS);
+      await answered(stage, asked, TIMEOUT_MS);
       for (const each of asked) this.#check(each, held);
     }
   }
@@ -87,22 +87,22 @@ export class Matrix {
     const leader = (await stage.nodes.untilLeader()).node.id;
     const behind = stage.nodes.ids.find((id) => id !== leader) ?? 0n;
     stage.nodes.cutOneWay(leader, behind);
-    await stage.dismiss(wave.map(({ actor }) => actor));
+    await stage.revokeRoles(wave.map(({ actor }) => actor));
     const asked = wave.flatMap((one) => {
       const line = lines.get(one.actor)?.find(({ member }) => member === behind);
       return line === undefined ? [] : [ask(one, line)];
     });
-    await stage.clock.advance(PATIENCE_MS);
+    await stage.clock.advance(TIMEOUT_MS);
     stage.nodes.heal();
-    await answered(stage, asked, LATE_PATIENCE_MS);
-    for (const each of asked) this.#check(each, held, dismissed(each.one.actor));
+    await answered(stage, asked, LATE_TIMEOUT_MS);
+    for (const each of asked) this.#check(each, held, withoutRoles(each.one.actor));
   }
 
   #check(asked: Asked, held: Holdings, actor?: Actor): void {
     const { expected, isServed, mismatch } = findingOf(asked, held, actor);
     this.#verdicts.set(expected, (this.#verdicts.get(expected) ?? 0) + 1);
     if (!isServed) this.#notServed.add(asked.one.subject.name);
-    if (mismatch !== undefined) this.#tell(mismatch);
+    if (mismatch !== undefined) this.#report(mismatch);
   }
 }
 
@@ -120,10 +120,10 @@ function rootOf(lines: Lines): SessionLine {
   return root.session;
 }
 
-const dismissed = (actor: Actor): Actor => ({ ...actor, roles: [], rights: new Rights(false, []) });
+const withoutRoles = (actor: Actor): Actor => ({ ...actor, roles: [], rights: new Rights(false, []) });
 
-async function answered(stage: Stage, asked: readonly Asked[], patienceMs: number): Promise<void> {
-  const isWaiting = ({ asking }: Asked): boolean => asking.answer === undefined;
-  for (let waited = 0; waited < patienceMs && asked.some(isWaiting); waited += 1) await stage.clock.advance(1);
-  for (const each of asked) if (isWaiting(each)) each.asking.giveUp();
+async function answered(stage: Stage, asked: readonly Asked[], timeoutMs: number): Promise<void> {
+  const isWaiting = ({ pending }: Asked): boolean => pending.answer === undefined;
+  for (let waited = 0; waited < timeoutMs && asked.some(isWaiting); waited += 1) await stage.clock.advance(1);
+  for (const each of asked) if (isWaiting(each)) each.pending.cancel();
 }

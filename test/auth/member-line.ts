@@ -8,11 +8,11 @@ import { pathOf } from './call-rules.js';
 const WATCH = pathOf(WatchDefinition, WatchDefinition.methods.watch);
 export const SESSION = pathOf(SessionDefinition, SessionDefinition.methods.exchange);
 
-export interface Asking {
+export interface PendingCall {
   /** Undefined until the first response arrives. */
   answer: Answer | undefined;
   /** Cancels the call. */
-  giveUp(): void;
+  cancel(): void;
 }
 
 export interface Call {
@@ -23,25 +23,29 @@ export interface Call {
 
 export const metadataOf = (token: string | undefined): Metadata => (token === undefined ? {} : { token });
 
-export function call(connection: Connection, { path, isStream, request }: Call, token: string | undefined): Asking {
+export function call(
+  connection: Connection,
+  { path, isStream, request }: Call,
+  token: string | undefined,
+): PendingCall {
   const metadata = metadataOf(token);
-  const asking: Asking = { answer: undefined, giveUp: () => undefined };
+  const pending: PendingCall = { answer: undefined, cancel: () => undefined };
   const hear = (answer: Answer): void => {
-    asking.answer ??= answer;
+    pending.answer ??= answer;
   };
   if (!isStream) {
-    asking.giveUp = connection.unary(path, request, { timeoutMs: 10_000, metadata }, (status, message) =>
+    pending.cancel = connection.unary(path, request, { timeoutMs: 10_000, metadata }, (status, message) =>
       hear({ ...answerOf(path, status), message }),
     );
-    return asking;
+    return pending;
   }
   const stream = connection.stream(path, metadata, {
     onMessage: (message) => hear(streamAnswer(path, message)),
     onEnd: (status) => hear(answerOf(path, status)),
   });
-  asking.giveUp = () => stream.cancel();
+  pending.cancel = () => stream.cancel();
   stream.send(request);
-  return asking;
+  return pending;
 }
 
 function streamAnswer(path: string, message: Uint8Array): Answer {

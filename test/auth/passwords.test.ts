@@ -15,9 +15,9 @@ async function started() {
   const cluster = new SdkCluster(1);
   await cluster.startAll();
   const send = async (encoded: EncodedCall): Promise<string | undefined> => {
-    const asking = call(cluster.quiet.connect('m1:1'), { ...encoded, isStream: false }, undefined);
-    await cluster.nodes.until(() => asking.answer !== undefined);
-    return asking.answer?.said;
+    const pending = call(cluster.quiet.connect('m1:1'), { ...encoded, isStream: false }, undefined);
+    await cluster.nodes.until(() => pending.answer !== undefined);
+    return pending.answer?.said;
   };
   await send(authCall(userAdd, { name: 'alice', password: 'old' }));
   return { send, hashOf: (name: string) => cluster.nodes.member(1n).node.machine.auth.user(name)?.password };

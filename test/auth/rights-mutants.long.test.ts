@@ -7,7 +7,7 @@ import { RIGHTS_MUTANTS } from './rights-mutants.js';
 
 const CASES_MAX = 10_000;
 /** Only a few mutants run by default, because each needs its own compilation and cluster. */
-const PLANTED = RIGHTS_MUTANTS.slice(0, runs({ always: 3, exploring: RIGHTS_MUTANTS.length }));
+const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, exploring: RIGHTS_MUTANTS.length }));
 
 /** Runs the matrix on the sources in `folder` and returns its output. */
 function run(folder: string): Promise<string> {
@@ -27,7 +27,7 @@ function run(folder: string): Promise<string> {
   });
 }
 
-it.each(PLANTED)('finds: $name', async (mutant) => {
+it.each(MUTANTS)('finds: $name', async (mutant) => {
   const folder = await copyWith(mutant);
   try {
     expect(await run(folder)).toMatch(/^case \d+, .* asks member \d for /);

@@ -6,7 +6,7 @@ export interface Permission extends Span {
 }
 
 /** The keys and locks attached to a lease. */
-export interface Hanging {
+export interface Attached {
   readonly keys: readonly string[];
   /** The names of the locks and elections (Quorate's own API) that use the lease. */
   readonly names: readonly string[];
@@ -45,7 +45,7 @@ export class Rights {
     return names.every((name) => this.writes(...keysOfName(name)));
   }
 
-  writesHanging({ keys, names }: Hanging): boolean {
+  writesAttached({ keys, names }: Attached): boolean {
     return this.writes(...keys) && this.writesNames(names);
   }
 

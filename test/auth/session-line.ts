@@ -4,10 +4,10 @@ import type { Connection, Stream } from '../../client/transport/transport.js';
 import { openFrame, request, requestsFrame } from '../server/rpc/session-client.js';
 import { type Answer, answerOf, answerOfFailure } from './answer.js';
 import type { Asked } from './call-rules.js';
-import { type Asking, metadataOf, SESSION } from './member-line.js';
+import { type PendingCall, metadataOf, SESSION } from './member-line.js';
 import { isWrite } from './session-requests.js';
 
-interface Sent extends Asking {
+interface Sent extends PendingCall {
   readonly asked: Asked;
   readonly sequence: number;
 }
@@ -27,10 +27,10 @@ export class SessionLine {
     this.#token = token;
   }
 
-  ask(asked: Asked): Asking {
+  ask(asked: Asked): PendingCall {
     this.#stream ??= this.#open();
     if (isWrite(asked)) this.#sequence += 1;
-    const sent: Sent = { asked, sequence: isWrite(asked) ? this.#sequence : 0, answer: undefined, giveUp: nothing };
+    const sent: Sent = { asked, sequence: isWrite(asked) ? this.#sequence : 0, answer: undefined, cancel: nothing };
     this.#send(sent);
     return sent;
   }
@@ -42,7 +42,7 @@ export class SessionLine {
   #send(sent: Sent): void {
     this.#number += 1;
     const number = BigInt(this.#number);
-    sent.giveUp = () => this.#asked.delete(number);
+    sent.cancel = () => this.#asked.delete(number);
     this.#asked.set(number, sent);
     this.#stream?.send(requestsFrame([request(this.#number, sent.asked, sent.sequence)], BigInt(this.#settled)));
   }
@@ -56,7 +56,7 @@ export class SessionLine {
   #open(): Stream {
     this.#sequence = 0;
     const stream = this.#connection.stream(SESSION, metadataOf(this.#token), {
-      onMessage: (message) => this.#hear(ServerFrame.decode(message)),
+      onMessage: (message) => this.#onFrame(ServerFrame.decode(message)),
       onEnd: (status) => {
         if (this.#stream === stream) this.#end(answerOf(SESSION, status));
       },
@@ -65,7 +65,7 @@ export class SessionLine {
     return stream;
   }
 
-  #hear({ frame }: ServerFrame): void {
+  #onFrame({ frame }: ServerFrame): void {
     if (frame?.$case === 'goodbye') this.#end(answerOfFailure(frame.value.failure));
     if (frame?.$case !== 'replies') return;
     for (const { number, reply } of frame.value.replies) {
@@ -80,7 +80,7 @@ export class SessionLine {
 
   #end(answer: Answer): void {
     this.#stream = undefined;
-    for (const asking of this.#asked.values()) asking.answer = answer;
+    for (const pending of this.#asked.values()) pending.answer = answer;
     this.#asked.clear();
   }
 }

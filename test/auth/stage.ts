@@ -33,7 +33,7 @@ export class Stage extends SdkCluster {
   }
 
   /** Revokes all roles of these users. */
-  async dismiss(users: Iterable<Caller>): Promise<void> {
+  async revokeRoles(users: Iterable<Caller>): Promise<void> {
     for (const { name, roles } of new Set(users)) {
       for (const role of roles) await this.#manage(authCall(methods.userRevokeRole, { name, role }));
     }
@@ -42,9 +42,9 @@ export class Stage extends SdkCluster {
   /** Sends an Auth call to the leader, as root once root has a token. Throws if the call fails. */
   async #manage({ path, request }: EncodedCall): Promise<Answer> {
     const { node } = await this.nodes.untilLeader();
-    const asking = call(this.connectionTo(node.id), { path, isStream: false, request }, this.tokens.get('root'));
-    await this.until(() => asking.answer !== undefined);
-    const { answer } = asking;
+    const pending = call(this.connectionTo(node.id), { path, isStream: false, request }, this.tokens.get('root'));
+    await this.until(() => pending.answer !== undefined);
+    const { answer } = pending;
     if (!answer?.said.startsWith('OK')) throw new Error(`${path}: ${answer?.said}`);
     return answer;
   }

@@ -3,9 +3,9 @@ import { servedServices } from '../../server/rpc/client-services.js';
 import type { Connection } from '../../client/transport/transport.js';
 import type { Verdict } from './answer.js';
 import { REQUESTS } from './call-requests.js';
-import { type Caller, type Holdings, mayAsk, pathOf, RULES } from './call-rules.js';
+import { type Caller, type Holdings, maySend, pathOf, RULES } from './call-rules.js';
 import type { Draw } from './draw.js';
-import { type Asking, call } from './member-line.js';
+import { type PendingCall, call } from './member-line.js';
 import type { SessionLine } from './session-line.js';
 import { askedOf, KINDS } from './session-requests.js';
 
@@ -19,7 +19,7 @@ export interface Line {
 
 export interface Question {
   readonly rule: 'everybody' | ((caller: Caller, holdings: Holdings) => boolean);
-  readonly ask: (line: Line) => Asking;
+  readonly ask: (line: Line) => PendingCall;
   /** Formats the request for failure messages. */
   readonly text: () => string;
 }
@@ -58,7 +58,7 @@ function sessionRequests(kind: (typeof KINDS)[number]): Subject {
     question: (draw) => {
       const asked = askedOf(kind, draw);
       return {
-        rule: (caller, holdings) => mayAsk(caller, asked, holdings),
+        rule: (caller, holdings) => maySend(caller, asked, holdings),
         ask: ({ session }) => session.ask(asked),
         text: () => readable(asked.value),
       };

@@ -24,7 +24,7 @@ export interface Seen {
 
 export type ReadOp = Extract<AppendOp, { kind: 'read' }>;
 
-export function lookAt(records: readonly AppendRecord[], findings: Findings): Seen {
+export function analyzeReads(records: readonly AppendRecord[], findings: Findings): Seen {
   const appended = appendedIn(records, findings);
   const queue = records.filter(({ outcome }) => outcome === 'ok');
   const happened = new Set(queue);

@@ -1,7 +1,7 @@
 /** Tests the checker on random histories: valid ones, and ones with an injected anomaly. */
 import { expect, test } from 'vitest';
 import { type Random, seededRandom } from '../../server/lib/random.js';
-import { hasSomeOrder } from './append-cycles-by-trial.js';
+import { hasSomeOrder } from './append-cycles-naive.js';
 import { checkAppendCycles } from './append-cycles.js';
 import { faults, type History } from './append-cycles-faults.js';
 import { generatedHistory, type Shape } from './append-cycles-generated.js';

@@ -8,7 +8,7 @@ import { describeRecord } from './append-cycles-describe.js';
 import { Findings } from './append-cycles-findings.js';
 import { withoutMissing } from './append-cycles-missing.js';
 import { ordersOf } from './append-cycles-orders.js';
-import { lookAt } from './append-cycles-seen.js';
+import { analyzeReads } from './append-cycles-seen.js';
 import type { Edge } from './append-graph.js';
 import { type Cycle, shortCycles } from './append-graph-cycles.js';
 import { graphOf } from './append-graph-edges.js';
@@ -24,7 +24,7 @@ export function checkAppendCycles(records: readonly AppendRecord[]): readonly st
     if (record.endMs >= record.startMs) continue;
     findings.add(`time ${place}`, () => `invalid history: ${describeRecord(record)} ends before it starts`);
   }
-  const seen = lookAt(records, findings);
+  const seen = analyzeReads(records, findings);
   const claims: Claim[] = [];
   for (const record of seen.happened) claims.push(...claimsOf(record, seen, findings));
   const orders = withoutMissing(ordersOf(seen, claims, findings), seen, findings);

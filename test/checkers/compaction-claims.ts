@@ -6,7 +6,7 @@
 import { describeOperation } from './describe.js';
 import { firstIndex } from './kv-spec.js';
 import type { Operation } from './operation.js';
-import { type Answered, isAnswered, isSerializable, looksOf } from './operation-facts.js';
+import { type Answered, isAnswered, isSerializable, rangeReadsOf } from './operation-facts.js';
 import type { Floors, Placed } from './real-time.js';
 
 /** A compaction to `revision`, requested or confirmed at `atMs` by the operation `by`. */
@@ -21,23 +21,23 @@ export function checkCompaction(
   floors: Floors,
   firstRevision: number,
 ): readonly string[] {
-  const all = history.flatMap(asked);
-  const known = new Bounds(history.flatMap((operation) => told(operation, all)));
+  const all = history.flatMap(requestedBy);
+  const known = new Bounds(history.flatMap((operation) => confirmedBy(operation, all)));
   const wanted = new Bounds(all);
   return history.flatMap((operation) => {
-    const said = isAnswered(operation)
+    const problem = isAnswered(operation)
       ? tooOld(operation, known)
       : (unfounded(operation, wanted) ?? futureInThePast(operation, floors, firstRevision));
-    return said === undefined ? [] : [`${describeOperation(operation)}: ${said}`];
+    return problem === undefined ? [] : [`${describeOperation(operation)}: ${problem}`];
   });
 }
 
 /** Returns the minimum store revision that each COMPACTED error implies, which is the compacted revision. */
 export function revisionsRefusedFrom(history: readonly Operation[]): readonly Placed[] {
-  const all = history.flatMap(asked);
+  const all = history.flatMap(requestedBy);
   return history
     .filter((operation) => isRefused(operation, 'COMPACTED'))
-    .flatMap((operation) => told(operation, all))
+    .flatMap((operation) => confirmedBy(operation, all))
     .map(({ revision, by }) => ({ operation: by, revision, isWrite: false }));
 }
 
@@ -67,7 +67,7 @@ class Bounds {
 /**
  * Returns the compaction that a response confirms. A COMPACTED error confirms the lowest compaction that explains it.
  */
-function told(operation: Operation, wanted: readonly Bound[]): readonly Bound[] {
+function confirmedBy(operation: Operation, wanted: readonly Bound[]): readonly Bound[] {
   const { call, outcome, endMs } = operation;
   const isDone = call.kind === 'compact' && outcome.kind === 'ok';
   if (isDone) return [{ revision: call.revision, atMs: endMs, by: operation }];
@@ -84,7 +84,7 @@ function neededFor(refused: Operation): number {
 }
 
 /** Returns the compaction that an operation may cause at any time after its invocation. */
-function asked(operation: Operation): readonly Bound[] {
+function requestedBy(operation: Operation): readonly Bound[] {
   const { call, outcome, startMs } = operation;
   if (call.kind !== 'compact' || outcome.kind === 'failed') return [];
   return [{ revision: call.revision, atMs: startMs, by: operation }];
@@ -96,7 +96,7 @@ function tooOld(operation: Answered, known: Bounds): string | undefined {
   if (bound === undefined) return undefined;
   const { call } = operation;
   const isAgain = call.kind === 'compact' && call.revision <= bound.revision;
-  const old = looksOf(operation).find(({ query }) => query.revision > 0 && query.revision < bound.revision);
+  const old = rangeReadsOf(operation).find(({ query }) => query.revision > 0 && query.revision < bound.revision);
   if (!isAgain && old === undefined) return undefined;
   return `answered, although revisions below ${bound.revision} were gone before it began: ${describeOperation(bound.by)}`;
 }

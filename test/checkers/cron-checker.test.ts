@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { checkCalm } from './cron-calm.js';
+import { checkCronLiveness } from './cron-liveness.js';
 import { checkSchedule, type CronContext } from './cron-checker.js';
 import type { CronStart, CronWrite } from './cron-record.js';
-import { storyFrom } from './cron-story.js';
+import { cronHistoryFrom } from './cron-history.js';
 
 const START = Date.UTC(2020, 0, 1);
 const slotAt = (second: number): string => new Date(START + second * 1_000).toISOString();
@@ -44,14 +44,14 @@ class Log {
 
   /** Runs the checker and returns its violations. */
   judge(parts: Partial<CronContext> = {}): readonly string[] {
-    const story = storyFrom('job', this.writes);
-    return checkSchedule(story, this.starts, { ...context, ...parts }).map(({ checker }) => checker);
+    const history = cronHistoryFrom('job', this.writes);
+    return checkSchedule(history, this.starts, { ...context, ...parts }).map(({ checker }) => checker);
   }
 
   idle(from: number, until: number): readonly string[] {
     const calm = { from: START + from * 1_000, until: START + until * 1_000, takenUpMs: 5_000 };
     const instances = [{ name: 'dead', from: START, until: START + 12_000 }];
-    return checkCalm(storyFrom('job', this.writes), this.starts, instances, calm);
+    return checkCronLiveness(cronHistoryFrom('job', this.writes), this.starts, instances, calm);
   }
 
   #write(at: number, values: Readonly<Record<string, string>>): this {
@@ -129,7 +129,7 @@ describe('a reason', () => {
     const end = passed.end(21, 10, 'overlapped').writes.at(-1);
     if (end === undefined) throw new Error('nothing was written');
     const all = [...writes, { ...end, revision: 99 }];
-    expect(checkSchedule(storyFrom('job', all), [], context)).toEqual([]);
+    expect(checkSchedule(cronHistoryFrom('job', all), [], context)).toEqual([]);
   });
 
   it('for missing one is that it is too late', () => {

@@ -8,14 +8,14 @@ import {
   type CronClaim,
   type CronEnd,
   type CronSpec,
-  type CronStory,
+  type CronHistory,
   isNamed,
   lastRunClaim,
   nextNamed,
   nextSlot,
-} from './cron-story.js';
+} from './cron-history.js';
 
-export interface CronComplaint {
+export interface CronViolation {
   readonly checker: 'cron-once' | 'cron-order' | 'cron-overlap' | 'cron-claim' | 'cron-given-up';
   readonly message: string;
 }
@@ -31,30 +31,30 @@ export interface CronContext {
 
 /** Returns the violations of one schedule. `starts` must be in chronological order. */
 export function checkSchedule(
-  story: CronStory,
+  history: CronHistory,
   starts: readonly CronStart[],
   context: CronContext,
-): readonly CronComplaint[] {
-  const said = (checker: CronComplaint['checker'], messages: readonly string[]): readonly CronComplaint[] =>
-    messages.map((message) => ({ checker, message: `${story.schedule}: ${message}` }));
+): readonly CronViolation[] {
+  const said = (checker: CronViolation['checker'], messages: readonly string[]): readonly CronViolation[] =>
+    messages.map((message) => ({ checker, message: `${history.schedule}: ${message}` }));
   return [
     ...said(
       'cron-claim',
-      story.claims.flatMap((claim) => claimComplaints(claim, story, context)),
+      history.claims.flatMap((claim) => checkClaim(claim, history, context)),
     ),
-    ...said('cron-given-up', droppedByRuleChange(story)),
-    ...said('cron-once', startsWithoutClaim(story, starts)),
-    ...said('cron-order', startsOutOfOrder(story, starts)),
-    ...said('cron-overlap', startsBesideOthers(story, starts)),
+    ...said('cron-given-up', droppedByRuleChange(history)),
+    ...said('cron-once', startsWithoutClaim(history, starts)),
+    ...said('cron-order', startsOutOfOrder(history, starts)),
+    ...said('cron-overlap', startsBesideOthers(history, starts)),
     ...said(
       'cron-given-up',
-      story.ends.flatMap((end) => givenUpForNothing(end, story, context)),
+      history.ends.flatMap((end) => checkDropped(end, history, context)),
     ),
   ];
 }
 
 /** A registration must not plan its next run beyond the pending slots that both rules name. */
-function droppedByRuleChange({ specs }: CronStory): readonly string[] {
+function droppedByRuleChange({ specs }: CronHistory): readonly string[] {
   return specs.flatMap(({ at, spec, next }) => {
     const pending = spec.carried.at(-1);
     return pending !== undefined && next > pending ? [`the rule change at ${text(at)} drops ${text(pending)}`] : [];
@@ -62,22 +62,22 @@ function droppedByRuleChange({ specs }: CronStory): readonly string[] {
 }
 
 /** Checks that a claim was legal. `startsWithoutClaim` checks that every started job has a claim. */
-function claimComplaints(claim: CronClaim, story: CronStory, context: CronContext): readonly string[] {
+function checkClaim(claim: CronClaim, history: CronHistory, context: CronContext): readonly string[] {
   const { kind, attempts, decided, newest, at, by = '' } = claim;
   if (kind === 'begin') return newest >= decided ? [] : [`${text(newest)} follows ${text(decided)}`];
   const earlyMs = context.earlyMs(by, at);
   const wrong = attempts.flatMap((each) => {
-    if (isUntouched(each, claim, story)) return [];
-    const reasons = each.attempt === 1 ? wrongSlot(each.slot, claim) : wrongRetry(each, claim, story);
+    if (isUntouched(each, claim, history)) return [];
+    const reasons = each.attempt === 1 ? wrongSlot(each.slot, claim) : wrongRetry(each, claim, history);
     return reasons.map((reason) => `${describe(each)} claimed by ${by} at ${text(at)}: ${reason}`);
   });
   return earlyMs === undefined ? wrong : [...wrong, ...wrongTime(claim, at + earlyMs)];
 }
 
 /** Returns whether the previous claim had this attempt queued behind an unfinished slot, so that it never started. */
-function isUntouched(each: CronAttempt, claim: CronClaim, story: CronStory): boolean {
-  const { ends } = story;
-  const before = attemptsBefore(claim, story);
+function isUntouched(each: CronAttempt, claim: CronClaim, history: CronHistory): boolean {
+  const { ends } = history;
+  const before = attemptsBefore(claim, history);
   const place = before.findIndex((one) => isSame(one, each));
   return before.slice(0, Math.max(0, place)).some((one) => !ends.some((end) => isSame(end, one) && end.at <= claim.at));
 }
@@ -90,16 +90,16 @@ function wrongSlot(slot: number, { spec, decided }: CronClaim): readonly string[
   ];
 }
 
-function attemptsBefore(claim: CronClaim, story: CronStory): readonly CronAttempt[] {
-  const before = story.claims[story.claims.indexOf(claim) - 1];
-  return (before && lastRunClaim(story, before).claim?.attempts) ?? [];
+function attemptsBefore(claim: CronClaim, history: CronHistory): readonly CronAttempt[] {
+  const before = history.claims[history.claims.indexOf(claim) - 1];
+  return (before && lastRunClaim(history, before).claim?.attempts) ?? [];
 }
 
 /** Checks a retry. A slot that has started may be retried even if the current rule no longer includes it. */
-function wrongRetry({ slot, attempt }: CronAttempt, claim: CronClaim, story: CronStory): readonly string[] {
-  const { ends } = story;
+function wrongRetry({ slot, attempt }: CronAttempt, claim: CronClaim, history: CronHistory): readonly string[] {
+  const { ends } = history;
   const first = { slot, attempt: attempt - 1 };
-  const isNext = attemptsBefore(claim, story).some((one) => isSame(one, first));
+  const isNext = attemptsBefore(claim, history).some((one) => isSame(one, first));
   const end = ends.find((one) => isSame(one, first) && one.at <= claim.at);
   return [
     ...(attempt > 1 + claim.spec.retries ? [`only ${claim.spec.retries} retries`] : []),
@@ -127,7 +127,7 @@ function wrongTime({ kind, attempts, spec, decided, newest, at, by }: CronClaim,
 }
 
 /** Checks that each attempt starts at most once, and only on the instance that claimed it. */
-function startsWithoutClaim({ claims }: CronStory, starts: readonly CronStart[]): readonly string[] {
+function startsWithoutClaim({ claims }: CronHistory, starts: readonly CronStart[]): readonly string[] {
   const started = new Map<string, CronStart>();
   return starts.flatMap((start) => {
     const what = `${describe(start)} started by ${start.by} at ${text(start.at)}`;
@@ -140,7 +140,7 @@ function startsWithoutClaim({ claims }: CronStory, starts: readonly CronStart[])
 }
 
 /** Checks that slots and tokens rise. Runs with `overlap: 'allow'` are exempt, because each has its own lock. */
-function startsOutOfOrder({ claims }: CronStory, starts: readonly CronStart[]): readonly string[] {
+function startsOutOfOrder({ claims }: CronHistory, starts: readonly CronStart[]): readonly string[] {
   const alone = starts.filter((start) => isAlone(claims, start));
   return alone.flatMap((start, place) => {
     const last = alone[place - 1];
@@ -149,7 +149,7 @@ function startsOutOfOrder({ claims }: CronStory, starts: readonly CronStart[]): 
   });
 }
 
-function startsBesideOthers({ claims }: CronStory, starts: readonly CronStart[]): readonly string[] {
+function startsBesideOthers({ claims }: CronHistory, starts: readonly CronStart[]): readonly string[] {
   return starts.flatMap((start) => {
     const other = start.besides.find((one) => isAlone(claims, one));
     if (other === undefined || !isAlone(claims, start)) return [];
@@ -166,7 +166,7 @@ function describeStart(start: CronStart): string {
 }
 
 /** A claimed slot may be dropped only if a newer slot replaced it, another run blocked it, or it was too late. */
-function givenUpForNothing(end: CronEnd, { claims }: CronStory, context: CronContext): readonly string[] {
+function checkDropped(end: CronEnd, { claims }: CronHistory, context: CronContext): readonly string[] {
   const claim = claims.find(({ id }) => id === end.claim);
   if (claim === undefined) return [`${describe(end)} ended, but it was never claimed`];
   const { spec, at } = claim;

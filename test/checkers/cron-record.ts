@@ -33,7 +33,7 @@ export interface CronInstance {
 }
 
 /** A fault-free period in which at least one instance was running with a clock that was not behind. */
-export interface CronCalm {
+export interface FaultFreePeriod {
   readonly from: number;
   readonly until: number;
   /** The longest acceptable delay between a slot becoming due and its claim. */

@@ -6,9 +6,9 @@ import type { Answer, Compare, KeyValue, Operation, Outcome, TxnOp } from './ope
 const lengthMax = 300;
 
 export function describeOperation({ client, call, outcome, startMs, endMs }: Operation): string {
-  const said = `${describeCall(call)} -> ${describeOutcome(outcome)}`;
-  if (client === finalClient) return shortened(`at the end: ${said}`);
-  return shortened(`${client === logClient ? 'the log' : `client ${client}`}: ${said} (${startMs}-${endMs} ms)`);
+  const text = `${describeCall(call)} -> ${describeOutcome(outcome)}`;
+  if (client === finalClient) return shortened(`at the end: ${text}`);
+  return shortened(`${client === logClient ? 'the log' : `client ${client}`}: ${text} (${startMs}-${endMs} ms)`);
 }
 
 export function describeCall(call: Operation['call'] | TxnOp): string {
@@ -44,8 +44,8 @@ function describeCompare({ key, target, is, operand }: Compare): string {
 
 function describeOutcome(outcome: Outcome): string {
   if (outcome.kind !== 'ok') return `${outcome.kind} ${outcome.code}`;
-  const said = describeAnswer(outcome.answer);
-  return `${said === '' ? 'ok' : said} at ${outcome.revision}`;
+  const text = describeAnswer(outcome.answer);
+  return `${text === '' ? 'ok' : text} at ${outcome.revision}`;
 }
 
 function describeAnswer(answer: Answer): string {
@@ -60,7 +60,7 @@ function describeAnswer(answer: Answer): string {
     case 'range':
       return `[${answer.kvs.map(describeKeyValue).join(', ')}]`;
     case 'txn': {
-      const results = answer.results.map(describeAnswer).filter((said) => said !== '');
+      const results = answer.results.map(describeAnswer).filter((text) => text !== '');
       return [answer.succeeded ? 'succeeded' : 'not succeeded', ...results].join(', ');
     }
   }

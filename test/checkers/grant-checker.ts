@@ -9,14 +9,14 @@ import {
   type GrantAnswer,
   type GrantCall,
   type GrantOperation,
-  type ToldQueue,
+  type QueueState,
 } from './grant-operation.js';
 import type { GrantLife } from './grant-spec.js';
 
 export interface GrantHistory {
   readonly operations: readonly GrantOperation[];
   readonly lives: Iterable<GrantLife>;
-  stateAt(name: string, change: number): ToldQueue;
+  stateAt(name: string, change: number): QueueState;
   /** Returns the revision at which the value was written, or undefined if it never was. */
   revisionOf(value: string): number | undefined;
 }
@@ -27,9 +27,9 @@ export interface GrantViolation {
 }
 
 export function checkGrants(history: GrantHistory): readonly GrantViolation[] {
-  const told = new Told(history);
+  const reported = new ResponseChecker(history);
   return history.operations.flatMap((operation) => {
-    const complaint = told.complaintAbout(operation);
+    const complaint = reported.violationOf(operation);
     if (complaint === undefined) return [];
     const { kind } = operation.call;
     const checker = kind === 'describe' || kind === 'next' ? 'grant-observed' : 'grant-answers';
@@ -39,7 +39,7 @@ export function checkGrants(history: GrantHistory): readonly GrantViolation[] {
 
 type Answered<K extends GrantAnswer['kind']> = Extract<GrantAnswer, { kind: K }>;
 
-class Told {
+class ResponseChecker {
   readonly #history: GrantHistory;
   readonly #lives = new Map<string, GrantLife[]>();
   /** The attempts for which at least one acquire call may have taken effect. */
@@ -56,7 +56,7 @@ class Told {
     for (const { call, outcome } of history.operations) {
       // GRANT_NOT_FOUND means that the attempt was queued and then lost, so the call did take effect.
       const isRefused = outcome.kind === 'failed' && outcome.code !== 'GRANT_NOT_FOUND';
-      if (call.kind === 'acquire' && !isRefused) this.#mayHaveHappened.add(call.wish.attempt);
+      if (call.kind === 'acquire' && !isRefused) this.#mayHaveHappened.add(call.request.attempt);
     }
     let change = 0;
     this.#versions = [...history.operations]
@@ -67,7 +67,7 @@ class Told {
       });
   }
 
-  complaintAbout({ call, outcome, startMs, endMs }: GrantOperation): string | undefined {
+  violationOf({ call, outcome, startMs, endMs }: GrantOperation): string | undefined {
     if (outcome.kind === 'unknown') return undefined;
     if (outcome.kind === 'failed') return this.#failed(call, outcome.code, endMs);
     const { answer } = outcome;
@@ -97,14 +97,14 @@ class Told {
 
   #failed(call: GrantCall, code: string, endMs: number): string | undefined {
     if (call.kind === 'acquire' && code !== 'GRANT_NOT_FOUND') {
-      const { attempt } = call.wish;
+      const { attempt } = call.request;
       const lives = this.#lives.get(attempt) ?? [];
       return lives.length > 0 && !this.#mayHaveHappened.has(attempt)
         ? 'the call failed, but the attempt is in the log'
         : undefined;
     }
     if ((call.kind === 'granted' || call.kind === 'acquire') && code === 'GRANT_NOT_FOUND') {
-      const { attempt } = call.kind === 'granted' ? call : call.wish;
+      const { attempt } = call.kind === 'granted' ? call : call.request;
       const isOver = (this.#lives.get(attempt) ?? []).some(({ endedMs }) => endedMs !== undefined && endedMs <= endMs);
       return isOver ? undefined : 'the attempt had not ended';
     }
@@ -112,16 +112,16 @@ class Told {
   }
 
   #acquired(
-    { wish, mayWait, waitsThere }: Extract<GrantCall, { kind: 'acquire' }>,
+    { request, mayWait, isBlocking }: Extract<GrantCall, { kind: 'acquire' }>,
     answer: Answered<'acquire'>,
     endMs: number,
   ): string | undefined {
     const { place, token, slots } = answer;
     if (place === 0) return mayWait || token > 0 ? 'the attempt was not queued, although it may wait' : undefined;
-    const life = this.#lives.get(wish.attempt)?.find((one) => one.place === place);
+    const life = this.#lives.get(request.attempt)?.find((one) => one.place === place);
     if (life === undefined || life.begunMs > endMs) return 'the attempt did not have that queue position';
-    if (waitsThere && token === 0) return 'neither granted nor refused';
-    return token === 0 ? undefined : tokenComplaint(life, token, slots, endMs);
+    if (isBlocking && token === 0) return 'neither granted nor refused';
+    return token === 0 ? undefined : checkToken(life, token, slots, endMs);
   }
 
   #granted(
@@ -133,7 +133,7 @@ class Told {
     if (token === 0) return undefined;
     if (answer.change < change) return `stale version ${answer.change}`;
     const life = this.#lives.get(attempt)?.find((one) => one.token === token);
-    return life === undefined ? 'the attempt was never granted that token' : tokenComplaint(life, token, slots, endMs);
+    return life === undefined ? 'the attempt was never granted that token' : checkToken(life, token, slots, endMs);
   }
 
   #released(attempt: string, released: boolean, startMs: number, endMs: number): string | undefined {
@@ -148,42 +148,42 @@ class Told {
     return isThere ? 'the attempt existed throughout the call' : undefined;
   }
 
-  #described(queues: readonly ToldQueue[], startMs: number): string | undefined {
+  #described(queues: readonly QueueState[], startMs: number): string | undefined {
     const floor = this.#versions.findLast(({ endMs }) => endMs < startMs)?.change ?? 0;
     for (const queue of queues) {
       if (queue.change < floor)
         return `stale version ${queue.change}: version ${floor} was returned before the call began`;
-      const complaint = this.#stateComplaint(queue);
+      const complaint = this.#checkState(queue);
       if (complaint !== undefined) return complaint;
     }
     return undefined;
   }
 
-  #observed({ change }: Extract<GrantCall, { kind: 'next' }>, queue: ToldQueue): string | undefined {
+  #observed({ change }: Extract<GrantCall, { kind: 'next' }>, queue: QueueState): string | undefined {
     // An observer that starts at version 0 may receive version 0, which is the initial state.
-    const isNews = queue.change > change || change === 0;
-    return isNews ? this.#stateComplaint(queue) : `version ${queue.change} is no newer`;
+    const isNewer = queue.change > change || change === 0;
+    return isNewer ? this.#checkState(queue) : `version ${queue.change} is no newer`;
   }
 
-  #stateComplaint(queue: ToldQueue): string | undefined {
+  #checkState(queue: QueueState): string | undefined {
     const should = describeQueue({ ...this.#history.stateAt(queue.name, queue.change), change: queue.change });
     return describeQueue(queue) === should ? undefined : `it was ${should}`;
   }
 
-  #written(value: string, told: number | undefined): string | undefined {
+  #written(value: string, reported: number | undefined): string | undefined {
     const revision = this.#history.revisionOf(value);
-    return revision === told ? undefined : `it was written at revision ${revision ?? 'none'}`;
+    return revision === reported ? undefined : `it was written at revision ${revision ?? 'none'}`;
   }
 }
 
-function tokenComplaint(
+function checkToken(
   { token, slots, grantedMs = Infinity }: GrantLife,
-  told: number,
-  toldSlots: readonly number[],
+  reported: number,
+  reportedSlots: readonly number[],
   endMs: number,
 ): string | undefined {
-  if (token !== told) return `its token is ${token}`;
-  if (slots.join() !== toldSlots.join()) return `its slots are [${slots.join()}]`;
+  if (token !== reported) return `its token is ${token}`;
+  if (slots.join() !== reportedSlots.join()) return `its slots are [${slots.join()}]`;
   return grantedMs > endMs ? 'it was not granted yet' : undefined;
 }
 

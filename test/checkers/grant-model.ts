@@ -5,14 +5,14 @@
 import type { GrantEntry, AcquireRequest } from '../../server/state/model/grant-entry.js';
 
 export interface ModelEntry {
-  readonly wish: AcquireRequest;
+  readonly request: AcquireRequest;
   readonly place: number;
   isFirst: boolean;
   token: number;
   slots: readonly number[];
   barsUntilMs: number;
   /** For a lost grant, the number of cluster time entries since the loss. The second one starts the lock-delay. */
-  timesTold: number;
+  timeEntries: number;
   value: string;
 }
 
@@ -27,18 +27,18 @@ export class GrantModel {
   }
 
   /** Returns the attempt's entry, or 'taken' if the attempt cannot be granted now and may not wait. */
-  acquire(wish: AcquireRequest, mayWait: boolean): ModelEntry | 'taken' {
-    const known = this.living(wish.attempt);
+  acquire(request: AcquireRequest, mayWait: boolean): ModelEntry | 'taken' {
+    const known = this.living(request.attempt);
     if (known !== undefined) return known;
     const entry: ModelEntry = {
-      wish,
+      request,
       place: this.lastPlace + 1,
       isFirst: false,
       token: 0,
       slots: [],
       barsUntilMs: 0,
-      timesTold: 0,
-      value: wish.value,
+      timeEntries: 0,
+      value: request.value,
     };
     this.entries.push(entry);
     if (!mayWait && !this.mayBeGranted(entry)) {
@@ -68,7 +68,7 @@ export class GrantModel {
 
   /** Ends all attempts on these leases, and only then grants waiters. */
   endLeases(leases: readonly bigint[], isLoss: boolean): void {
-    for (const entry of this.entries.filter((one) => leases.includes(one.wish.lease) && one.barsUntilMs === 0)) {
+    for (const entry of this.entries.filter((one) => leases.includes(one.request.lease) && one.barsUntilMs === 0)) {
       this.end(entry, isLoss);
     }
     this.settle();
@@ -76,27 +76,27 @@ export class GrantModel {
 
   advance(timeMs: number): void {
     for (const entry of this.entries.filter(({ barsUntilMs }) => barsUntilMs > 0)) {
-      entry.timesTold += 1;
-      if (entry.timesTold === 1) entry.barsUntilMs = Number.MAX_SAFE_INTEGER - 1;
-      if (entry.timesTold === 2) entry.barsUntilMs = timeMs + entry.wish.lockDelayMs;
+      entry.timeEntries += 1;
+      if (entry.timeEntries === 1) entry.barsUntilMs = Number.MAX_SAFE_INTEGER - 1;
+      if (entry.timeEntries === 2) entry.barsUntilMs = timeMs + entry.request.lockDelayMs;
     }
     this.entries = this.entries.filter(({ barsUntilMs }) => barsUntilMs === 0 || barsUntilMs > timeMs);
     this.settle();
   }
 
   living(attempt: string): ModelEntry | undefined {
-    return this.entries.find(({ wish, barsUntilMs }) => wish.attempt === attempt && barsUntilMs === 0);
+    return this.entries.find(({ request, barsUntilMs }) => request.attempt === attempt && barsUntilMs === 0);
   }
 
   /** Returns the current holder whose token range includes `token`. */
   holder(token: number): ModelEntry | undefined {
-    const own = ({ token: first, wish, barsUntilMs }: ModelEntry): boolean =>
-      first > 0 && barsUntilMs === 0 && token - first >= 0 && token - first < wish.tokens;
+    const own = ({ token: first, request, barsUntilMs }: ModelEntry): boolean =>
+      first > 0 && barsUntilMs === 0 && token - first >= 0 && token - first < request.tokens;
     return this.entries.find(own);
   }
 
   of(name: string): readonly ModelEntry[] {
-    return this.entries.filter(({ wish }) => wish.names.includes(name));
+    return this.entries.filter(({ request }) => request.names.includes(name));
   }
 
   /** Grants every waiter that can be granted, in queue order. */
@@ -105,34 +105,35 @@ export class GrantModel {
       const candidates = this.entries.filter((entry) => entry.token === 0 && this.mayBeGranted(entry));
       const next = candidates.find((one) => candidates.every((other) => other === one || comesBefore(one, other)));
       if (next === undefined) return;
-      const [name = ''] = next.wish.names;
+      const [name = ''] = next.request.names;
       next.slots = this.slotsFor(next, name);
       next.token = this.lastToken + 1;
-      this.lastToken += next.wish.tokens;
+      this.lastToken += next.request.tokens;
     }
   }
 
   private mayBeGranted(entry: ModelEntry): boolean {
-    return entry.wish.names.every((name) => {
+    return entry.request.names.every((name) => {
       const others = this.of(name).filter((other) => other !== entry);
       if (others.some((other) => other.token === 0 && comesBefore(other, entry))) return false;
       const granted = others.filter((other) => other.token > 0);
       if (granted.length === 0) return true;
-      if (entry.wish.mode === 'exclusive' || granted.some(({ wish }) => wish.mode === 'exclusive')) return false;
-      const taken = granted.reduce((sum, { wish }) => sum + wish.weight, 0);
-      return entry.wish.capacity === 0 || taken + entry.wish.weight <= entry.wish.capacity;
+      if (entry.request.mode === 'exclusive' || granted.some(({ request }) => request.mode === 'exclusive'))
+        return false;
+      const taken = granted.reduce((sum, { request }) => sum + request.weight, 0);
+      return entry.request.capacity === 0 || taken + entry.request.weight <= entry.request.capacity;
     });
   }
 
-  private slotsFor({ wish }: ModelEntry, name: string): readonly number[] {
-    if (wish.mode === 'exclusive' || wish.capacity === 0) return [];
+  private slotsFor({ request }: ModelEntry, name: string): readonly number[] {
+    if (request.mode === 'exclusive' || request.capacity === 0) return [];
     const taken = this.of(name).flatMap(({ slots }) => slots);
-    const all = Array.from({ length: wish.capacity }, (_, slot) => slot);
-    return all.filter((slot) => !taken.includes(slot)).slice(0, wish.weight);
+    const all = Array.from({ length: request.capacity }, (_, slot) => slot);
+    return all.filter((slot) => !taken.includes(slot)).slice(0, request.weight);
   }
 
   private end(entry: ModelEntry, isLoss: boolean): void {
-    if (isLoss && entry.token > 0 && entry.wish.lockDelayMs > 0) {
+    if (isLoss && entry.token > 0 && entry.request.lockDelayMs > 0) {
       entry.barsUntilMs = Number.MAX_SAFE_INTEGER;
     } else this.entries.splice(this.entries.indexOf(entry), 1);
   }
@@ -140,13 +141,13 @@ export class GrantModel {
 
 function comesBefore(a: ModelEntry, b: ModelEntry): boolean {
   if (a.isFirst !== b.isFirst) return a.isFirst;
-  if (a.wish.priority !== b.wish.priority) return a.wish.priority > b.wish.priority;
+  if (a.request.priority !== b.request.priority) return a.request.priority > b.request.priority;
   return a.place < b.place;
 }
 
 /** Converts a model entry or a state machine entry to a common form for comparison. */
 export function plain(entry: ModelEntry | GrantEntry): object {
-  const { wish, place, isFirst, token, slots, barsUntilMs, value } =
-    'wish' in entry ? entry : { ...entry, wish: entry };
-  return { attempt: wish.attempt, names: wish.names, place, isFirst, token, slots, barsUntilMs, value };
+  const { request, place, isFirst, token, slots, barsUntilMs, value } =
+    'request' in entry ? entry : { ...entry, request: entry };
+  return { attempt: request.attempt, names: request.names, place, isFirst, token, slots, barsUntilMs, value };
 }

@@ -14,10 +14,10 @@ export interface GrantOperation {
 export type GrantCall =
   | {
       readonly kind: 'acquire';
-      readonly wish: AcquireRequest;
+      readonly request: AcquireRequest;
       readonly mayWait: boolean;
       /** If true, the response is sent when the attempt is granted, not when it is queued. */
-      readonly waitsThere: boolean;
+      readonly isBlocking: boolean;
     }
   /** Waits until a queued attempt is granted. `change` is the version in the acquire response. */
   | { readonly kind: 'granted'; readonly attempt: string; readonly name: string; readonly change: number }
@@ -52,7 +52,7 @@ export type GrantOutcome =
   | { readonly kind: 'unknown'; readonly code: string };
 
 /** The holders and waiters of a name at version `change`, which counts the changes to all grants. */
-export interface ToldQueue {
+export interface QueueState {
   readonly name: string;
   readonly change: number;
   readonly granted: readonly GrantEntry[];
@@ -71,18 +71,18 @@ export type GrantAnswer =
   | { readonly kind: 'release'; readonly released: boolean }
   | { readonly kind: 'force' }
   | { readonly kind: 'proclaim' }
-  | { readonly kind: 'describe'; readonly queues: readonly ToldQueue[] }
-  | { readonly kind: 'next'; readonly queue: ToldQueue }
+  | { readonly kind: 'describe'; readonly queues: readonly QueueState[] }
+  | { readonly kind: 'next'; readonly queue: QueueState }
   | { readonly kind: 'guarded'; readonly succeeded: boolean; readonly revision: number }
   | { readonly kind: 'fenced'; readonly revision: number };
 
 export function describeGrantCall(call: GrantCall): string {
   switch (call.kind) {
     case 'acquire': {
-      const { attempt, names, mode, weight, capacity, priority, lease, lockDelayMs, owner } = call.wish;
+      const { attempt, names, mode, weight, capacity, priority, lease, lockDelayMs, owner } = call.request;
       const size = capacity === 0 ? '' : ` ${weight} of ${capacity}`;
       const extras = `${priority === 0 ? '' : ` priority ${priority}`}${lockDelayMs === 0 ? '' : ` delay ${lockDelayMs} ms`}${owner === '' ? '' : ` for ${owner}`}`;
-      return `${call.mayWait ? (call.waitsThere ? 'attain' : 'acquire') : 'try'} ${attempt} ${mode} ${names.join('+')}${size} on lease ${lease}${extras}`;
+      return `${call.mayWait ? (call.isBlocking ? 'attain' : 'acquire') : 'try'} ${attempt} ${mode} ${names.join('+')}${size} on lease ${lease}${extras}`;
     }
     case 'granted':
       return `wait for ${call.attempt} from ${call.change}`;
@@ -131,7 +131,7 @@ export function describeGrantOperation({ client, member, call, outcome, startMs,
   return `client ${client}: ${said} (${Math.round(startMs)}-${Math.round(endMs)} ms)`;
 }
 
-export function describeQueue({ name, change, granted, waiting }: ToldQueue): string {
+export function describeQueue({ name, change, granted, waiting }: QueueState): string {
   const held = granted.map(({ attempt, token, barsUntilMs }) => `${attempt}:${token}${barsUntilMs > 0 ? '!' : ''}`);
   return `${name}@${change} [${held.join(' ')}] <- [${waiting.map(({ attempt }) => attempt).join(' ')}]`;
 }

@@ -8,7 +8,7 @@ import type { GrantEntry } from '../../server/state/model/grant-entry.js';
 import type { GrantView } from '../../server/state/grant/grant-table.js';
 import type { Applied } from '../../server/state/model/result.js';
 import { GrantModel, type ModelEntry, plain } from './grant-model.js';
-import type { ToldQueue } from './grant-operation.js';
+import type { QueueState } from './grant-operation.js';
 
 export interface GrantedEntry {
   readonly index: number;
@@ -38,7 +38,7 @@ export class GrantSpec {
   readonly #model: GrantModel;
   readonly #lives = new Map<number, GrantLife>();
   /** For each name, its state at every version that changed it. */
-  readonly #states = new Map<string, ToldQueue[]>();
+  readonly #states = new Map<string, QueueState[]>();
   /** For each name, the highest token ever granted. */
   readonly #tokens = new Map<string, number>();
   readonly #marks = new Map<string, number>();
@@ -73,11 +73,11 @@ export class GrantSpec {
 
   /** Returns whether the token belongs to a current grant of the name. */
   isCurrent(name: string, token: number): boolean {
-    return this.#model.holder(token)?.wish.names.includes(name) === true;
+    return this.#model.holder(token)?.request.names.includes(name) === true;
   }
 
   /** Returns the holders and waiters of the name at version `change`. */
-  stateAt(name: string, change: number): ToldQueue {
+  stateAt(name: string, change: number): QueueState {
     const state = this.#states.get(name)?.findLast((one) => one.change <= change);
     return state ?? { name, change: 0, granted: [], waiting: [] };
   }
@@ -86,10 +86,10 @@ export class GrantSpec {
   take(entry: GrantedEntry): readonly string[] {
     const { command, applied } = entry;
     const complaints: string[] = [];
-    const isTold = this.#follow(entry, complaints);
-    if (!isTold)
+    const affectsGrants = this.#follow(entry, complaints);
+    if (!affectsGrants)
       return applied.grantNames === undefined ? [] : [`${command.kind} changed ${applied.grantNames.join()}`];
-    complaints.push(...this.#differences(entry.grants), ...this.#brokenPromises(entry));
+    complaints.push(...this.#differences(entry.grants), ...this.#checkInvariants(entry));
     this.#record(entry);
     return complaints;
   }
@@ -111,7 +111,8 @@ export class GrantSpec {
     const { outcome } = applied;
     const refused = outcome.ok ? undefined : outcome.code;
     const check = (should: string | undefined): boolean => {
-      if (refused !== should) complaints.push(`${command.kind} ${told(refused)}, and should have been ${told(should)}`);
+      if (refused !== should)
+        complaints.push(`${command.kind} ${describeResult(refused)}, and should have been ${describeResult(should)}`);
       return refused === undefined && should === undefined;
     };
     switch (command.kind) {
@@ -151,16 +152,16 @@ export class GrantSpec {
         return true;
       case 'clusterTime':
         this.#model.advance(timeMs);
-        this.counts.bars += this.#model.entries.filter(({ timesTold }) => timesTold === 2).length;
+        this.counts.bars += this.#model.entries.filter(({ timeEntries }) => timeEntries === 2).length;
         return true;
       default:
         return false;
     }
   }
 
-  #acquire({ mayWait, ...wish }: GrantAcquireCommand, { outcome }: Applied, complaints: string[]): void {
-    const isKnown = this.#model.living(wish.attempt) !== undefined;
-    const entry = this.#model.acquire(wish, mayWait);
+  #acquire({ mayWait, ...request }: GrantAcquireCommand, { outcome }: Applied, complaints: string[]): void {
+    const isKnown = this.#model.living(request.attempt) !== undefined;
+    const entry = this.#model.acquire(request, mayWait);
     if (isKnown) this.counts.retried += 1;
     else if (entry === 'taken') this.counts.taken += 1;
     else if (entry.token === 0) this.counts.waited += 1;
@@ -168,14 +169,14 @@ export class GrantSpec {
     const is = outcome.ok && outcome.result.kind === 'grantAcquire' ? outcome.result : undefined;
     if (is?.place !== place || is.token !== token || is.slots.join() !== slots.join()) {
       complaints.push(
-        `${wish.attempt} got place ${is?.place} token ${is?.token} slots [${is?.slots.join()}], expected place ${place} token ${token} slots [${slots.join()}]`,
+        `${request.attempt} got place ${is?.place} token ${is?.token} slots [${is?.slots.join()}], expected place ${place} token ${token} slots [${slots.join()}]`,
       );
     }
   }
 
   #endLeases(leases: readonly bigint[], isLoss: boolean): void {
     this.counts.lost += this.#model.entries.filter(
-      ({ wish, token }) => leases.includes(wish.lease) && token > 0,
+      ({ request, token }) => leases.includes(request.lease) && token > 0,
     ).length;
     this.#model.endLeases(leases, isLoss);
   }
@@ -188,19 +189,22 @@ export class GrantSpec {
     hasLease: (id: bigint) => boolean,
   ): string | undefined {
     if (!hasLease(lease)) return 'LEASE_NOT_FOUND';
-    const known = this.#model.living(attempt)?.wish;
+    const known = this.#model.living(attempt)?.request;
     if (known !== undefined) {
       const isSame =
         known.names.join() === names.join() && known.mode === mode && known.lease === lease && known.weight === weight;
       return isSame ? undefined : 'INVALID_GRANT';
     }
-    const others = this.#model.entries.filter(({ wish }) => wish.names.some((name) => names.includes(name)));
-    const own = others.filter(({ wish, barsUntilMs }) => owner !== '' && wish.owner === owner && barsUntilMs === 0);
-    if (own.some(({ wish }) => mode === 'exclusive' || wish.mode === 'exclusive')) {
+    const others = this.#model.entries.filter(({ request }) => request.names.some((name) => names.includes(name)));
+    const own = others.filter(
+      ({ request, barsUntilMs }) => owner !== '' && request.owner === owner && barsUntilMs === 0,
+    );
+    if (own.some(({ request }) => mode === 'exclusive' || request.mode === 'exclusive')) {
       this.counts.owned += 1;
       return 'GRANT_OWNED';
     }
-    const isOdd = mode === 'shared' && others.some(({ wish }) => wish.mode === 'shared' && wish.capacity !== capacity);
+    const isOdd =
+      mode === 'shared' && others.some(({ request }) => request.mode === 'shared' && request.capacity !== capacity);
     return isOdd ? 'INVALID_GRANT' : undefined;
   }
 
@@ -208,11 +212,11 @@ export class GrantSpec {
     const from = this.#model.living(attempt);
     const next = this.#model.living(to);
     if (to === '' || from === undefined) return true;
-    return from.token > 0 && next?.token === 0 && from.wish.names.join() === next.wish.names.join();
+    return from.token > 0 && next?.token === 0 && from.request.names.join() === next.request.names.join();
   }
 
   #differences(grants: GrantView): readonly string[] {
-    const names = new Set([...grants.names(), ...this.#model.entries.flatMap(({ wish }) => wish.names)]);
+    const names = new Set([...grants.names(), ...this.#model.entries.flatMap(({ request }) => request.names)]);
     const complaints: string[] = [];
     for (const name of names) {
       const is = textOf(entriesOf(grants, name));
@@ -229,7 +233,7 @@ export class GrantSpec {
   }
 
   /** Checks the lock invariants directly, without the model. */
-  #brokenPromises({ applied, grants, hasLease }: GrantedEntry): readonly string[] {
+  #checkInvariants({ applied, grants, hasLease }: GrantedEntry): readonly string[] {
     const complaints: string[] = [];
     const lastToken = this.#lastToken;
     this.#lastToken = Math.max(lastToken, grants.clock.lastToken);
@@ -316,6 +320,6 @@ function textOf(entries: readonly (GrantEntry | ModelEntry)[]): string {
   return `[${byPlace.map((entry) => JSON.stringify(plain(entry))).join(' ')}]`;
 }
 
-function told(code: string | undefined): string {
+function describeResult(code: string | undefined): string {
   return code === undefined ? 'accepted' : `refused with ${code}`;
 }

@@ -4,7 +4,7 @@
  */
 import { firstIndex } from './kv-spec.js';
 import type { KeyValue, Operation } from './operation.js';
-import { type Answered, hasWritten, looksOf, stepsOf } from './operation-facts.js';
+import { type Answered, hasWritten, rangeReadsOf, stepsOf } from './operation-facts.js';
 import type { Placed } from './real-time.js';
 
 /** The version written at revision `from` was still current at revision `to`. */
@@ -151,7 +151,7 @@ function keysNamed(operation: Answered): readonly string[] {
 
 function collect(facts: FactsByKey, operation: Answered): void {
   collectWrites(facts, operation);
-  collectLooks(facts, operation);
+  collectReads(facts, operation);
   collectCompares(facts, operation);
 }
 
@@ -177,8 +177,8 @@ function collectMaybes(facts: FactsByKey, call: Operation['call'], revision: num
   }
 }
 
-function collectLooks(facts: FactsByKey, operation: Answered): void {
-  for (const { query, answer, revision, showsOwn } of looksOf(operation)) {
+function collectReads(facts: FactsByKey, operation: Answered): void {
+  for (const { query, answer, revision, showsOwn } of rangeReadsOf(operation)) {
     const shown = new Set<string>();
     for (const kv of answer.kvs) {
       shown.add(kv.key);

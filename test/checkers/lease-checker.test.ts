@@ -1,4 +1,4 @@
-import { describeLeases } from './lease-story.js';
+import { describeLeases } from './lease-notation.js';
 
 describeLeases('a lease never ends early', [
   {

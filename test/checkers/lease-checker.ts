@@ -53,8 +53,8 @@ export interface LeaseViolation {
 export function checkLeases(history: LeaseHistory): readonly LeaseViolation[] {
   const lives = new Lives(history.lives);
   const answers = [
-    ...history.operations.flatMap((operation) => complaintsAbout(operation, lives, history)),
-    ...history.keyOperations.flatMap((operation) => complaintsAboutPut(operation, lives)),
+    ...history.operations.flatMap((operation) => violationsOf(operation, lives, history)),
+    ...history.keyOperations.flatMap((operation) => violationsOfPut(operation, lives)),
     ...miscounts(history),
   ];
   return [
@@ -87,7 +87,7 @@ class Lives {
   }
 }
 
-function complaintsAbout(operation: LeaseOperation, lives: Lives, history: LeaseHistory): readonly string[] {
+function violationsOf(operation: LeaseOperation, lives: Lives, history: LeaseHistory): readonly string[] {
   const complaint = isAnsweredLease(operation)
     ? aboutAnswer(operation, lives, history)
     : aboutRefusal(operation, lives);
@@ -162,7 +162,7 @@ function hadKeys({ keys }: LeaseLife, shown: readonly string[], { startMs, endMs
 }
 
 /** Checks that a put failed with LEASE_NOT_FOUND only if one of its leases was missing during the call. */
-function complaintsAboutPut(operation: Operation, lives: Lives): readonly string[] {
+function violationsOfPut(operation: Operation, lives: Lives): readonly string[] {
   const { call, outcome } = operation;
   if (outcome.kind !== 'failed' || outcome.code !== 'LEASE_NOT_FOUND') return [];
   const named = putsOf(call).flatMap(({ lease }) => lease ?? []);
@@ -266,8 +266,8 @@ function promisedBy(
 }
 
 /** Returns the fastest rate among the leaders' clocks that counted down this lease, or undefined if one is unknown. */
-function fastestOf({ notes, ended }: LeaseLife, history: LeaseHistory): number | undefined {
-  const terms = [...notes.map(({ term }) => term), ...(ended === undefined ? [] : [ended.term])];
+function fastestOf({ checkpoints, ended }: LeaseLife, history: LeaseHistory): number | undefined {
+  const terms = [...checkpoints.map(({ term }) => term), ...(ended === undefined ? [] : [ended.term])];
   const rates = terms.map((term) => history.rateOf(term));
   return rates.includes(undefined) ? undefined : rates.reduce((a, b) => Math.max(a ?? 0, b ?? 0), 0);
 }

@@ -1,11 +1,11 @@
 /** Keys attached to leases, and the deletes that the end of a lease causes. */
 import { expect, it } from 'vitest';
-import { describeNeighbours } from './kv-story.js';
+import { describeVariants } from './kv-notation.js';
 import { checkLinearizability } from './linearizable.js';
-import { story } from './register-story.js';
+import { story } from './register-notation.js';
 import type { Operation } from './operation.js';
 
-describeNeighbours('leases', [
+describeVariants('leases', [
   {
     good: 'a key shows the lease that it hangs on',
     history: `

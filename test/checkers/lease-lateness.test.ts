@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { LeaseLateness, SLACK_MS } from './lease-lateness.js';
-import type { LeaseLife, LeaseNote } from './lease-life.js';
+import type { LeaseLife, TtlCheckpoint } from './lease-life.js';
 
 const TTL_MS = 5000;
 const ELECTION_MS = 500;
@@ -28,12 +28,12 @@ function judged({ life = {}, rate = 1, also = () => undefined, untilMs, cutOffMs
     id: '7',
     ttlMs: TTL_MS,
     granted: { index: 3, term: 1, atMs: 100 },
-    notes: [],
+    checkpoints: [],
     keys: [],
     ended: undefined,
     ...life,
   };
-  lateness.begins({ term: 2, member: '1', rate, firstIndex: 10, atMs: SINCE_MS });
+  lateness.leaderStarted({ term: 2, member: '1', rate, firstIndex: 10, atMs: SINCE_MS });
   also(lateness);
   let index = 11;
   let waiting: number[] = [];
@@ -48,7 +48,12 @@ function judged({ life = {}, rate = 1, also = () => undefined, untilMs, cutOffMs
   return found;
 }
 
-const note = (remainingMs: number, index: number, term: number): LeaseNote => ({ remainingMs, index, term, atMs: 0 });
+const note = (remainingMs: number, index: number, term: number): TtlCheckpoint => ({
+  remainingMs,
+  index,
+  term,
+  atMs: 0,
+});
 /** A lease that is too short to be checkpointed. */
 const SHORT = { ttlMs: CHECKPOINT_MS };
 /** The earliest that lateness is provable: one slack until a proposal, its apply, and one more slack. */
@@ -84,20 +89,23 @@ it('a lease of its own counts from when it has applied the grant', () => {
 });
 
 it('what was noted before the leader came counts, and a note that was taken back does not', () => {
-  const life = { ...SHORT, notes: [note(500, 9, 1)] };
+  const life = { ...SHORT, checkpoints: [note(500, 9, 1)] };
   expect(judged({ life, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([expect.stringContaining('was due at 1500 ms')]);
-  const again = { ...SHORT, notes: [note(500, 8, 1), note(0, 9, 1)] };
+  const again = { ...SHORT, checkpoints: [note(500, 8, 1), note(0, 9, 1)] };
   expect(judged({ life: again, untilMs: SINCE_MS + 500 + LATE_MS })).toEqual([]);
   expect(judged({ life: again, untilMs: SINCE_MS + CHECKPOINT_MS + LATE_MS })).toHaveLength(1);
 });
 
 it('a question to renew it puts the end off, by its whole time and an election timeout', () => {
-  const asked = (member: string, lease: string) => (lateness: LeaseLateness) => lateness.asked(member, lease, 2000);
+  const keepAliveReceived = (member: string, lease: string) => (lateness: LeaseLateness) =>
+    lateness.keepAliveReceived(member, lease, 2000);
   const untilMs = SINCE_MS + CHECKPOINT_MS + LATE_MS;
-  expect(judged({ life: SHORT, untilMs, also: asked('1', '7') })).toEqual([]);
-  expect(judged({ life: SHORT, untilMs: untilMs + 1000 + ELECTION_MS, also: asked('1', '7') })).toHaveLength(1);
-  expect(judged({ life: SHORT, untilMs, also: asked('2', '7') })).toHaveLength(1);
-  expect(judged({ life: SHORT, untilMs, also: asked('1', '8') })).toHaveLength(1);
+  expect(judged({ life: SHORT, untilMs, also: keepAliveReceived('1', '7') })).toEqual([]);
+  expect(
+    judged({ life: SHORT, untilMs: untilMs + 1000 + ELECTION_MS, also: keepAliveReceived('1', '7') }),
+  ).toHaveLength(1);
+  expect(judged({ life: SHORT, untilMs, also: keepAliveReceived('2', '7') })).toHaveLength(1);
+  expect(judged({ life: SHORT, untilMs, also: keepAliveReceived('1', '8') })).toHaveLength(1);
 });
 
 it('nothing is due while a question is with the member, unless that was in an earlier life of it', () => {
@@ -111,13 +119,13 @@ it('nothing is due while a question is with the member, unless that was in an ea
   expect(judged({ life: SHORT, untilMs, also: closed })).toHaveLength(1);
   const startsAnew = (lateness: LeaseLateness): void => {
     opened(lateness);
-    lateness.starts('1');
+    lateness.memberStarted('1');
   };
   expect(judged({ life: SHORT, untilMs, also: startsAnew })).toHaveLength(1);
 });
 
 it('a renewal that had to take a note back may have happened when that was applied', () => {
-  const life = { ...SHORT, notes: [note(500, 9, 1), note(0, 31, 2)] };
+  const life = { ...SHORT, checkpoints: [note(500, 9, 1), note(0, 31, 2)] };
   expect(judged({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS - 200 })).toEqual([]);
   expect(judged({ life, untilMs: 3110 + CHECKPOINT_MS + LATE_MS })).toEqual([
     expect.stringContaining('was due at 5110 ms'),
@@ -136,7 +144,7 @@ it('of a long lease that nobody renews, what is left is noted', () => {
   const untilMs = SINCE_MS + 2.5 * CHECKPOINT_MS + 2 * SLACK_MS + 300;
   expect(judged({ life, untilMs: untilMs - 200 })).toEqual([]);
   expect(judged({ life, untilMs })).toEqual([expect.stringContaining('the checkpoint has 60000 ms')]);
-  expect(judged({ life: { ...life, notes: [note(58_000, 40, 2)] }, untilMs })).toEqual([]);
-  const asked = (lateness: LeaseLateness): void => lateness.asked('1', '7', untilMs - 2000);
-  expect(judged({ life, untilMs, also: asked })).toEqual([]);
+  expect(judged({ life: { ...life, checkpoints: [note(58_000, 40, 2)] }, untilMs })).toEqual([]);
+  const keepAliveReceived = (lateness: LeaseLateness): void => lateness.keepAliveReceived('1', '7', untilMs - 2000);
+  expect(judged({ life, untilMs, also: keepAliveReceived })).toEqual([]);
 });

@@ -33,7 +33,7 @@ export interface LatenessOptions {
   readonly report: (message: string) => void;
 }
 
-export interface OfficeBegin {
+export interface LeadershipStart {
   readonly term: number;
   readonly member: string;
   readonly rate: number;
@@ -43,7 +43,7 @@ export interface OfficeBegin {
   readonly atMs: number;
 }
 
-interface Office extends Omit<OfficeBegin, 'atMs'> {
+interface Leadership extends Omit<LeadershipStart, 'atMs'> {
   sinceMs: number;
   resumedMs: number;
   /**
@@ -55,7 +55,7 @@ interface Office extends Omit<OfficeBegin, 'atMs'> {
 }
 
 /** The progress that a committed entry proves for the leader that proposed it. */
-export interface OfficeProof extends Pick<Office, 'term' | 'rate' | 'firstIndex' | 'sinceMs' | 'resumedMs'> {
+export interface ProvenProgress extends Pick<Leadership, 'term' | 'rate' | 'firstIndex' | 'sinceMs' | 'resumedMs'> {
   /**
    * Everything that the leader proposed up to this time was applied at least `SLACK_MS` before it proposed the entry.
    */
@@ -69,26 +69,26 @@ export const SLACK_MS = 1000;
 
 export class LeaseLateness {
   readonly #options: LatenessOptions;
-  readonly #offices = new Map<number, Office>();
+  readonly #leaderships = new Map<number, Leadership>();
   /** By member and lease: the last time at which a keepalive was in progress on that member. */
-  readonly #asked = new Map<string, number>();
+  readonly #lastKeepAlive = new Map<string, number>();
   /** By member and lease: the number of keepalives that are still in progress. */
   readonly #open = new Map<string, number>();
-  readonly #told = new Set<LeaseLife>();
+  readonly #reported = new Set<LeaseLife>();
 
   constructor(options: LatenessOptions) {
     this.#options = options;
   }
 
   /** Records when a leader starts its lease timers. A second call for the same term moves that time. */
-  begins({ atMs, ...office }: OfficeBegin): void {
-    const known = this.#offices.get(office.term);
+  leaderStarted({ atMs, ...leadership }: LeadershipStart): void {
+    const known = this.#leaderships.get(leadership.term);
     if (known !== undefined) {
       known.sinceMs = atMs;
       return;
     }
-    this.#offices.set(office.term, {
-      ...office,
+    this.#leaderships.set(leadership.term, {
+      ...leadership,
       sinceMs: atMs,
       resumedMs: -Infinity,
       proposed: new Map(),
@@ -98,26 +98,26 @@ export class LeaseLateness {
 
   /** Records that the leader could not propose before `atMs`, because it was paused or transferring leadership. */
   resumed(term: number, atMs: number): void {
-    const office = this.#offices.get(term);
-    if (office !== undefined) office.resumedMs = Math.max(office.resumedMs, atMs);
+    const leadership = this.#leaderships.get(term);
+    if (leadership !== undefined) leadership.resumedMs = Math.max(leadership.resumedMs, atMs);
   }
 
   proposed(term: number, index: number, atMs: number): void {
-    const office = this.#offices.get(term);
-    if (office === undefined) return;
-    const before = office.applied.findLast((point) => point.atMs <= atMs - SLACK_MS);
-    office.proposed.set(index, { atMs, provenMs: before?.provenMs ?? -Infinity });
+    const leadership = this.#leaderships.get(term);
+    if (leadership === undefined) return;
+    const before = leadership.applied.findLast((point) => point.atMs <= atMs - SLACK_MS);
+    leadership.proposed.set(index, { atMs, provenMs: before?.provenMs ?? -Infinity });
   }
 
   applied(term: number, index: number, atMs: number): void {
-    const office = this.#offices.get(term);
-    const provenMs = office?.proposed.get(index)?.atMs;
-    if (provenMs !== undefined) office?.applied.push({ index, atMs, provenMs });
+    const leadership = this.#leaderships.get(term);
+    const provenMs = leadership?.proposed.get(index)?.atMs;
+    if (provenMs !== undefined) leadership?.applied.push({ index, atMs, provenMs });
   }
 
   /** Records that a keepalive reached a member, which handles it if it is the leader. */
-  asked(member: string, lease: string, atMs: number): void {
-    this.#asked.set(`${member} ${lease}`, atMs);
+  keepAliveReceived(member: string, lease: string, atMs: number): void {
+    this.#lastKeepAlive.set(`${member} ${lease}`, atMs);
   }
 
   opened(member: string, lease: string): void {
@@ -128,56 +128,63 @@ export class LeaseLateness {
   closed(member: string, lease: string, atMs: number): void {
     const name = `${member} ${lease}`;
     this.#open.set(name, Math.max(0, (this.#open.get(name) ?? 0) - 1));
-    this.asked(member, lease, atMs);
+    this.keepAliveReceived(member, lease, atMs);
   }
 
   /** Forgets the keepalives that were in progress on a member, because it has restarted. */
-  starts(member: string): void {
+  memberStarted(member: string): void {
     for (const name of this.#open.keys()) if (name.startsWith(`${member} `)) this.#open.delete(name);
   }
 
   /** Returns the leader's progress that this committed entry proves, or undefined if it proves none. */
-  proofOf(term: number, index: number): OfficeProof | undefined {
-    const office = this.#offices.get(term);
-    const provenMs = office?.proposed.get(index)?.provenMs ?? -Infinity;
-    if (office === undefined || provenMs === -Infinity) return undefined;
-    return { ...office, provenMs, appliedMs: (applied) => appliedMs(office, applied) };
+  proofOf(term: number, index: number): ProvenProgress | undefined {
+    const leadership = this.#leaderships.get(term);
+    const provenMs = leadership?.proposed.get(index)?.provenMs ?? -Infinity;
+    if (leadership === undefined || provenMs === -Infinity) return undefined;
+    return { ...leadership, provenMs, appliedMs: (applied) => appliedMs(leadership, applied) };
   }
 
   /** Reports overdue leases when an entry is committed. `live` lists the leases that exist after the entry. */
   committed(term: number, index: number, live: Iterable<LeaseLife>): void {
-    const office = this.#offices.get(term);
-    const provenMs = office?.proposed.get(index)?.provenMs ?? -Infinity;
-    if (office === undefined || provenMs === -Infinity) return;
+    const leadership = this.#leaderships.get(term);
+    const provenMs = leadership?.proposed.get(index)?.provenMs ?? -Infinity;
+    if (leadership === undefined || provenMs === -Infinity) return;
     for (const life of live) {
-      const dueMs = this.#dueMs(life, office);
-      if (dueMs === undefined || this.#told.has(life)) continue;
+      const dueMs = this.#dueMs(life, leadership);
+      if (dueMs === undefined || this.#reported.has(life)) continue;
       const complaint =
-        provenMs >= Math.max(dueMs, office.resumedMs) + SLACK_MS
+        provenMs >= Math.max(dueMs, leadership.resumedMs) + SLACK_MS
           ? `was due at ${Math.round(dueMs)} ms, but still exists after entries proposed ${Math.round(provenMs - dueMs)} ms later were applied`
-          : this.#complaintAboutNotes(life, office, { dueMs, provenMs });
+          : this.#checkCheckpoints(life, leadership, { dueMs, provenMs });
       if (complaint === undefined) continue;
-      this.#told.add(life);
-      this.#options.report(`lease ${life.id} of ${life.ttlMs} ms under ${office.member} in term ${term}: ${complaint}`);
+      this.#reported.add(life);
+      this.#options.report(
+        `lease ${life.id} of ${life.ttlMs} ms under ${leadership.member} in term ${term}: ${complaint}`,
+      );
     }
   }
 
   /**
    * Returns when the lease must expire, or undefined if the leader may not know it yet or a keepalive is in progress.
    */
-  #dueMs({ id, ttlMs, granted, notes }: LeaseLife, office: Office): number | undefined {
-    const { member, term, rate, sinceMs } = office;
+  #dueMs({ id, ttlMs, granted, checkpoints }: LeaseLife, leadership: Leadership): number | undefined {
+    const { member, term, rate, sinceMs } = leadership;
     const name = `${member} ${id}`;
     if ((this.#open.get(name) ?? 0) > 0) return undefined;
-    const isOfBefore = granted.index < office.firstIndex;
-    const grantedMs = isOfBefore ? sinceMs : appliedMs(office, granted.index);
-    const noted = isOfBefore ? (notes.findLast(({ index }) => index < office.firstIndex)?.remainingMs ?? 0) : 0;
-    const undone = notes.findLast((note) => note.term === term && note.remainingMs === 0);
-    const undoneMs = undone === undefined ? -Infinity : appliedMs(office, undone.index);
+    const isOfBefore = granted.index < leadership.firstIndex;
+    const grantedMs = isOfBefore ? sinceMs : appliedMs(leadership, granted.index);
+    const checkpointed = isOfBefore
+      ? (checkpoints.findLast(({ index }) => index < leadership.firstIndex)?.remainingMs ?? 0)
+      : 0;
+    const undone = checkpoints.findLast((checkpoint) => checkpoint.term === term && checkpoint.remainingMs === 0);
+    const undoneMs = undone === undefined ? -Infinity : appliedMs(leadership, undone.index);
     if (grantedMs === undefined || undoneMs === undefined) return undefined;
     const fromMs = Math.max(sinceMs, grantedMs);
-    const renewedMs = Math.max((this.#asked.get(name) ?? -Infinity) + this.#options.electionMs / rate, undoneMs);
-    return Math.max(fromMs + (noted || ttlMs) / rate, renewedMs + ttlMs / rate);
+    const renewedMs = Math.max(
+      (this.#lastKeepAlive.get(name) ?? -Infinity) + this.#options.electionMs / rate,
+      undoneMs,
+    );
+    return Math.max(fromMs + (checkpointed || ttlMs) / rate, renewedMs + ttlMs / rate);
   }
 
   /**
@@ -185,24 +192,28 @@ export class LeaseLateness {
    * fallen by half an interval since its last checkpoint, so a checkpoint can lag by 1.5 intervals. A rejected proposal
    * adds one more interval. No new checkpoint is proposed while one is being replicated, however long that takes.
    */
-  #complaintAboutNotes(
-    { ttlMs, notes }: LeaseLife,
-    { rate, sinceMs, resumedMs, applied }: Office,
+  #checkCheckpoints(
+    { ttlMs, checkpoints }: LeaseLife,
+    { rate, sinceMs, resumedMs, applied }: Leadership,
     { dueMs, provenMs }: { readonly dueMs: number; readonly provenMs: number },
   ): string | undefined {
     const { checkpointMs } = this.#options;
-    const walksMs = 2.5 * checkpointMs;
-    if (ttlMs <= checkpointMs || provenMs < Math.max(sinceMs, resumedMs) + walksMs / rate + SLACK_MS) return undefined;
+    const intervalsMs = 2.5 * checkpointMs;
+    if (ttlMs <= checkpointMs || provenMs < Math.max(sinceMs, resumedMs) + intervalsMs / rate + SLACK_MS)
+      return undefined;
     const leftMs = (dueMs - provenMs) * rate;
-    const notedMs = notes.at(-1)?.remainingMs || ttlMs;
-    if (notedMs <= leftMs + walksMs + SLACK_MS) return undefined;
-    const onItsWayMs = applied.reduce((most, { atMs, provenMs: proposedMs }) => Math.max(most, atMs - proposedMs), 0);
-    if (notedMs <= leftMs + walksMs + SLACK_MS + onItsWayMs * rate) return undefined;
-    return `${Math.round(leftMs)} ms remain, but the checkpoint has ${notedMs} ms`;
+    const checkpointedMs = checkpoints.at(-1)?.remainingMs || ttlMs;
+    if (checkpointedMs <= leftMs + intervalsMs + SLACK_MS) return undefined;
+    const replicationMs = applied.reduce(
+      (most, { atMs, provenMs: proposedMs }) => Math.max(most, atMs - proposedMs),
+      0,
+    );
+    if (checkpointedMs <= leftMs + intervalsMs + SLACK_MS + replicationMs * rate) return undefined;
+    return `${Math.round(leftMs)} ms remain, but the checkpoint has ${checkpointedMs} ms`;
   }
 }
 
 /** Returns when the leader applied the entry, or undefined if that is unknown. */
-function appliedMs({ applied }: Office, index: number): number | undefined {
+function appliedMs({ applied }: Leadership, index: number): number | undefined {
   return applied[firstIndex(applied.length, (place) => (applied[place]?.index ?? 0) >= index)]?.atMs;
 }

@@ -8,7 +8,7 @@ export interface LogMoment {
 }
 
 /** A checkpoint of a lease's remaining TTL. A `remainingMs` of 0 resets the lease to its full TTL. */
-export interface LeaseNote extends LogMoment {
+export interface TtlCheckpoint extends LogMoment {
   readonly remainingMs: number;
 }
 
@@ -30,7 +30,7 @@ export interface LeaseLife {
   readonly id: string;
   readonly ttlMs: number;
   readonly granted: LogMoment;
-  readonly notes: readonly LeaseNote[];
+  readonly checkpoints: readonly TtlCheckpoint[];
   readonly keys: readonly LeaseKeys[];
   readonly ended: LeaseEnding | undefined;
 }

@@ -12,7 +12,7 @@ import type {
   TxnCommand,
 } from '../../server/state/model/command.js';
 import type { Applied, CommandResult, Event, LeaseInfo } from '../../server/state/model/result.js';
-import type { LeaseEnding, LeaseKeys, LeaseLife, LeaseNote, LogMoment } from './lease-life.js';
+import type { LeaseEnding, LeaseKeys, LeaseLife, TtlCheckpoint, LogMoment } from './lease-life.js';
 
 export interface LoggedEntry extends LogMoment {
   readonly command: Command;
@@ -23,9 +23,9 @@ export interface LoggedEntry extends LogMoment {
 }
 
 interface Life extends LeaseLife {
-  readonly notes: LeaseNote[];
+  readonly checkpoints: TtlCheckpoint[];
   readonly keys: LeaseKeys[];
-  readonly hanging: Set<string>;
+  readonly attached: Set<string>;
   remainingMs: number;
   ended: LeaseEnding | undefined;
 }
@@ -92,7 +92,7 @@ export class LeaseSpec {
         return;
       case 'leaseRevoke': {
         const life = this.#live.get(String(command.id));
-        if (ok !== (life !== undefined)) this.#complain(`${ok ? 'accepted' : 'refused'}, lease ${command.id}`);
+        if (ok !== (life !== undefined)) this.#report(`${ok ? 'accepted' : 'refused'}, lease ${command.id}`);
         this.#end(entry, life === undefined ? [] : [life], 'revoked');
         return;
       }
@@ -103,7 +103,7 @@ export class LeaseSpec {
         return;
       }
       case 'leaseCheckpoint':
-        if (command.term === entry.term) for (const note of command.leases) this.#note(entry, note);
+        if (command.term === entry.term) for (const checkpoint of command.leases) this.#checkpoint(entry, checkpoint);
         this.#noEvents(applied.events);
         return;
       default:
@@ -115,18 +115,18 @@ export class LeaseSpec {
     const { applied } = entry;
     const id = String(given);
     const isFree = given !== 0n && !this.#live.has(id);
-    if (applied.outcome.ok && !isFree) this.#complain(`granted, though lease ${id} is there`);
+    if (applied.outcome.ok && !isFree) this.#report(`granted, though lease ${id} is there`);
     if (!applied.outcome.ok && isFree)
-      this.#complain(`refused with ${applied.outcome.code}, though there is no lease ${id}`);
+      this.#report(`refused with ${applied.outcome.code}, though there is no lease ${id}`);
     this.#noEvents(applied.events);
     if (!isFree) return;
     const life: Life = {
       id,
       ttlMs,
       granted: momentOf(entry),
-      notes: [],
+      checkpoints: [],
       keys: [],
-      hanging: new Set(),
+      attached: new Set(),
       remainingMs: 0,
       ended: undefined,
     };
@@ -140,59 +140,59 @@ export class LeaseSpec {
     const expected: string[] = [];
     let revision = this.#revision;
     for (const life of lives) {
-      const keys = sorted(life.hanging);
+      const keys = sorted(life.attached);
       if (keys.length > 0) revision += 1;
       keys.forEach((key, sub) => expected.push(`${revision}.${sub} delete ${key}`));
       for (const key of keys) this.#leaseOf.delete(key);
-      life.hanging.clear();
+      life.attached.clear();
       life.ended = { ...momentOf(entry), cause, revision, keys };
       this.#live.delete(life.id);
     }
     const { events } = entry.applied;
     const [is, wanted] = [events.map(placed), expected].map((all) => all.join(', '));
-    if (is !== wanted) this.#complain(`it did ${is || 'nothing'}, and should have done ${wanted || 'nothing'}`);
+    if (is !== wanted) this.#report(`it did ${is || 'nothing'}, and should have done ${wanted || 'nothing'}`);
     const wrong = events.find((event) => event.cause !== (cause === 'expired' ? 'leaseExpired' : 'leaseRevoked'));
-    if (wrong !== undefined) this.#complain(`${placed(wrong)} has the cause ${wrong.cause}`);
+    if (wrong !== undefined) this.#report(`${placed(wrong)} has the cause ${wrong.cause}`);
     if (entry.applied.revision !== revision)
-      this.#complain(`it left revision ${entry.applied.revision}, not ${revision}`);
+      this.#report(`it left revision ${entry.applied.revision}, not ${revision}`);
   }
 
-  #note(entry: LoggedEntry, named: LeaseCheckpointCommand['leases'][number]): void {
+  #checkpoint(entry: LoggedEntry, named: LeaseCheckpointCommand['leases'][number]): void {
     const { remainingMs } = named;
     const life = this.#find(named);
     if (life === undefined) return;
     life.remainingMs = remainingMs > 0 && remainingMs < life.ttlMs ? remainingMs : 0;
-    life.notes.push({ ...momentOf(entry), remainingMs: life.remainingMs });
+    life.checkpoints.push({ ...momentOf(entry), remainingMs: life.remainingMs });
   }
 
   #write(entry: LoggedEntry): void {
     const { command, applied } = entry;
     const puts = applied.outcome.ok ? putsOf(command, applied) : [];
     const dead = puts.find(({ lease }) => lease !== 0n && !this.#live.has(String(lease)));
-    if (dead !== undefined) this.#complain(`${dead.key} was put under lease ${dead.lease}, which is not there`);
+    if (dead !== undefined) this.#report(`${dead.key} was put under lease ${dead.lease}, which is not there`);
     const wanted = new Map(puts.map(({ key, value, lease }) => [`${key}=${value}`, lease]));
     const changed = new Set<Life>();
     for (const { type, kv, cause } of applied.events) {
       const before = this.#leaseOf.get(kv.key);
       if (before !== undefined) changed.add(before);
-      before?.hanging.delete(kv.key);
+      before?.attached.delete(kv.key);
       this.#leaseOf.delete(kv.key);
       if (type === 'delete') {
-        if (cause !== 'delete' && cause !== 'txn') this.#complain(`${kv.key} has the cause ${cause}`);
+        if (cause !== 'delete' && cause !== 'txn') this.#report(`${kv.key} has the cause ${cause}`);
         continue;
       }
-      if (wanted.get(`${kv.key}=${kv.value}`) !== kv.lease) this.#complain(`${kv.key} has lease ${kv.lease}`);
+      if (wanted.get(`${kv.key}=${kv.value}`) !== kv.lease) this.#report(`${kv.key} has lease ${kv.lease}`);
       const life = this.#live.get(String(kv.lease));
       if (life === undefined) continue;
-      life.hanging.add(kv.key);
+      life.attached.add(kv.key);
       this.#leaseOf.set(kv.key, life);
       changed.add(life);
     }
-    for (const life of changed) life.keys.push({ ...momentOf(entry), keys: sorted(life.hanging) });
+    for (const life of changed) life.keys.push({ ...momentOf(entry), keys: sorted(life.attached) });
   }
 
   #noEvents(events: readonly Event[]): void {
-    if (events.length > 0) this.#complain(`it did ${events.map(placed).join(', ')}`);
+    if (events.length > 0) this.#report(`it did ${events.map(placed).join(', ')}`);
   }
 
   /** Returns the lease created at `grantedIndex`, and never a later lease that reuses its ID. */
@@ -201,18 +201,18 @@ export class LeaseSpec {
     return life?.granted.index === grantedIndex ? life : undefined;
   }
 
-  #complain(complaint: string): void {
+  #report(complaint: string): void {
     this.#complaints.push(complaint);
   }
 }
 
 function differenceOf(
-  { id, ttlMs, remainingMs, hanging }: Life,
+  { id, ttlMs, remainingMs, attached }: Life,
   other: LeaseInfo | undefined,
   keysOf: (id: bigint) => readonly string[],
 ): readonly string[] {
   if (other === undefined) return [`lease ${id} is missing`];
-  const [is, wanted] = [keysOf(other.id), sorted(hanging)].map((keys) => keys.join(', ') || 'no keys');
+  const [is, wanted] = [keysOf(other.id), sorted(attached)].map((keys) => keys.join(', ') || 'no keys');
   if (is !== wanted) return [`lease ${id} has the keys ${is}, expected ${wanted}`];
   if (other.ttlMs === ttlMs && other.remainingMs === remainingMs) return [];
   return [`lease ${id} has ${other.ttlMs} ms and ${other.remainingMs} checkpointed, not ${ttlMs} and ${remainingMs}`];

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../server/lib/random.js';
 import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.js';
 import { hasOrder } from './linearizable-naive.js';
-import { lies, type RandomOptions, smallHistory, validHistory } from './linearizable-random.js';
+import { anomalies, type RandomOptions, smallHistory, validHistory } from './linearizable-random.js';
 
 const operationsMax = REGISTER_OPERATIONS_MAX - 1; // An injected anomaly may add one call.
 const histories = 500;
@@ -27,7 +27,7 @@ describe('registers at random', { timeout: 120_000 }, () => {
     }
   });
 
-  it.each(Object.entries(lies))('are found out: %s', (_, lie) => {
+  it.each(Object.entries(anomalies))('are found out: %s', (_, lie) => {
     let told = 0;
     for (let seed = 1; told < lyingHistories; seed += 1) {
       const history = lie(validHistory(options(seed)), seededRandom(seed));

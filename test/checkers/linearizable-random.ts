@@ -86,9 +86,9 @@ function drawCall(random: Random, written: string[], spec: KvSpec): Put | Delete
 }
 
 /** Makes a valid history non-linearizable by changing or adding one call. Returns undefined if no position fits. */
-export type Lie = (history: readonly Operation[], random: Random) => readonly Operation[] | undefined;
+export type Anomaly = (history: readonly Operation[], random: Random) => readonly Operation[] | undefined;
 
-export const lies: Readonly<Record<string, Lie>> = {
+export const anomalies: Readonly<Record<string, Anomaly>> = {
   'a stale read': (history, random) =>
     somewhere(random, history.filter(isRead), (read) => {
       const old = goneBefore(history, read.startMs);

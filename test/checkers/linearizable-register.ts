@@ -19,7 +19,7 @@ export interface Guard {
 }
 
 /** One possible execution of a call: its preconditions and its effect on the register. */
-export interface Way {
+export interface Execution {
   /** None of these guards may be false before the call. */
   readonly all: readonly Guard[];
   /** At least one of these guards must not be true before the call. An empty list imposes no condition. */
@@ -31,7 +31,7 @@ export interface Way {
 /** A completed call has one possible execution. An indeterminate call has one for each branch that writes. */
 export interface RegisterCall {
   readonly operation: Operation;
-  readonly ways: readonly Way[];
+  readonly executions: readonly Execution[];
   /** True for an indeterminate call, which may take effect at any time after its invocation, or never. */
   readonly isOptional: boolean;
 }
@@ -51,17 +51,17 @@ const isPresent: Guard = { of: absent, there: false, elsewhere: true };
 
 /** Returns a register for each key that starts with `r` and that some call names individually. */
 export function registersIn(history: readonly Operation[]): readonly Register[] {
-  const tellers = new Map<string, Teller>();
+  const builders = new Map<string, RegisterBuilder>();
   const happened = history.filter((operation) => operation.outcome.kind !== 'failed');
   for (const { call } of happened) {
-    for (const key of namesIn(call)) if (!tellers.has(key)) tellers.set(key, new Teller(key));
+    for (const key of namesIn(call)) if (!builders.has(key)) builders.set(key, new RegisterBuilder(key));
   }
-  for (const operation of happened) collectRevisions(tellers, operation);
+  for (const operation of happened) collectRevisions(builders, operation);
   for (const operation of happened.toSorted((a, b) => a.startMs - b.startMs)) {
     if (isSerializable(operation)) continue;
-    for (const key of touchedBy(operation, tellers)) tellers.get(key)?.add(operation);
+    for (const key of touchedBy(operation, builders)) builders.get(key)?.add(operation);
   }
-  return [...tellers.values()].map((teller) => teller.register());
+  return [...builders.values()].map((builder) => builder.register());
 }
 
 export function truth({ of, there, elsewhere }: Guard, state: State): boolean | undefined {
@@ -69,7 +69,7 @@ export function truth({ of, there, elsewhere }: Guard, state: State): boolean | 
 }
 
 /** Returns whether the operation has a response of the right shape. Other responses are treated as indeterminate. */
-function isTold(operation: Operation): operation is Answered {
+function hasValidResponse(operation: Operation): operation is Answered {
   return isAnswered(operation) && isFitting(operation.call, operation.outcome.answer);
 }
 
@@ -107,12 +107,12 @@ function covers({ key: from, rangeEnd = '' }: Interval, key: string): boolean {
   return key >= from && (rangeEnd === '\0' || key < rangeEnd);
 }
 
-function collectRevisions(tellers: ReadonlyMap<string, Teller>, operation: Operation): void {
-  if (!isTold(operation)) return;
+function collectRevisions(builders: ReadonlyMap<string, RegisterBuilder>, operation: Operation): void {
+  if (!hasValidResponse(operation)) return;
   for (const [op, answer] of stepsOf(operation)) {
-    if (op.kind === 'put') tellers.get(op.key)?.revisions.add(operation.outcome.revision, op.value);
+    if (op.kind === 'put') builders.get(op.key)?.revisions.add(operation.outcome.revision, op.value);
     if (answer.kind !== 'range') continue;
-    for (const { key, modRevision, value } of answer.kvs) tellers.get(key)?.revisions.add(modRevision, value);
+    for (const { key, modRevision, value } of answer.kvs) builders.get(key)?.revisions.add(modRevision, value);
   }
 }
 
@@ -140,7 +140,7 @@ function addTo<Key, Item>(map: Map<Key, Set<Item>>, key: Key, item: Item): void 
 }
 
 /** Builds the register history of one key. `revisions` must be complete before the first call is added. */
-class Teller {
+class RegisterBuilder {
   readonly revisions = new Revisions();
   readonly #key: string;
   readonly #states = new Map<string, State>();
@@ -155,16 +155,17 @@ class Teller {
   }
 
   add(operation: Operation): void {
-    const isOptional = !isTold(operation);
-    const ways = isOptional
-      ? this.#waysOf(operation.call).filter(({ sets }) => sets !== undefined)
-      : [this.#wayOf(operation)];
-    const says = ({ all, notAll, sets }: Way): boolean => all.length > 0 || notAll.length > 0 || sets !== undefined;
-    if (ways.some(says)) this.#calls.push({ operation, ways, isOptional });
+    const isOptional = !hasValidResponse(operation);
+    const executions = isOptional
+      ? this.#executionsOf(operation.call).filter(({ sets }) => sets !== undefined)
+      : [this.#executionOf(operation)];
+    const says = ({ all, notAll, sets }: Execution): boolean =>
+      all.length > 0 || notAll.length > 0 || sets !== undefined;
+    if (executions.some(says)) this.#calls.push({ operation, executions, isOptional });
   }
 
   /** Returns the execution that the operation's response implies. */
-  #wayOf(operation: Answered): Way {
+  #executionOf(operation: Answered): Execution {
     const { call, outcome } = operation;
     const { shows, sets } = this.#effectOf(stepsOf(operation));
     if (call.kind !== 'txn' || outcome.answer.kind !== 'txn') return { all: shows, notAll: [], sets };
@@ -173,7 +174,7 @@ class Teller {
   }
 
   /** Returns every execution that the call allows, regardless of its response. */
-  #waysOf(call: Operation['call']): readonly Way[] {
+  #executionsOf(call: Operation['call']): readonly Execution[] {
     if (call.kind === 'compact' || call.kind === 'leaseEnd') return [];
     if (call.kind !== 'txn') return [{ all: [], notAll: [], sets: this.#effectOf([[call]]).sets }];
     return [true, false].map((succeeded) => {
@@ -185,7 +186,7 @@ class Teller {
   /**
    * Converts comparisons into guards. Comparisons on other keys are ignored, because their results are unknown here.
    */
-  #condition(compares: readonly Compare[], succeeded: boolean): Pick<Way, 'all' | 'notAll'> {
+  #condition(compares: readonly Compare[], succeeded: boolean): Pick<Execution, 'all' | 'notAll'> {
     const guards = compares.filter(({ key }) => key === this.#key).map((compare) => this.#guard(compare));
     if (succeeded) return { all: guards, notAll: [] };
     if (compares.length === 0) return { all: [impossible], notAll: [] };

@@ -14,7 +14,7 @@
  * - A failed configuration is not retried with fewer optional calls left.
  */
 import { Configurations } from './linearizable-configurations.js';
-import { absent, type Guard, type RegisterCall, type State, truth, type Way } from './linearizable-register.js';
+import { absent, type Guard, type RegisterCall, type State, truth, type Execution } from './linearizable-register.js';
 
 export type Verdict = 'possible' | 'impossible' | 'undecided';
 
@@ -123,7 +123,7 @@ export class Search {
       // Try completed calls first: a failure with few optional calls prunes the configurations that use more.
       if (this.#tryChanges(false) || this.#tryChanges(true)) return true;
     }
-    while (this.#order.length > taken) this.#giveBack();
+    while (this.#order.length > taken) this.#undo();
     return false;
   }
 
@@ -131,8 +131,13 @@ export class Search {
   #takeViewers(): void {
     for (let entry = this.#at(0); this.#isStart(entry); entry = this.#at(entry)) {
       const call = entry - 1;
-      const way = this.#calls[call]?.ways[0];
-      if (way?.sets === undefined && way !== undefined && this.#canBeNext(call) && isOpen(way, this.#state)) {
+      const execution = this.#calls[call]?.executions[0];
+      if (
+        execution?.sets === undefined &&
+        execution !== undefined &&
+        this.#canBeNext(call) &&
+        isOpen(execution, this.#state)
+      ) {
         this.#take(call, this.#state);
       }
     }
@@ -143,11 +148,11 @@ export class Search {
     for (let entry = this.#at(0); this.#isStart(entry); entry = this.#at(entry)) {
       const call = entry - 1;
       if (this.#isOptional(call) !== isOptional || !this.#canBeNext(call) || this.#hasTwin(call)) continue;
-      for (const way of this.#calls[call]?.ways ?? []) {
-        if (way.sets === undefined || !isOpen(way, state) || this.#isBetterWithoutLast(way)) continue;
-        this.#take(call, way.sets);
+      for (const execution of this.#calls[call]?.executions ?? []) {
+        if (execution.sets === undefined || !isOpen(execution, state) || this.#isBetterWithoutLast(execution)) continue;
+        this.#take(call, execution.sets);
         if (!this.#isMissed(state) && this.#explore()) return true;
-        this.#giveBack();
+        this.#undo();
       }
     }
     return false;
@@ -175,9 +180,9 @@ export class Search {
     return twin !== none && !has(this.#optional, twin) && this.#canBeNext(twin);
   }
 
-  #isBetterWithoutLast(way: Way): boolean {
+  #isBetterWithoutLast(execution: Execution): boolean {
     const last = this.#order.at(-1);
-    return last !== undefined && this.#isOptional(last) && isOpen(way, this.#states.at(-1) ?? absent);
+    return last !== undefined && this.#isOptional(last) && isOpen(execution, this.#states.at(-1) ?? absent);
   }
 
   /** Returns whether a remaining call must observe the state `left`, which no remaining call can restore. */
@@ -199,7 +204,7 @@ export class Search {
     this.#state = sets;
   }
 
-  #giveBack(): void {
+  #undo(): void {
     const call = this.#order.pop();
     if (call === undefined) return;
     this.#state = this.#states.pop() ?? absent;
@@ -231,23 +236,23 @@ export class Search {
   }
 
   #count(call: number, by: 1 | -1): void {
-    const { ways = [], isOptional = true } = this.#calls[call] ?? {};
-    for (const { sets } of ways) if (sets !== undefined) this.#makers[sets] = (this.#makers[sets] ?? 0) + by;
-    const seen = isOptional ? undefined : seenBy(ways[0]);
+    const { executions = [], isOptional = true } = this.#calls[call] ?? {};
+    for (const { sets } of executions) if (sets !== undefined) this.#makers[sets] = (this.#makers[sets] ?? 0) + by;
+    const seen = isOptional ? undefined : seenBy(executions[0]);
     if (seen !== undefined) this.#viewers[seen] = (this.#viewers[seen] ?? 0) + by;
   }
 }
 
 /** Returns the only state in which this execution is possible, if a single guard determines it. */
-export function seenBy(way: Way | undefined): State | undefined {
-  return way?.all.find(isOnlyThere)?.of;
+export function seenBy(execution: Execution | undefined): State | undefined {
+  return execution?.all.find(isOnlyThere)?.of;
 }
 
 function isOnlyThere({ there, elsewhere }: Guard): boolean {
   return there === true && elsewhere === false;
 }
 
-function isOpen({ all, notAll }: Way, state: State): boolean {
+function isOpen({ all, notAll }: Execution, state: State): boolean {
   for (const guard of all) if (truth(guard, state) === false) return false;
   if (notAll.length === 0) return true;
   for (const guard of notAll) if (truth(guard, state) !== true) return true;
@@ -260,12 +265,14 @@ function has(taken: Int32Array, call: number): boolean {
 
 /** Computes `Search.#twin`. Optional calls are equivalent if they differ only in written values that no guard tests. */
 function twinsAmong(calls: readonly RegisterCall[]): Int32Array {
-  const guards = calls.flatMap(({ ways }) => ways.flatMap(({ all, notAll }) => [...all, ...notAll]));
+  const guards = calls.flatMap(({ executions }) => executions.flatMap(({ all, notAll }) => [...all, ...notAll]));
   const told = new Set(guards.map((guard) => guard.of));
   const last = new Map<string, number>();
-  return Int32Array.from(calls, ({ ways, isOptional }, call) => {
+  return Int32Array.from(calls, ({ executions, isOptional }, call) => {
     if (!isOptional) return none;
-    const does = JSON.stringify(ways.map((way) => (told.has(way.sets ?? absent) ? way : { ...way, sets: 'other' })));
+    const does = JSON.stringify(
+      executions.map((execution) => (told.has(execution.sets ?? absent) ? execution : { ...execution, sets: 'other' })),
+    );
     const twin = last.get(does) ?? none;
     last.set(does, call);
     return twin;

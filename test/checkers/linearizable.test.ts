@@ -3,7 +3,7 @@ import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.js
 import { registersIn } from './linearizable-register.js';
 import { Search } from './linearizable-search.js';
 import type { Operation } from './operation.js';
-import { story } from './register-story.js';
+import { story } from './register-notation.js';
 
 /** Two similar histories: the first obeys `rule` and the second violates it. */
 interface Pair {

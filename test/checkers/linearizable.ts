@@ -50,11 +50,11 @@ function complaint({ key, calls, values }: Register): string {
   const culprit = byEnd[possible];
   if (culprit === undefined) return `${key}: no order`;
   const name = (state: State): string => (values[state] === undefined ? 'nothing' : `${key}=${values[state]}`);
-  const seen = seenBy(culprit.ways[0]);
+  const seen = seenBy(culprit.executions[0]);
   return (
     `${key}: ${describeOperation(culprit.operation)} is not linearizable: ` +
     `the earlier responses can leave ${name(search(possible).state)}` +
-    (seen === undefined ? '' : `; ${name(seen)} was ${makersOf(seen, calls)}`)
+    (seen === undefined ? '' : `; ${name(seen)} was ${describeWriters(seen, calls)}`)
   );
 }
 
@@ -63,12 +63,12 @@ function onlyFirst(first: readonly RegisterCall[], calls: readonly RegisterCall[
   const answered = new Set(first);
   return calls.flatMap((call) => {
     if (answered.has(call)) return [call];
-    return call.ways.some(({ sets }) => sets !== undefined) ? [{ ...call, isOptional: true }] : [];
+    return call.executions.some(({ sets }) => sets !== undefined) ? [{ ...call, isOptional: true }] : [];
   });
 }
 
-function makersOf(state: State, calls: readonly RegisterCall[]): string {
-  const makers = calls.filter(({ ways }) => ways.some(({ sets }) => sets === state));
+function describeWriters(state: State, calls: readonly RegisterCall[]): string {
+  const makers = calls.filter(({ executions }) => executions.some(({ sets }) => sets === state));
   if (makers.length === 0) return state === 0 ? 'only the initial state' : 'written by no call that may have happened';
   return `made by ${makers.map(({ operation }) => describeOperation(operation)).join('; ')}`;
 }

@@ -1,7 +1,7 @@
 /** Tests that the lock-delay checker detects early grants and overdue delays. */
 import { describe, expect, it } from 'vitest';
 import type { GrantEntry } from '../../server/state/model/grant-entry.js';
-import type { OfficeProof } from './lease-lateness.js';
+import type { ProvenProgress } from './lease-lateness.js';
 import { LockDelays } from './lock-delays.js';
 
 const DELAY_MS = 2200;
@@ -26,7 +26,7 @@ function lost(rest: Partial<GrantEntry> = {}): LockDelays {
 }
 
 /** Returns the progress of a leader elected at 0 ms with an exact clock. Apply times follow from the log index. */
-function proven(provenMs: number): OfficeProof {
+function proven(provenMs: number): ProvenProgress {
   return {
     term: 1,
     rate: 1,
@@ -57,9 +57,9 @@ describe('a lock-delay', () => {
     const delays = lost();
     const isLate = (provenMs: number): boolean => delays.proven(proven(provenMs)).length > 0;
     expect([isLate(10_999), isLate(11_000)]).toEqual([false, true]);
-    delays.told(at(6, 10_100));
+    delays.timeAdvanced(at(6, 10_100));
     expect([isLate(11_999), isLate(12_000)]).toEqual([false, true]);
-    delays.told(at(7, 10_200));
+    delays.timeAdvanced(at(7, 10_200));
     expect([isLate(15_199), isLate(15_200)]).toEqual([false, true]);
     delays.changed(at(8, 12_500), []);
     expect(isLate(100_000)).toBe(false);

@@ -6,10 +6,10 @@
  * clock. Together with the bound on lease expiry, this bounds the wait behind dead holders.
  */
 import type { GrantEntry } from '../../server/state/model/grant-entry.js';
-import { type OfficeProof, SLACK_MS } from './lease-lateness.js';
+import { type ProvenProgress, SLACK_MS } from './lease-lateness.js';
 import type { LogMoment } from './lease-life.js';
 
-export interface LockDelayComplaint {
+export interface LockDelayViolation {
   readonly checker: 'lock-delay' | 'lock-delay-late';
   readonly message: string;
 }
@@ -17,7 +17,7 @@ export interface LockDelayComplaint {
 interface Loss extends Pick<GrantEntry, 'attempt' | 'names' | 'mode' | 'lockDelayMs'> {
   readonly lost: LogMoment;
   /** The cluster time entries since the loss. */
-  readonly told: LogMoment[];
+  readonly timeEntries: LogMoment[];
   isOver: boolean;
 }
 
@@ -31,12 +31,12 @@ export class LockDelays {
   readonly #tokens = new Map<number, number>();
 
   /** Checks the grants that exist after a log entry. `entries` lists each grant once, in any order. */
-  changed({ term, index, atMs }: LogMoment, entries: readonly GrantEntry[]): readonly LockDelayComplaint[] {
+  changed({ term, index, atMs }: LogMoment, entries: readonly GrantEntry[]): readonly LockDelayViolation[] {
     const known = [...this.#losses.values()];
     const complaints = entries.flatMap((entry) => {
       const isNew = entry.token > 0 && this.#tokens.get(entry.place) !== entry.token;
       this.#tokens.set(entry.place, entry.token);
-      return isNew ? known.flatMap((loss) => complaintAboutGrant(atMs, entry, loss) ?? []) : [];
+      return isNew ? known.flatMap((loss) => checkGrant(atMs, entry, loss) ?? []) : [];
     });
     const bars = new Map(entries.flatMap((entry) => (entry.barsUntilMs > 0 ? [[entry.place, entry] as const] : [])));
     for (const [place, loss] of this.#losses) loss.isOver ||= !bars.has(place);
@@ -48,7 +48,7 @@ export class LockDelays {
         mode,
         lockDelayMs,
         lost: { term, index, atMs },
-        told: [],
+        timeEntries: [],
         isOver: false,
       });
     }
@@ -56,22 +56,22 @@ export class LockDelays {
   }
 
   /** Records a committed cluster time entry. */
-  told({ term, index, atMs }: LogMoment): void {
-    for (const { told, isOver, lost } of this.#losses.values()) {
-      if (!isOver && lost.index < index) told.push({ term, index, atMs });
+  timeAdvanced({ term, index, atMs }: LogMoment): void {
+    for (const { timeEntries, isOver, lost } of this.#losses.values()) {
+      if (!isOver && lost.index < index) timeEntries.push({ term, index, atMs });
     }
   }
 
   /** Returns the lock-delays that are overdue, given the leader's proven progress. */
-  proven(proof: OfficeProof): readonly LockDelayComplaint[] {
+  proven(proof: ProvenProgress): readonly LockDelayViolation[] {
     const complaints = [...this.#losses.values()].flatMap((loss) =>
-      loss.isOver ? [] : (complaintAboutDelay(loss, proof) ?? []),
+      loss.isOver ? [] : (checkDelay(loss, proof) ?? []),
     );
     return complaints.map((message) => ({ checker: 'lock-delay-late', message }));
   }
 }
 
-function complaintAboutGrant(atMs: number, granted: GrantEntry, loss: Loss): LockDelayComplaint | undefined {
+function checkGrant(atMs: number, granted: GrantEntry, loss: Loss): LockDelayViolation | undefined {
   const isApart = granted.names.every((name) => !loss.names.includes(name));
   // A shared grant does not conflict with a lost shared grant.
   if (isApart || (granted.mode === 'shared' && loss.mode === 'shared')) return undefined;
@@ -81,10 +81,10 @@ function complaintAboutGrant(atMs: number, granted: GrantEntry, loss: Loss): Loc
   return { checker: 'lock-delay', message: `${what}, whose lock-delay is ${loss.lockDelayMs} ms` };
 }
 
-function complaintAboutDelay({ attempt, lockDelayMs, lost, told }: Loss, proof: OfficeProof): string | undefined {
+function checkDelay({ attempt, lockDelayMs, lost, timeEntries }: Loss, proof: ProvenProgress): string | undefined {
   const { rate, resumedMs, provenMs } = proof;
-  const begun = told[1];
-  const fromMs = knownSinceMs(begun ?? told[0] ?? lost, proof);
+  const begun = timeEntries[1];
+  const fromMs = knownSinceMs(begun ?? timeEntries[0] ?? lost, proof);
   if (fromMs === undefined) return undefined;
   const dueMs = begun === undefined ? fromMs : fromMs + lockDelayMs / rate;
   if (provenMs < Math.max(dueMs, resumedMs) + SLACK_MS) return undefined;
@@ -93,6 +93,6 @@ function complaintAboutDelay({ attempt, lockDelayMs, lost, told }: Loss, proof: 
 }
 
 /** Returns the time since which the current leader has known of the entry. */
-function knownSinceMs({ term, index }: LogMoment, proof: OfficeProof): number | undefined {
+function knownSinceMs({ term, index }: LogMoment, proof: ProvenProgress): number | undefined {
   return term === proof.term && index >= proof.firstIndex ? proof.appliedMs(index) : proof.sinceMs;
 }

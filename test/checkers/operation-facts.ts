@@ -50,7 +50,7 @@ export function isSerializable({ call }: Operation): boolean {
 }
 
 /** A range read and its result. */
-export interface Look {
+export interface RangeRead {
   readonly query: Range;
   readonly answer: RangeAnswer;
   /** The revision whose state the result shows. */
@@ -59,7 +59,7 @@ export interface Look {
   readonly showsOwn: boolean;
 }
 
-export function looksOf(operation: Answered): readonly Look[] {
+export function rangeReadsOf(operation: Answered): readonly RangeRead[] {
   const { revision } = operation.outcome;
   const current = hasWritten(operation) ? revision - 1 : revision;
   let showsOwn = false;

@@ -10,7 +10,7 @@ import type { Filler, GapFillers } from './gap-fillers.js';
 import { KvSpec } from './kv-spec.js';
 import type { Answer, Operation } from './operation.js';
 import { type Answered, isAnswered } from './operation-facts.js';
-import { isLookBack, type Slot } from './slots.js';
+import { readsPast, type Slot } from './slots.js';
 
 /**
  * The number of revisions that one round of backtracking may replay. Each round discards twice as many recent guesses
@@ -52,7 +52,7 @@ class Replay {
   readonly #firstRevision: number;
   readonly #violations: string[] = [];
   /** The indexes of slots whose violations have already been reported. */
-  readonly #told = new Set<number>();
+  readonly #reported = new Set<number>();
   #spec: KvSpec;
   #used = new Set<Operation>();
   /** Guesses that are final, by slot index. */
@@ -80,7 +80,7 @@ class Replay {
   run(): readonly string[] {
     for (let index = 0; index < this.#slots.length && this.#violations.length < violationsMax; ) {
       const complaints = this.#play(index);
-      const isRight = complaints.length === 0 || this.#told.has(index);
+      const isRight = complaints.length === 0 || this.#reported.has(index);
       const next = isRight ? index + 1 : this.#afterContradiction(index, complaints);
       index = this.#count(next) ? next : this.#giveUp();
       if (this.#round === roundsMax || this.#replayed > replayedSlotsMax) {
@@ -105,7 +105,7 @@ class Replay {
 
   #afterContradiction(index: number, complaints: readonly string[]): number {
     if (this.#guesses.length === 0 && !this.#isNarrow) {
-      this.#tell(index, complaints);
+      this.#report(index, complaints);
       return index + 1;
     }
     if (this.#deadEnd === undefined || index > this.#deadEnd.index) {
@@ -147,7 +147,7 @@ class Replay {
 
   /** Reports a contradiction that no guess resolves, and replays from the start with the guesses that reached it. */
   #startOver({ index, complaints, guesses }: DeadEnd): number {
-    this.#tell(index, complaints);
+    this.#report(index, complaints);
     this.#deadEnd = undefined;
     return this.#startWith(guesses);
   }
@@ -162,8 +162,8 @@ class Replay {
     return 0;
   }
 
-  #tell(index: number, complaints: readonly string[]): void {
-    this.#told.add(index);
+  #report(index: number, complaints: readonly string[]): void {
+    this.#reported.add(index);
     this.#violations.push(...complaints);
   }
 
@@ -184,7 +184,7 @@ class Replay {
   #play(index: number): readonly string[] {
     const slot = this.#slots[index];
     if (slot === undefined) return [];
-    const { revision, write, reads, looks, compacts } = slot;
+    const { revision, write, reads, pastReads, compacts } = slot;
     this.#spec.moveTo(revision - 1);
     const complaints = slot.isGap
       ? this.#fill(index, revision)
@@ -194,7 +194,7 @@ class Replay {
     this.#spec.moveTo(revision);
     return [
       ...complaints,
-      ...looks.flatMap((look) => this.#look(look)),
+      ...pastReads.flatMap((look) => this.#checkPastRead(look)),
       ...reads.flatMap((read) => this.#read(read)),
       ...compacts.flatMap((operation) => this.#compact(operation)),
     ];
@@ -210,7 +210,7 @@ class Replay {
   #guessAt(index: number): Filler | undefined {
     const last = this.#guesses.at(-1);
     if (last?.index === index) return last.filler;
-    if (this.#told.has(index)) return undefined;
+    if (this.#reported.has(index)) return undefined;
     const [filler, ...rest] = this.#considered(this.#fillers.next(this.#spec, this.#used));
     if (filler === undefined) return undefined;
     this.#guesses.push({ index, compacted: this.#spec.compacted, filler, rest });
@@ -228,7 +228,7 @@ class Replay {
 
   #write(operation: Operation, revision: number): readonly string[] {
     const answer = this.#answerTo(operation);
-    const complaints = isAnswered(operation) ? complaintAbout(operation, answer) : [];
+    const complaints = isAnswered(operation) ? violationOf(operation, answer) : [];
     if (complaints.length > 0 || this.#spec.revision === revision) return complaints;
     return [`${describeOperation(operation)}: seen at revision ${revision}, where it could not have written anything`];
   }
@@ -238,19 +238,19 @@ class Replay {
     const answer = this.#answerTo(operation);
     this.#spec.moveTo(revision);
     const { call } = operation;
-    const isSeen = call.kind === 'range' && isLookBack(call, revision) && typeof answer !== 'string';
-    return isSeen ? [] : complaintAbout(operation, answer);
+    const isSeen = call.kind === 'range' && readsPast(call, revision) && typeof answer !== 'string';
+    return isSeen ? [] : violationOf(operation, answer);
   }
 
-  #look(operation: Answered): readonly string[] {
+  #checkPastRead(operation: Answered): readonly string[] {
     const { call } = operation;
-    return call.kind === 'range' ? complaintAbout(operation, this.#spec.range({ ...call, revision: 0 })) : [];
+    return call.kind === 'range' ? violationOf(operation, this.#spec.range({ ...call, revision: 0 })) : [];
   }
 
   #compact(operation: Answered): readonly string[] {
     const { call } = operation;
     const refusal = call.kind === 'compact' ? this.#spec.compact(call.revision) : undefined;
-    return refusal === undefined ? [] : complaintAbout(operation, refusal);
+    return refusal === undefined ? [] : violationOf(operation, refusal);
   }
 
   #answerTo({ call }: Operation): Answer | string {
@@ -259,7 +259,7 @@ class Replay {
   }
 }
 
-function complaintAbout(operation: Answered, expected: Answer | string): readonly string[] {
+function violationOf(operation: Answered, expected: Answer | string): readonly string[] {
   const difference =
     typeof expected === 'string'
       ? `the call must be refused as ${expected}`

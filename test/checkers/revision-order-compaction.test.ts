@@ -1,5 +1,5 @@
 /** The reads that compaction must reject, and those that it must not. */
-import { describeNeighbours } from './kv-story.js';
+import { describeVariants } from './kv-notation.js';
 
 /** A history that writes key a at revisions 2, 3, 4 and 5. */
 const four = `
@@ -8,7 +8,7 @@ const four = `
       put a=y -> 4
       put a=z -> 5`;
 
-describeNeighbours('reads below a compacted revision', [
+describeVariants('reads below a compacted revision', [
   {
     good: 'a read below the compacted revision is refused',
     history: `${four}
@@ -120,7 +120,7 @@ describeNeighbours('reads below a compacted revision', [
   },
 ]);
 
-describeNeighbours('COMPACTED', [
+describeVariants('COMPACTED', [
   {
     good: 'COMPACTED is told when somebody compacts',
     history: `${four}
@@ -199,7 +199,7 @@ describeNeighbours('COMPACTED', [
   },
 ]);
 
-describeNeighbours('FUTURE_REVISION', [
+describeVariants('FUTURE_REVISION', [
   {
     good: 'a read of a revision to come is refused',
     history: `${four}

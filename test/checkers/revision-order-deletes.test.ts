@@ -1,7 +1,7 @@
 /** Deletes, and keys that are created again. */
-import { describeNeighbours } from './kv-story.js';
+import { describeVariants } from './kv-notation.js';
 
-describeNeighbours('deletes', [
+describeVariants('deletes', [
   {
     good: 'a delete makes a revision',
     history: `

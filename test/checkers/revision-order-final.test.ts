@@ -1,9 +1,9 @@
 /** The check of a member's final store contents. */
 import { describe, expect, test } from 'vitest';
-import { describeNeighbours, parseStory } from './kv-story.js';
+import { describeVariants, parseKvHistory } from './kv-notation.js';
 import { revisionsInDoubt } from './revision-order.js';
 
-describeNeighbours('the final history', [
+describeVariants('the final history', [
   {
     good: 'the member holds what was written',
     history: `
@@ -110,7 +110,7 @@ describe('revisions in doubt', () => {
     ['not one where a value was seen', 'put a=x -> ?\nput b=y -> ?\nget a..c -> 3 [a=x@2]', [3]],
     ['counted from the first revision', 'first 10\nput a=x -> ?\nput b=y -> 12', [11]],
   ] as const)('%s', (_, text, expected) => {
-    const { history, firstRevision } = parseStory(text);
+    const { history, firstRevision } = parseKvHistory(text);
     expect(revisionsInDoubt(history, firstRevision)).toEqual(expected);
   });
 });

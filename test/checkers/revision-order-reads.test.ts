@@ -1,7 +1,7 @@
 /** Puts, and reads at current and past revisions. */
-import { describeNeighbours } from './kv-story.js';
+import { describeVariants } from './kv-notation.js';
 
-describeNeighbours('revisions in headers', [
+describeVariants('revisions in headers', [
   {
     good: 'each put makes the next revision',
     history: `
@@ -55,7 +55,7 @@ describeNeighbours('revisions in headers', [
   },
 ]);
 
-describeNeighbours('what a key-value tells of itself', [
+describeVariants('what a key-value tells of itself', [
   {
     good: 'a put over a key keeps the create revision and counts the version',
     history: `
@@ -119,7 +119,7 @@ describeNeighbours('what a key-value tells of itself', [
   },
 ]);
 
-describeNeighbours('ranges', [
+describeVariants('ranges', [
   {
     good: 'a range shows its keys in order, without the end',
     history: `
@@ -169,7 +169,7 @@ describeNeighbours('ranges', [
   },
 ]);
 
-describeNeighbours('reads of the past', [
+describeVariants('reads of the past', [
   {
     good: 'a read of the past shows what was there then, and has the revision of now',
     history: `

@@ -1,7 +1,7 @@
 /** The real-time order of revisions, and stale reads from lagging members. */
-import { describeNeighbours } from './kv-story.js';
+import { describeVariants } from './kv-notation.js';
 
-describeNeighbours('writes against the clock', [
+describeVariants('writes against the clock', [
   {
     good: 'writes one after the other have revisions one after the other',
     history: `
@@ -77,7 +77,7 @@ describeNeighbours('writes against the clock', [
   },
 ]);
 
-describeNeighbours('reads against the clock', [
+describeVariants('reads against the clock', [
   {
     good: 'a read sees what was written before it began',
     history: `
@@ -157,7 +157,7 @@ describeNeighbours('reads against the clock', [
   },
 ]);
 
-describeNeighbours('serializable reads', [
+describeVariants('serializable reads', [
   {
     good: 'a serializable read may be behind',
     history: `

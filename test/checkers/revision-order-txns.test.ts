@@ -1,8 +1,8 @@
 /** Transactions: comparisons, branches, and atomicity within one revision. */
-import { describeNeighbours, type Neighbours } from './kv-story.js';
+import { describeVariants, type Variants } from './kv-notation.js';
 
 /** Builds a test for one comparison. Key a was written at 2 and 4 (version 2), b is missing, and c was written at 3. */
-function guarded(guard: string, isTrue: boolean): Neighbours {
+function guarded(guard: string, isTrue: boolean): Variants {
   return {
     good: `${guard} is ${isTrue}`,
     history: `
@@ -14,7 +14,7 @@ function guarded(guard: string, isTrue: boolean): Neighbours {
   };
 }
 
-describeNeighbours('guards', [
+describeVariants('guards', [
   guarded('mod(a)=4', true),
   guarded('mod(a)=2', false),
   guarded('mod(a)>3', true),
@@ -46,7 +46,7 @@ describeNeighbours('guards', [
   guarded('mod(a)=3 & mod(c)=3', false),
 ]);
 
-describeNeighbours('what one transaction does', [
+describeVariants('what one transaction does', [
   {
     good: 'a transaction without guards succeeds',
     history: 'txn then put a=x else put b=y -> 2 {yes|no} ok',

@@ -1,7 +1,7 @@
 /** Calls with an indeterminate outcome. */
-import { describeNeighbours } from './kv-story.js';
+import { describeVariants } from './kv-notation.js';
 
-describeNeighbours('unknown calls that were seen', [
+describeVariants('unknown calls that were seen', [
   {
     good: 'an unknown put that is seen happened',
     history: `
@@ -125,7 +125,7 @@ describeNeighbours('unknown calls that were seen', [
   },
 ]);
 
-describeNeighbours('revisions that only unknown calls can have made', [
+describeVariants('revisions that only unknown calls can have made', [
   {
     good: 'an unknown put explains a gap',
     history: `

@@ -30,13 +30,13 @@ export function checkRevisionOrder(
   const values = new WrittenValues(history);
   if (values.duplicates.length > 0) return values.duplicates;
   const all = [...history, ...(finalHistory === undefined ? [] : readsFrom(finalHistory))].filter(isAnswered);
-  const strange = all.flatMap((operation) => strangeness(operation, firstRevision));
-  const answered = all.filter((operation) => strangeness(operation, firstRevision).length === 0);
+  const strange = all.flatMap((operation) => checkShape(operation, firstRevision));
+  const answered = all.filter((operation) => checkShape(operation, firstRevision).length === 0);
   const sightings = new Sightings(values, answered);
   const seen = sightings.placed();
   const placed = [...answered.map(placeOf), ...seen];
   const floors = new Floors([...placed, ...revisionsRefusedFrom(history)]);
-  const unplaced = history.filter((operation) => isLost(operation) && !sightings.has(operation));
+  const unplaced = history.filter((operation) => isIndeterminateWrite(operation) && !sightings.has(operation));
   const { slots, violations } = slotsFrom(placed, firstRevision, unplaced.length);
   const inDoubt = slots.flatMap(({ isGap, revision }) => (isGap ? [revision] : []));
   const fillers = new GapFillers({ unplaced, placed: seen, history, answered, floors, inDoubt });
@@ -55,17 +55,17 @@ export function checkRevisionOrder(
  * revision, and add those reads to the history. Without such reads, the checker may have to guess too much and give up.
  */
 export function revisionsInDoubt(history: readonly Operation[], firstRevision = 1): readonly number[] {
-  const answered = history.filter(isAnswered).filter((operation) => strangeness(operation, firstRevision).length === 0);
+  const answered = history.filter(isAnswered).filter((operation) => checkShape(operation, firstRevision).length === 0);
   const sightings = new Sightings(new WrittenValues(history), answered);
   const { slots } = slotsFrom([...answered.map(placeOf), ...sightings.placed()], firstRevision, history.length);
   return slots.filter(({ isGap }) => isGap).map(({ revision }) => revision);
 }
 
-function isLost({ call, outcome }: Operation): boolean {
+function isIndeterminateWrite({ call, outcome }: Operation): boolean {
   return outcome.kind === 'unknown' && isWriteCall(call);
 }
 
-function strangeness(operation: Answered, firstRevision: number): readonly string[] {
+function checkShape(operation: Answered, firstRevision: number): readonly string[] {
   const { call, outcome } = operation;
   const revisionMin = hasWritten(operation) ? firstRevision + 1 : firstRevision;
   if (isFitting(call, outcome.answer) && outcome.revision >= revisionMin) return [];

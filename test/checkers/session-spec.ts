@@ -17,7 +17,7 @@ export interface StampedEntry {
   readonly applied: Applied;
 }
 
-export interface SessionComplaint {
+export interface SessionViolation {
   readonly checker: 'session-once' | 'session-reply' | 'session-expiry';
   readonly message: string;
 }
@@ -65,7 +65,7 @@ export class SessionSpec {
   }
 
   /** Applies the next committed entry. Returns whether the session rules let it take effect, and the violations. */
-  take(entry: StampedEntry): { readonly takesEffect: boolean; readonly complaints: readonly SessionComplaint[] } {
+  take(entry: StampedEntry): { readonly takesEffect: boolean; readonly complaints: readonly SessionViolation[] } {
     const { command, stamp } = entry;
     if (stamp !== undefined) return this.#takeStamped(entry, stamp);
     const complaints =
@@ -120,9 +120,9 @@ export class SessionSpec {
   #takeStamped(entry: StampedEntry, stamp: Stamp) {
     const turn = this.#turnOf(stamp);
     const { applied } = entry;
-    const wrong = (checker: SessionComplaint['checker'], is: string): SessionComplaint =>
+    const wrong = (checker: SessionViolation['checker'], is: string): SessionViolation =>
       said(checker, entry, `${is}; ${describeTurn(turn)}`, stamp);
-    const complaints: SessionComplaint[] = [];
+    const complaints: SessionViolation[] = [];
     if (turn.kind === 'takesEffect') {
       this.counts.writes += 1;
       if (stamp.sequence - this.#settledOf(stamp) === WINDOW) this.counts.windowsFilled += 1;
@@ -192,11 +192,11 @@ function plain(value: unknown): string {
 }
 
 function said(
-  checker: SessionComplaint['checker'],
+  checker: SessionViolation['checker'],
   { term, index, command }: StampedEntry,
   message: string,
   stamp?: Stamp,
-): SessionComplaint {
+): SessionViolation {
   const whose = stamp === undefined ? '' : ` of session ${stamp.session}, ${stamp.sequence} (settled ${stamp.settled})`;
   return { checker, message: `entry ${term}/${index}, ${command.kind}${whose}: ${message}` };
 }

@@ -1,7 +1,7 @@
 /** Matches each key-value that a read returned to the call that wrote it, which also resolves indeterminate writes. */
 import { describeKeyValue, describeOperation } from './describe.js';
 import type { KeyValue, Operation } from './operation.js';
-import { type Answered, looksOf } from './operation-facts.js';
+import { type Answered, rangeReadsOf } from './operation-facts.js';
 import type { Placed } from './real-time.js';
 import type { WrittenValues } from './written-values.js';
 
@@ -11,12 +11,12 @@ export class Sightings {
   readonly #revisions = new Map<Operation, number>();
   readonly #violations: string[] = [];
   /** The key-values whose violations have already been reported. */
-  readonly #told = new Set<string>();
+  readonly #reported = new Set<string>();
 
   constructor(values: WrittenValues, answered: readonly Answered[]) {
     this.#values = values;
     for (const operation of answered) {
-      for (const { answer } of looksOf(operation)) for (const kv of answer.kvs) this.#add(kv, operation);
+      for (const { answer } of rangeReadsOf(operation)) for (const kv of answer.kvs) this.#add(kv, operation);
     }
   }
 
@@ -37,14 +37,14 @@ export class Sightings {
     if (writer === undefined) {
       const others = this.#values.keysOf(kv.value);
       const elsewhere = others.length === 0 ? '' : ` there, but under ${others.join(', ')}`;
-      this.#tell(kv, seenBy, `no call wrote that${elsewhere}`);
+      this.#report(kv, seenBy, `no call wrote that${elsewhere}`);
     } else if (writer.outcome.kind === 'failed') {
-      this.#tell(kv, seenBy, `it was written by a call that failed: ${describeOperation(writer)}`);
+      this.#report(kv, seenBy, `it was written by a call that failed: ${describeOperation(writer)}`);
     } else if (writer.outcome.kind === 'unknown') {
       const known = this.#revisions.get(writer) ?? kv.modRevision;
       this.#revisions.set(writer, known);
       if (known !== kv.modRevision) {
-        this.#tell(
+        this.#report(
           kv,
           seenBy,
           `it was also seen at revision ${known}, so it happened twice: ${describeOperation(writer)}`,
@@ -53,10 +53,10 @@ export class Sightings {
     }
   }
 
-  #tell(kv: KeyValue, seenBy: Operation, complaint: string): void {
+  #report(kv: KeyValue, seenBy: Operation, complaint: string): void {
     const shown = describeKeyValue(kv);
-    if (this.#told.has(shown)) return;
-    this.#told.add(shown);
+    if (this.#reported.has(shown)) return;
+    this.#reported.add(shown);
     this.#violations.push(`${describeOperation(seenBy)} shows ${shown}: ${complaint}`);
   }
 }

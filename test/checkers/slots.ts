@@ -13,7 +13,7 @@ export interface Slot {
   /** The reads with this revision in their response header, regardless of the revision that they requested. */
   readonly reads: readonly Answered[];
   /** The later reads that requested this revision. Checking them here exposes a wrong guess early. */
-  readonly looks: readonly Answered[];
+  readonly pastReads: readonly Answered[];
   /** Sorted by target revision, the only order in which they can all succeed. */
   readonly compacts: readonly Answered[];
 }
@@ -21,7 +21,7 @@ export interface Slot {
 interface Contents {
   readonly writes: Operation[];
   readonly reads: Answered[];
-  readonly looks: Answered[];
+  readonly pastReads: Answered[];
   readonly compacts: Answered[];
 }
 
@@ -38,20 +38,20 @@ export function slotsFrom(
     if (isWrite) writes.push(operation);
     else if (isAnswered(operation)) (operation.call.kind === 'compact' ? compacts : reads).push(operation);
     const { call } = operation;
-    if (call.kind === 'range' && isAnswered(operation) && isLookBack(call, revision)) {
-      contentsAt(contents, Math.max(firstRevision, call.revision)).looks.push(operation);
+    if (call.kind === 'range' && isAnswered(operation) && readsPast(call, revision)) {
+      contentsAt(contents, Math.max(firstRevision, call.revision)).pastReads.push(operation);
     }
   }
   const violations = [...contents].flatMap(([revision, { writes }]) => madeTwice(revision, writes));
   const gaps = gapsIn(contents, firstRevision, unknowns);
   if (gaps.length > unknowns) violations.push(...gaps.map((revision) => `revision ${revision} was made by no call`));
   else for (const revision of gaps) contentsAt(contents, revision);
-  const slots = [...contents].map(([revision, { writes, reads, looks, compacts }]) => ({
+  const slots = [...contents].map(([revision, { writes, reads, pastReads, compacts }]) => ({
     revision,
     isGap: writes.length === 0 && revision !== firstRevision,
     write: writes[0],
     reads,
-    looks,
+    pastReads,
     compacts: compacts.toSorted((a, b) => targetOf(a) - targetOf(b)),
   }));
   return { slots: slots.sort((a, b) => a.revision - b.revision), violations };
@@ -60,7 +60,7 @@ export function slotsFrom(
 function contentsAt(contents: Map<number, Contents>, revision: number): Contents {
   const known = contents.get(revision);
   if (known !== undefined) return known;
-  const created = { writes: [], reads: [], looks: [], compacts: [] };
+  const created = { writes: [], reads: [], pastReads: [], compacts: [] };
   contents.set(revision, created);
   return created;
 }
@@ -76,7 +76,7 @@ function gapsIn(contents: ReadonlyMap<number, Contents>, firstRevision: number, 
 }
 
 /** Returns whether a range requests an explicit revision that is not after `answeredFrom`. */
-export function isLookBack({ revision }: Range, answeredFrom: number): boolean {
+export function readsPast({ revision }: Range, answeredFrom: number): boolean {
   return revision > 0 && revision <= answeredFrom;
 }
 

@@ -4,7 +4,7 @@ import type { Event, KeyValue } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
 import { spec } from '../server/watch/hub-kit.js';
 import { checkWatches } from './watch-checker.js';
-import type { WatchRecord, WatchSaid } from './watch-record.js';
+import type { WatchRecord, RecordedResponse } from './watch-record.js';
 
 function put(key: string, main: number, prev?: KeyValue, sub = 0): Event {
   const [createRevision, version] = prev === undefined ? [main, 1] : [prev.createRevision, prev.version + 1];
@@ -27,19 +27,24 @@ const a6 = put('a', 6);
 const events = [a2, b3, a4, a5, b5, a6];
 
 const everything: WatchSpec = spec('a', { rangeEnd: 'z', startRevision: 2, prevKv: true });
-const created: WatchSaid = { kind: 'created', revision: 1 };
-const batch = (...list: readonly Event[]): WatchSaid => ({
+const created: RecordedResponse = { kind: 'created', revision: 1 };
+const batch = (...list: readonly Event[]): RecordedResponse => ({
   kind: 'events',
   revision: list.at(-1)?.revision.main ?? 0,
   events: list,
 });
-const progress = (revision: number): WatchSaid => ({ kind: 'progress', revision });
+const progress = (revision: number): RecordedResponse => ({ kind: 'progress', revision });
 
 type Rest = { readonly spec?: WatchSpec; readonly demandedUpTo?: number | undefined };
 
-function found(said: readonly WatchSaid[], rest: Rest = {}, compactedRevision = -1): string[] {
+function found(responses: readonly RecordedResponse[], rest: Rest = {}, compactedRevision = -1): string[] {
   const { spec: asked = everything, demandedUpTo } = { demandedUpTo: 6, ...rest };
-  const record: WatchRecord = { name: 'w', spec: asked, said, ...(demandedUpTo === undefined ? {} : { demandedUpTo }) };
+  const record: WatchRecord = {
+    name: 'w',
+    spec: asked,
+    responses,
+    ...(demandedUpTo === undefined ? {} : { demandedUpTo }),
+  };
   const properties = checkWatches({ events, compactedRevision }, [record]).map(({ property }) => property);
   return [...new Set(properties)].sort();
 }
@@ -62,14 +67,14 @@ describe('a record of a watcher that was told the truth', () => {
     ['from the future', [{ kind: 'created', revision: 1 }, batch(a6)], { spec: { ...everything, startRevision: 6 } }],
     ['canceled early', [created, batch(a2), { kind: 'canceled', compactRevision: 0 }], {}],
     ['not yet told all', [created, batch(a2)], { demandedUpTo: undefined }],
-  ] as const)('%s', (_, said, rest) => {
-    expect(found(said, rest)).toEqual([]);
+  ] as const)('%s', (_, responses, rest) => {
+    expect(found(responses, rest)).toEqual([]);
   });
 
   it('in fragments that were asked for', () => {
-    const part: WatchSaid = { kind: 'events', revision: 5, events: [a5], isFragment: true };
-    const said = [created, batch(a2, b3, a4), part, batch(b5), batch(a6)];
-    expect(found(said, { spec: { ...everything, fragment: true } })).toEqual([]);
+    const part: RecordedResponse = { kind: 'events', revision: 5, events: [a5], isFragment: true };
+    const responses = [created, batch(a2, b3, a4), part, batch(b5), batch(a6)];
+    expect(found(responses, { spec: { ...everything, fragment: true } })).toEqual([]);
   });
 
   it('without what was before, where a compaction took it', () => {
@@ -134,8 +139,8 @@ describe('a record with one lie', () => {
       'protocol',
       [created, batch(a2), { kind: 'canceled', compactRevision: 5 }],
     ],
-  ] as const)('%s', (_, property, said) => {
-    expect(found(said)).toContain(property);
+  ] as const)('%s', (_, property, responses) => {
+    expect(found(responses)).toContain(property);
   });
 
   it('events of another key, or of a kind that was not asked for', () => {
@@ -174,7 +179,7 @@ describe('a record with one lie', () => {
   });
 
   it('a fragment that was not requested, and one without its end', () => {
-    const part: WatchSaid = { kind: 'events', revision: 5, events: [a5], isFragment: true };
+    const part: RecordedResponse = { kind: 'events', revision: 5, events: [a5], isFragment: true };
     expect(found([created, batch(a2, b3, a4), part, batch(b5), batch(a6)])).toContain('atomic');
     const unfinished = { spec: { ...everything, fragment: true }, demandedUpTo: 4 };
     expect(found([created, batch(a2, b3, a4), part], unfinished)).toContain('atomic');

@@ -4,7 +4,7 @@
  */
 import type { Event, KeyValue } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
-import type { WatchHistory, WatchProperty, WatchRecord, WatchSaid, WatchViolation } from './watch-record.js';
+import type { WatchHistory, WatchProperty, WatchRecord, RecordedResponse, WatchViolation } from './watch-record.js';
 
 /** Returns the violations of all records. */
 export function checkWatches(history: WatchHistory, records: readonly WatchRecord[]): readonly WatchViolation[] {
@@ -68,7 +68,7 @@ class RecordCheck {
   readonly #expected: readonly Event[];
   readonly #expectedPlaces: ReadonlyMap<string, number>;
   /** The number of expected events that the watcher has received or skipped. */
-  #told = 0;
+  #received = 0;
   readonly #seen = new Set<string>();
   /** The revision up to which the server has declared all events delivered. */
   #bookmark = 0;
@@ -89,36 +89,37 @@ class RecordCheck {
   }
 
   run(): readonly WatchViolation[] {
-    for (const said of this.#record.said) this.#take(said);
+    for (const responses of this.#record.responses) this.#take(responses);
     const { demandedUpTo, isCut = false } = this.#record;
     if (demandedUpTo !== undefined && !this.#isCanceled) this.#demand(demandedUpTo, 'reliable', 'at the end');
     if (this.#fragment.length > 0 && !isCut) this.#violated('atomic', 'the last fragment never came');
     return this.#violations;
   }
 
-  #take(said: WatchSaid): void {
-    this.#compactedRevision = said.compactedRevision ?? this.#index.compactedRevision;
-    if (this.#isCanceled) this.#violated('protocol', `${said.kind} after the watcher was canceled`);
-    if (!this.#isCreated && said.kind !== 'created') this.#violated('protocol', `${said.kind} before it was created`);
-    switch (said.kind) {
+  #take(responses: RecordedResponse): void {
+    this.#compactedRevision = responses.compactedRevision ?? this.#index.compactedRevision;
+    if (this.#isCanceled) this.#violated('protocol', `${responses.kind} after the watcher was canceled`);
+    if (!this.#isCreated && responses.kind !== 'created')
+      this.#violated('protocol', `${responses.kind} before it was created`);
+    switch (responses.kind) {
       case 'created':
         if (this.#isCreated) this.#violated('protocol', 'created twice');
         this.#isCreated = true;
-        this.#mark(said.revision);
+        this.#mark(responses.revision);
         return;
       case 'events':
-        this.#takeEvents(said);
+        this.#takeEvents(responses);
         return;
       case 'progress':
-        if (said.revision < this.#record.spec.startRevision) {
-          this.#violated('bookmarkable', `progress at ${said.revision}, before the start`);
+        if (responses.revision < this.#record.spec.startRevision) {
+          this.#violated('bookmarkable', `progress at ${responses.revision}, before the start`);
         }
         if (this.#fragment.length > 0) this.#violated('atomic', 'progress between two fragments');
-        this.#mark(said.revision);
+        this.#mark(responses.revision);
         return;
       case 'canceled':
         this.#isCanceled = true;
-        this.#takeCanceled(said.compactRevision);
+        this.#takeCanceled(responses.compactRevision);
         return;
     }
   }
@@ -133,8 +134,8 @@ class RecordCheck {
     }
   }
 
-  #takeEvents(said: Extract<WatchSaid, { kind: 'events' }>): void {
-    const { events, revision, isFragment = false } = said;
+  #takeEvents(responses: Extract<RecordedResponse, { kind: 'events' }>): void {
+    const { events, revision, isFragment = false } = responses;
     if (events.length === 0) this.#violated('protocol', `a batch without events at ${revision}`);
     for (const event of events) this.#takeEvent(event);
     this.#fragment = [...this.#fragment, ...events];
@@ -170,13 +171,13 @@ class RecordCheck {
 
   #advanceTo(place: string): void {
     const at = this.#expectedPlaces.get(place);
-    if (at === undefined || at < this.#told) return;
-    const missed = this.#expected[this.#told];
-    if (at > this.#told && missed !== undefined) {
-      const property = this.#told === 0 ? 'resumable' : 'reliable';
+    if (at === undefined || at < this.#received) return;
+    const missed = this.#expected[this.#received];
+    if (at > this.#received && missed !== undefined) {
+      const property = this.#received === 0 ? 'resumable' : 'reliable';
       this.#violated(property, `${placeOf(missed)} is missing before ${place}`);
     }
-    this.#told = at + 1;
+    this.#received = at + 1;
   }
 
   #checkPrevKv(event: Event): void {
@@ -192,7 +193,7 @@ class RecordCheck {
 
   /** Checks atomicity: a batch must not end in the middle of a revision. */
   #checkWhole(revision: number): void {
-    const next = this.#expected[this.#told];
+    const next = this.#expected[this.#received];
     if (next !== undefined && next.revision.main === this.#last?.revision.main) {
       this.#violated('atomic', `a batch ends at ${revision} before ${placeOf(next)}`);
     }
@@ -205,7 +206,7 @@ class RecordCheck {
   }
 
   #demand(upTo: number, property: WatchProperty, when: string): void {
-    const next = this.#expected[this.#told];
+    const next = this.#expected[this.#received];
     if (next !== undefined && next.revision.main <= upTo) {
       this.#violated(property, `${placeOf(next)} was not delivered ${when}`);
     }
@@ -217,9 +218,9 @@ class RecordCheck {
 }
 
 /** Returns the watch's start revision or, if it has none, the revision after the one in its `created` response. */
-function firstRevision({ spec, said }: WatchRecord): number {
+function firstRevision({ spec, responses }: WatchRecord): number {
   if (spec.startRevision > 0) return spec.startRevision;
-  const created = said.find((one) => one.kind === 'created');
+  const created = responses.find((one) => one.kind === 'created');
   return (created?.revision ?? 0) + 1;
 }
 

@@ -2,14 +2,14 @@
 import type { Event } from '../../server/state/model/result.js';
 import type { WatchSpec } from '../../server/watch/watch-output.js';
 
-export type WatchSaid = Word & {
+export type RecordedResponse = ResponseBody & {
   /**
    * The highest revision compacted on any member when the client received this response. Default: that of the history.
    */
   readonly compactedRevision?: number;
 };
 
-type Word =
+type ResponseBody =
   | { readonly kind: 'created'; readonly revision: number }
   | {
       readonly kind: 'events';
@@ -28,7 +28,7 @@ export interface WatchRecord {
   readonly name: string;
   readonly spec: WatchSpec;
   /** The responses in the order in which the client received them. */
-  readonly said: readonly WatchSaid[];
+  readonly responses: readonly RecordedResponse[];
   /** True if the stream broke after the last response, so the last batch may be incomplete. */
   readonly isCut?: boolean;
   /** If set, the watcher must have received all events up to this revision by the end. */

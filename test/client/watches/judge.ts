@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
 import { checkWatches, isWatched } from '../../checkers/watch-checker.js';
-import type { WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
+import type { WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
 import { applyTo, type Contents, type StoreHistory } from './store-history.js';
 import type { WatchParams, RecordedBatch, RecordedEvent, Watched } from './watched.js';
 
@@ -31,7 +31,7 @@ class RecordMaker {
   readonly #records: WatchRecord[] = [];
   readonly #complaints: string[] = [];
   /** The responses of the current record, or undefined between records. */
-  #said: WatchSaid[] | undefined;
+  #responses: RecordedResponse[] | undefined;
   #from = 0;
   /** The initial state, while its batches are being delivered. */
   #state: { readonly revision: number; readonly entries: KeyValue[] } | undefined;
@@ -50,7 +50,7 @@ class RecordMaker {
     if (from > 0) this.#begin(from, from - 1, this.#batches[0]?.compactedRevision ?? -1);
     if (from === 1) this.#contents = new Map();
     for (const told of this.#batches) this.#take(told);
-    if (this.#said === undefined) this.#complaints.push('protocol: it ends before it has begun');
+    if (this.#responses === undefined) this.#complaints.push('protocol: it ends before it has begun');
     else this.#end(this.#demandedUpTo);
     if (this.#contents !== undefined) this.#compare('fold', this.#contents, this.#demandedUpTo);
     return { records: this.#records, complaints: this.#complaints };
@@ -71,14 +71,14 @@ class RecordMaker {
 
   #takeState({ revision, entries }: Extract<RecordedBatch, { readonly kind: 'initial' }>): void {
     if (!this.#params.initial) this.#complaints.push('protocol: a state that nobody asked for');
-    if (this.#said !== undefined) this.#complaints.push('protocol: a state amid events');
+    if (this.#responses !== undefined) this.#complaints.push('protocol: a state amid events');
     this.#state ??= { revision, entries: [] };
     if (this.#state.revision !== revision) this.#complaints.push('state: of more than one revision');
     this.#state.entries.push(...entries);
   }
 
   #takeMark({ revision, compactedRevision }: RecordedBatch): void {
-    if (this.#said !== undefined || this.#params.from > 0) this.#complaints.push('protocol: a mark amid events');
+    if (this.#responses !== undefined || this.#params.from > 0) this.#complaints.push('protocol: a mark amid events');
     if (this.#params.initial) {
       const { entries = [], revision: read = revision } = this.#state ?? {};
       if (read !== revision) this.#complaints.push(`state: read at ${read}, complete at ${revision}`);
@@ -92,9 +92,9 @@ class RecordMaker {
   }
 
   #takeEvents({ events, revision, compactedRevision }: Extract<RecordedBatch, { readonly kind: 'events' }>): void {
-    if (this.#said === undefined) return void this.#complaints.push('protocol: events before a mark');
+    if (this.#responses === undefined) return void this.#complaints.push('protocol: events before a mark');
     const placed = events.map((event) => this.#placed(event));
-    this.#said.push({ kind: 'events', revision, events: placed, compactedRevision });
+    this.#responses.push({ kind: 'events', revision, events: placed, compactedRevision });
     if (placed.at(-1)?.revision.main !== revision) {
       this.#complaints.push(`bookmarkable: a batch says ${revision} and ends elsewhere`);
     }
@@ -106,8 +106,8 @@ class RecordMaker {
 
   #takeResync({ revision, compactedRevision }: RecordedBatch): void {
     this.#contents = undefined;
-    if (this.#said !== undefined) {
-      this.#said.push({ kind: 'canceled', compactRevision: revision, compactedRevision });
+    if (this.#responses !== undefined) {
+      this.#responses.push({ kind: 'canceled', compactRevision: revision, compactedRevision });
       this.#end(undefined);
     } else if (this.#state === undefined) this.#complaints.push('protocol: nothing was lost');
     // A resync during the initial state is only valid if a compaction interrupted the read.
@@ -118,16 +118,16 @@ class RecordMaker {
 
   #begin(from: number, revision: number, compactedRevision: number): void {
     this.#from = from;
-    this.#said = [{ kind: 'created', revision, compactedRevision }];
+    this.#responses = [{ kind: 'created', revision, compactedRevision }];
   }
 
   #end(demandedUpTo: number | undefined): void {
     const { name, key, rangeEnd, prevKv } = this.#params;
     const never = { noPut: false, noDelete: false, progressNotify: false, fragment: false };
     const spec = { key, rangeEnd, prevKv, startRevision: this.#from, ...never };
-    const said = this.#said ?? [];
-    this.#records.push({ name, spec, said, ...(demandedUpTo === undefined ? {} : { demandedUpTo }) });
-    this.#said = undefined;
+    const responses = this.#responses ?? [];
+    this.#records.push({ name, spec, responses, ...(demandedUpTo === undefined ? {} : { demandedUpTo }) });
+    this.#responses = undefined;
   }
 
   #placed(event: RecordedEvent): Event {

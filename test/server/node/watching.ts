@@ -1,7 +1,7 @@
 /** A watch stream reader that records each watcher's output for the watch checker. */
 import type { StreamReader, WatchOutput, WatchSource, WatchSpec, WatchStream } from '../../../server/member/member.js';
 import type { Event } from '../../../server/state/model/result.js';
-import type { WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
+import type { WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
 
 export class Watching implements StreamReader {
   readonly stream: WatchStream;
@@ -10,7 +10,7 @@ export class Watching implements StreamReader {
   isEnded = false;
   readonly outputs: WatchOutput[] = [];
   readonly #specs: WatchSpec[] = [];
-  readonly #said = new Map<bigint, { readonly spec: WatchSpec; readonly said: WatchSaid[] }>();
+  readonly #responses = new Map<bigint, { readonly spec: WatchSpec; readonly responses: RecordedResponse[] }>();
 
   constructor(source: Pick<WatchSource, 'watch'>) {
     this.stream = source.watch(this);
@@ -41,8 +41,8 @@ export class Watching implements StreamReader {
 
   /** Returns all events that one watcher has received. */
   events(id = 0n): readonly Event[] {
-    const said = this.#said.get(id)?.said ?? [];
-    return said.flatMap((one) => (one.kind === 'events' ? one.events : []));
+    const responses = this.#responses.get(id)?.responses ?? [];
+    return responses.flatMap((one) => (one.kind === 'events' ? one.events : []));
   }
 
   revisions(id = 0n): readonly number[] {
@@ -50,7 +50,7 @@ export class Watching implements StreamReader {
   }
 
   records(demandedUpTo: number): readonly WatchRecord[] {
-    return [...this.#said].map(([id, { spec, said }]) => ({ name: `w${id}`, spec, said, demandedUpTo }));
+    return [...this.#responses].map(([id, { spec, responses }]) => ({ name: `w${id}`, spec, responses, demandedUpTo }));
   }
 
   #record(output: WatchOutput): void {
@@ -58,9 +58,9 @@ export class Watching implements StreamReader {
     if (output.kind === 'created') {
       const spec = this.#specs.shift();
       if (spec === undefined) throw new Error('a watcher was created without a request');
-      this.#said.set(output.watchId, { spec, said: [] });
+      this.#responses.set(output.watchId, { spec, responses: [] });
     }
-    const concerned = output.watchId === -1n ? [...this.#said.values()] : [this.#said.get(output.watchId)];
-    for (const one of concerned) one?.said.push({ ...output });
+    const concerned = output.watchId === -1n ? [...this.#responses.values()] : [this.#responses.get(output.watchId)];
+    for (const one of concerned) one?.responses.push({ ...output });
   }
 }

@@ -6,7 +6,7 @@ import { type Random, seededRandom } from '../../../server/lib/random.js';
 import type { WatchLimits } from '../../../server/watch/watch-limits.js';
 import type { WatchOutput, WatchSpec } from '../../../server/watch/watch-output.js';
 import type { WatchStream } from '../../../server/watch/watch-stream.js';
-import type { WatchHistory, WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
+import type { WatchHistory, WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
 import { KvGenerator } from '../state/kv-generator.js';
 import { HubKit } from './hub-kit.js';
 
@@ -31,7 +31,7 @@ const TIGHT: WatchLimits = {
 interface Story {
   readonly name: string;
   readonly spec: WatchSpec;
-  readonly said: WatchSaid[];
+  readonly responses: RecordedResponse[];
   isOver: boolean;
 }
 
@@ -197,16 +197,16 @@ class RandomWatches {
     const pending = reader.pending.shift();
     if (pending === undefined || reader.byId.has(id)) throw new Error(`${id} was created, and nobody asked`);
     if (pending.id !== 0n && pending.id !== id) throw new Error(`${id} was created, ${pending.id} was asked for`);
-    const story: Story = { name: `w${this.#stories.length}`, spec: pending.spec, said: [], isOver: false };
-    story.said.push({ kind: 'created', revision });
+    const story: Story = { name: `w${this.#stories.length}`, spec: pending.spec, responses: [], isOver: false };
+    story.responses.push({ kind: 'created', revision });
     this.#stories.push(story);
     reader.byId.set(id, story);
   }
 
-  #tell(reader: Reader, id: bigint, said: WatchSaid): void {
+  #tell(reader: Reader, id: bigint, responses: RecordedResponse): void {
     const story = reader.byId.get(id);
-    if (story === undefined) throw new Error(`${said.kind} for ${id}, which is not there`);
-    story.said.push(said);
+    if (story === undefined) throw new Error(`${responses.kind} for ${id}, which is not there`);
+    story.responses.push(responses);
   }
 
   /** Reads all streams and feeds all lagging watchers until no work is left. */

@@ -8,7 +8,7 @@ import type { PeerMessage } from '../../../server/node/ports.js';
 import type { LogIndex, NodeId, Term } from '../../../server/raft/types.js';
 import type { StateMachine } from '../../../server/state/state-machine.js';
 import { getAll } from '../../server/node/requests.js';
-import { LeaseLateness, type OfficeProof } from '../../checkers/lease-lateness.js';
+import { LeaseLateness, type ProvenProgress } from '../../checkers/lease-lateness.js';
 import type { LeaseLife } from '../../checkers/lease-life.js';
 import { LeaseSpec } from '../../checkers/lease-spec.js';
 import type { Report } from './check-report.js';
@@ -96,13 +96,13 @@ export class LeaseChecks implements LeaseRecords {
   }
 
   /** Returns what the commit of this entry proves about how long its proposer was a working leader, if anything. */
-  proofOf(term: Term, index: LogIndex): OfficeProof | undefined {
+  proofOf(term: Term, index: LogIndex): ProvenProgress | undefined {
     return this.#lateness.proofOf(term, index);
   }
 
   /** Records that a member has started or restarted. */
   starts(id: NodeId): void {
-    this.#lateness.starts(String(id));
+    this.#lateness.memberStarted(String(id));
   }
 
   /**
@@ -119,7 +119,7 @@ export class LeaseChecks implements LeaseRecords {
       // The leader starts its lease timers at the next tick at the latest, or when it resumes after a pause.
       progress.appliedOwnMs ??= atMs;
       progress.hasStartedTimers = atMs > progress.appliedOwnMs + this.#parts.heartbeatMs / rate;
-      this.#lateness.begins({ term, member: String(id), rate, firstIndex: progress.firstIndex, atMs });
+      this.#lateness.leaderStarted({ term, member: String(id), rate, firstIndex: progress.firstIndex, atMs });
     }
     // A leader cannot propose during a leadership transfer, so treat the transfer like a pause.
     this.#lateness.resumed(term, core.transferee === 0n ? resumedAtMs(id) : atMs);
@@ -140,7 +140,7 @@ export class LeaseChecks implements LeaseRecords {
   received(id: NodeId, message: PeerMessage): void {
     if (message.kind !== 'leaseQuestions') return;
     const atMs = this.#parts.nowMs();
-    for (const ask of message.asks) if (ask.renew) this.#lateness.asked(String(id), String(ask.id), atMs);
+    for (const ask of message.asks) if (ask.renew) this.#lateness.keepAliveReceived(String(id), String(ask.id), atMs);
   }
 
   /** Records that a member is handling a client's keepalive, until the returned function is called. */

@@ -23,7 +23,7 @@ export class LockDelayChecks {
     const { term, index, command, machine } = entry;
     const { changes } = machine.grants.clock;
     // Record the new cluster time before checking its effects.
-    if (command.kind === 'clusterTime') this.#delays.told(entry);
+    if (command.kind === 'clusterTime') this.#delays.timeAdvanced(entry);
     const early = changes === this.#change ? [] : this.#delays.changed(entry, entriesOf(machine.grants));
     this.#change = changes;
     const proof = machine.grants.size === 0 ? undefined : this.#leases.proofOf(term, index);

@@ -9,7 +9,7 @@ export const SOUND: Build = {
   createRaft: (config, init, random) => new Raft(config, init, random),
   createDisk: (image) => new FakeDisk(image),
   waitsForDisk: true,
-  judgesPromises: true,
+  checksDurability: true,
 };
 
 /** A mutant driver that sends votes and acknowledgements without waiting for the disk. */
@@ -77,6 +77,6 @@ export const DOUBLE_COUNTING_CANDIDATE: Build = {
 };
 
 /** Disables the durability check on sent messages, so that the search continues to the resulting safety violation. */
-export function withoutPromises(build: Build): Build {
-  return { ...build, judgesPromises: false };
+export function withoutDurabilityCheck(build: Build): Build {
+  return { ...build, checksDurability: false };
 }

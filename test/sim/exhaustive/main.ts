@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util';
 import { SOUND } from './builds.js';
 import { type Progress, Search, type SearchResult } from './search.js';
 import { SEARCHES, type SearchName } from './searches.js';
-import { tellViolation } from './story.js';
+import { formatViolation } from './trace.js';
 
 const { values } = parseArgs({
   options: { states: { type: 'string', default: '12000000' }, only: { type: 'string' } },
@@ -40,7 +40,7 @@ function searchOne(name: SearchName): SearchResult {
   const onProgress = (progress: Progress) => console.log(`  ${lineOf(progress, secondsSince(searchStartedAt))}`);
   const search = new Search({ bounds, build: SOUND, statesMax, onProgress });
   const result = search.run();
-  if (result.violation !== undefined) console.log(tellViolation(search.graph, result.violation).join('\n'));
+  if (result.violation !== undefined) console.log(formatViolation(search.graph, result.violation).join('\n'));
   const end = result.isComplete ? 'complete' : `not complete: ended after ${figure(result.states)} states`;
   console.log(`${name}: ${end}; ${lineOf(result, secondsSince(searchStartedAt))}`);
   console.log(

@@ -48,7 +48,7 @@ export class MemberGraph {
   readonly messages: Message[] = [];
   readonly inputs: Input[] = [];
   /** The number of transitions computed so far. */
-  stepsDrawn = 0;
+  stepsComputed = 0;
   readonly #build: Build;
   readonly #byFingerprint = new Map<string, MemberState>();
   readonly #messageNumbers = new Map<string, number>();
@@ -67,8 +67,8 @@ export class MemberGraph {
     if (known !== undefined) return known;
     const input = this.inputs[inputNumber];
     assert(input !== undefined, 'no such input', { inputNumber });
-    this.stepsDrawn += 1;
-    const step = this.#draw(state, input);
+    this.stepsComputed += 1;
+    const step = this.#compute(state, input);
     state.steps.set(inputNumber, step);
     return step;
   }
@@ -99,7 +99,7 @@ export class MemberGraph {
     return this.#keep(member, image, undefined);
   }
 
-  #draw(state: MemberState, input: Input): Step {
+  #compute(state: MemberState, input: Input): Step {
     const member = this.#played(state.id, state.image, inputsTo(state));
     try {
       if (input.kind === 'crash') {

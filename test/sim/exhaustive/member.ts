@@ -35,7 +35,7 @@ export interface Build {
   /** False injects a bug: votes and acknowledgements are sent before the state behind them is durable. */
   readonly waitsForDisk: boolean;
   /** False disables the durability check on sent messages, so that the search continues to the consequences. */
-  readonly judgesPromises: boolean;
+  readonly checksDurability: boolean;
 }
 
 /** A write batch that is not yet durable, and the messages to send once it is. */
@@ -185,7 +185,7 @@ export class Member {
   }
 
   #send(message: Message): void {
-    if (this.#build.judgesPromises) this.#checks.sent(message);
+    if (this.#build.checksDurability) this.#checks.sent(message);
     this.sent.push(message);
   }
 }

@@ -7,7 +7,7 @@ import { isExploring } from '../../harness/seed.js';
 import { SOUND } from './builds.js';
 import { Search } from './search.js';
 import { SEARCHES, type SearchName } from './searches.js';
-import { tellViolation } from './story.js';
+import { formatViolation } from './trace.js';
 
 describe.runIf(isExploring)('large spaces', () => {
   test.each<{ name: SearchName; statesMax: number; depth: number; termsLed: number; committed: number }>([
@@ -18,7 +18,7 @@ describe.runIf(isExploring)('large spaces', () => {
   ])('$name: nothing breaks', ({ name, statesMax, ...atLeast }) => {
     const search = new Search({ bounds: SEARCHES[name], build: SOUND, statesMax });
     const result = search.run();
-    const story = result.violation === undefined ? [] : tellViolation(search.graph, result.violation);
+    const story = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
     expect(story.join('\n')).toBe('');
     expect(result.states).toBe(statesMax);
     expect(result.depth).toBeGreaterThanOrEqual(atLeast.depth);

@@ -14,13 +14,13 @@ import {
   HASTY_DRIVER,
   LYING_DISK,
   SOUND,
-  withoutPromises,
+  withoutDurabilityCheck,
 } from './builds.js';
 import type { History } from './histories.js';
 import type { LivingInput } from './input.js';
 import { type MemberGraph, type MemberState, inputsTo } from './member-graph.js';
 import { Search, type SearchResult } from './search.js';
-import { tellViolation } from './story.js';
+import { formatViolation } from './trace.js';
 
 const STATES_MAX = 200_000;
 
@@ -101,7 +101,7 @@ describe('planted faults', () => {
     },
     {
       name: 'what comes of a driver that does not wait for the disk',
-      build: withoutPromises(HASTY_DRIVER),
+      build: withoutDurabilityCheck(HASTY_DRIVER),
       bounds: elections,
       violation: 'committed without a durable quorum',
     },
@@ -113,7 +113,7 @@ describe('planted faults', () => {
     },
     {
       name: 'what comes of a disk that lies about syncs',
-      build: withoutPromises(LYING_DISK),
+      build: withoutDurabilityCheck(LYING_DISK),
       bounds: elections,
       violation: 'committed without a durable quorum',
     },
@@ -143,8 +143,8 @@ describe('planted faults', () => {
   });
 
   test('the shortest way from a forgotten vote to two leaders is told step by step', () => {
-    const { search, result } = searched(elections, withoutPromises(FORGETFUL_DISK));
-    const story = result.violation === undefined ? [] : tellViolation(search.graph, result.violation);
+    const { search, result } = searched(elections, withoutDurabilityCheck(FORGETFUL_DISK));
+    const story = result.violation === undefined ? [] : formatViolation(search.graph, result.violation);
     expect(story.filter((line) => /^ *\d+\./.test(line))).toHaveLength(15);
     expect(story[0]).toBe('  1. 1 starts an election');
     expect(story).toContain(' 11. 3 crashes, loses what was not synced, and starts again');

@@ -138,7 +138,7 @@ export class Search {
       depth: this.#depth,
       waiting: this.#frontier.length + this.#nextFrontier.length,
       memberStates: this.graph.states.length,
-      coreSteps: this.graph.stepsDrawn,
+      coreSteps: this.graph.stepsComputed,
     };
   }
 

@@ -17,14 +17,14 @@ export function isSpent(message: Message, sender: MemberState, receiver: MemberS
   const { term } = message;
   switch (message.type) {
     case 'voteRequest':
-      if (message.pre) return !mayAsk(sender, outlook) && hearsNoNewTerm(sender, outlook);
+      if (message.pre) return !mayPreVote(sender, outlook) && hearsNoNewTerm(sender, outlook);
       if (term < receiver.durable.term) return true;
       // The receiver voted for another candidate, and the sender's election is already decided.
       return term === receiver.durable.term && hasOtherVote(receiver, sender) && isDecided(sender, term);
     case 'voteResponse':
       if (!message.pre) return isDecided(receiver, term);
       if (term < receiver.durable.term) return true;
-      if (mayAsk(receiver, outlook)) return message.granted && term === receiver.durable.term;
+      if (mayPreVote(receiver, outlook)) return message.granted && term === receiver.durable.term;
       return message.granted || term === receiver.durable.term;
     case 'appendRequest':
       // The response would only inform a deposed leader of a term that it already knows.
@@ -42,7 +42,7 @@ export function isSpent(message: Message, sender: MemberState, receiver: MemberS
 }
 
 /** Returns whether the member is collecting pre-votes or may still do so. */
-function mayAsk(member: MemberState, outlook: Outlook): boolean {
+function mayPreVote(member: MemberState, outlook: Outlook): boolean {
   return outlook.hasCampaigns || member.role === 'preCandidate';
 }
 

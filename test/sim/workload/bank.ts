@@ -1,12 +1,12 @@
 /** The invariant of the bank workload: every read of all accounts shows the same total balance. */
 import type { Operation, RangeAnswer } from '../../checkers/operation.js';
 import type { Findings } from './findings.js';
-import { saidBy } from './values.js';
+import { payloadOf } from './values.js';
 
 export const OPENING_BALANCE = 100;
 
 export function balanceOf(value: string): number {
-  return Number(saidBy(value));
+  return Number(payloadOf(value));
 }
 
 /** Checks the total if the operation is an unlimited range over exactly the accounts of one bank. */

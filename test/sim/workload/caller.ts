@@ -9,25 +9,25 @@ import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import { describeCall, describeOutcome } from './describe-call.js';
 import type { Findings } from './findings.js';
 import { isRightsRefusal } from '../checks/rights.js';
-import { type Known, MemberLives } from './member-lives.js';
+import { type Known, HeaderChecker } from './header-checker.js';
 import { isRead, rejectionOf } from './outcome-codes.js';
 import { askedOf, isStale, type Received, send, WrongShape } from './request.js';
 import type { Sightings } from './sightings.js';
 import type { Tally } from './tally.js';
 
-export interface Asking {
+export interface CallRequest {
   readonly client: number;
   readonly target: Target;
   readonly call: Call;
   /** The user who makes the call. Undefined means full permissions. */
   readonly user?: UserId | undefined;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** The timeout that is sent to the member, in ms after the invocation. */
   readonly deadlineMs?: number | undefined;
   /** When the client cancels the call. With 0, it is canceled before it is sent. */
-  readonly takenBackAfterMs?: number | undefined;
+  readonly cancelAfterMs?: number | undefined;
   /** Whether the client also cancels the call on the member when it times out. */
-  readonly saysWhenGivingUp?: boolean;
+  readonly cancelsOnTimeout?: boolean;
   readonly isPhysical?: boolean;
 }
 
@@ -41,12 +41,12 @@ export interface CallerParts {
 }
 
 interface Open {
-  readonly asking: Asking;
+  readonly request: CallRequest;
   readonly startMs: number;
   readonly known: Known;
   /** The number of user and role changes that were committed at the invocation. */
   readonly usersKnown: number;
-  readonly isTakenBack: () => boolean;
+  readonly isCanceled: () => boolean;
   readonly settle: (outcome: Outcome) => void;
   isSettled: boolean;
   /** How often the member has settled the call's promise. More than once is a violation. */
@@ -57,7 +57,7 @@ export class Caller {
   /** The operations in order of completion. */
   readonly history: Operation[] = [];
   readonly #parts: CallerParts;
-  readonly #lives = new MemberLives();
+  readonly #lives = new HeaderChecker();
   #begun = 0;
   #idle = createDeferred<void>();
 
@@ -75,41 +75,41 @@ export class Caller {
   }
 
   /** Sends a call and resolves with the recorded operation, at the latest when the call times out. */
-  ask(asking: Asking): Promise<Operation> {
+  send(request: CallRequest): Promise<Operation> {
     const { ports, tally } = this.#parts;
-    const { client, target, call, patienceMs, takenBackAfterMs, saysWhenGivingUp = false } = asking;
+    const { client, target, call, timeoutMs, cancelAfterMs, cancelsOnTimeout = false } = request;
     ports.trace(`c${client} ${describeCall(call)} at m${target.id}`);
     this.#begun += 1;
     // An AbortController is expensive, and most calls are never canceled.
-    const controller = takenBackAfterMs === undefined && !saysWhenGivingUp ? undefined : new AbortController();
+    const controller = cancelAfterMs === undefined && !cancelsOnTimeout ? undefined : new AbortController();
     const done = createDeferred<Operation>();
-    const patience = ports.clock.setTimer(() => {
+    const timer = ports.clock.setTimer(() => {
       open.settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' });
-      if (saysWhenGivingUp) controller?.abort();
-    }, patienceMs);
+      if (cancelsOnTimeout) controller?.abort();
+    }, timeoutMs);
     const open: Open = {
-      asking,
+      request,
       startMs: ports.clock.now(),
       known: this.#lives.known(target),
-      usersKnown: asking.user === undefined ? 0 : ports.rights.now,
-      isTakenBack: () => controller?.signal.aborted === true,
+      usersKnown: request.user === undefined ? 0 : ports.rights.now,
+      isCanceled: () => controller?.signal.aborted === true,
       settle: (outcome) => {
         open.isSettled = true;
-        patience.cancel();
+        timer.cancel();
         done.resolve(this.#record(open, outcome));
       },
       isSettled: false,
       settlements: 0,
     };
-    if (takenBackAfterMs === 0) controller?.abort();
-    else if (takenBackAfterMs !== undefined) ports.clock.setTimer(() => controller?.abort(), takenBackAfterMs);
-    if (takenBackAfterMs !== undefined) tally.add('calls taken back');
+    if (cancelAfterMs === 0) controller?.abort();
+    else if (cancelAfterMs !== undefined) ports.clock.setTimer(() => controller?.abort(), cancelAfterMs);
+    if (cancelAfterMs !== undefined) tally.add('calls taken back');
     this.#send(open, controller?.signal);
     return done.promise;
   }
 
   #send(open: Open, signal: AbortSignal | undefined): void {
-    const { target, call, user, deadlineMs, isPhysical = false } = open.asking;
+    const { target, call, user, deadlineMs, isPhysical = false } = open.request;
     const options = {
       isPhysical,
       ...(user === undefined ? {} : { caller: user }),
@@ -125,7 +125,7 @@ export class Caller {
         (error) => this.#answered(open, () => this.#reject(open, error)),
       );
     } catch (error) {
-      this.#complain(open, `threw ${String(error)} instead of rejecting`);
+      this.#report(open, `threw ${String(error)} instead of rejecting`);
       if (!open.isSettled) open.settle({ kind: 'unknown', code: 'THREW' });
     }
   }
@@ -133,7 +133,7 @@ export class Caller {
   #answered(open: Open, outcomeOf: () => Outcome): void {
     open.settlements += 1;
     if (open.settlements > 1) {
-      this.#complain(open, 'settled twice');
+      this.#report(open, 'settled twice');
       return;
     }
     const outcome = outcomeOf();
@@ -143,33 +143,33 @@ export class Caller {
       return;
     }
     const { ports, tally } = this.#parts;
-    if (ports.targets().some(({ kv }) => kv === open.asking.target.kv)) tally.add('late answers');
+    if (ports.targets().some(({ kv }) => kv === open.request.target.kv)) tally.add('late answers');
   }
 
   #receive(open: Open, read: () => Received): Outcome {
-    const { target } = open.asking;
+    const { target } = open.request;
     try {
       const { header, answer } = read();
-      for (const complaint of this.#lives.check(target, open.known, header)) this.#complain(open, complaint);
+      for (const complaint of this.#lives.check(target, open.known, header)) this.#report(open, complaint);
       return { kind: 'ok', revision: header.revision, answer };
     } catch (error) {
-      this.#complain(open, error instanceof WrongShape ? error.message : `unreadable response: ${String(error)}`);
+      this.#report(open, error instanceof WrongShape ? error.message : `unreadable response: ${String(error)}`);
       return { kind: 'unknown', code: 'WRONG_SHAPE' };
     }
   }
 
   #reject(open: Open, error: unknown): Outcome {
-    const { outcome, complaint } = rejectionOf(open.asking.call, error, open.asking.user !== undefined);
-    if (complaint !== undefined) this.#complain(open, complaint);
-    else if (outcome.kind === 'failed' && outcome.code === 'CANCELED' && !open.isTakenBack()) {
-      this.#complain(open, 'canceled, although the client did not cancel it');
+    const { outcome, complaint } = rejectionOf(open.request.call, error, open.request.user !== undefined);
+    if (complaint !== undefined) this.#report(open, complaint);
+    else if (outcome.kind === 'failed' && outcome.code === 'CANCELED' && !open.isCanceled()) {
+      this.#report(open, 'canceled, although the client did not cancel it');
     }
     return outcome;
   }
 
-  #record({ asking, startMs }: Open, outcome: Outcome): Operation {
+  #record({ request, startMs }: Open, outcome: Outcome): Operation {
     const { ports, sightings, onAnswer } = this.#parts;
-    const { client, target, call } = asking;
+    const { client, target, call } = request;
     const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: ports.clock.now() };
     ports.trace(`c${client} ${describeOutcome(outcome)}`);
     this.history.push(operation);
@@ -193,18 +193,18 @@ export class Caller {
 
   /** Checks successful reads and permission errors. Unauthorized writes are detected by the checks on the log. */
   #checkRights(open: Open, outcome: Outcome): void {
-    const { call, user } = open.asking;
+    const { call, user } = open.request;
     const asked = askedOf(call);
     if (user === undefined || asked === undefined || outcome.kind === 'unknown') return;
     const { allowed, refused } = this.#parts.ports.rights.since(isStale(call) ? 0 : open.usersKnown, user, asked);
     const isRefused = outcome.kind === 'failed' && isRightsRefusal(outcome.code);
     if (outcome.kind === 'ok' && isRead(call) && !allowed)
-      this.#complain(open, 'succeeded, although the user never had read permission');
+      this.#report(open, 'succeeded, although the user never had read permission');
     else if (isRefused && !refused)
-      this.#complain(open, `was refused (${outcome.code}), although the user had permission throughout`);
+      this.#report(open, `was refused (${outcome.code}), although the user had permission throughout`);
   }
 
-  #complain({ asking: { client, target, call } }: Open, complaint: string): void {
+  #report({ request: { client, target, call } }: Open, complaint: string): void {
     const message = `c${client} ${describeCall(call)} at m${target.id}: ${complaint}`;
     this.#parts.findings.add('client', message);
     this.#parts.ports.trace(`violation: ${message}`);

@@ -8,13 +8,13 @@ import type { Caller } from './caller.js';
 import { between, chance, pick, pickWeighted } from './draw.js';
 import { ENDLESS_MS } from './mix.js';
 import { isWorthAnotherTry } from './outcome-codes.js';
-import { plays } from './plays.js';
-import type { Board, Turn } from './turn.js';
+import { actions } from './actions.js';
+import type { Board, ActionContext } from './action-context.js';
 
 const TRIES_MAX = 4;
 const RETRY_PAUSE_MS = 300;
-const NOBODY_THERE_PAUSE_MS = 200;
-const TAKEN_BACK_AFTER_MS = 400;
+const NO_MEMBER_PAUSE_MS = 200;
+const CANCEL_AFTER_MS = 400;
 
 export interface ClientParts {
   readonly client: number;
@@ -28,7 +28,7 @@ export interface ClientParts {
 
 export class Client {
   readonly #parts: ClientParts;
-  readonly #turn: Turn;
+  readonly #context: ActionContext;
   readonly #isRoaming: boolean;
   /** The preferred member of a client that does not roam, chosen at its first call. */
   #home: bigint | undefined;
@@ -41,12 +41,12 @@ export class Client {
     const { client, board, random } = parts;
     this.#parts = parts;
     this.#isRoaming = chance(random, board.mix.roamingPercent);
-    this.#turn = {
+    this.#context = {
       ...board,
       client,
       random,
-      ask: (call, options) => this.#ask(call, options),
-      insist: (make) => this.#insist(make),
+      send: (call, options) => this.#ask(call, options),
+      sendWithRetries: (make) => this.#sendWithRetries(make),
     };
   }
 
@@ -59,7 +59,7 @@ export class Client {
     const { random, board } = this.#parts;
     await this.#pause(random.below(board.mix.thinkMs + 1));
     while (!this.#hasEnded) {
-      await plays[pickWeighted(random, board.mix.plays).name](this.#turn);
+      await actions[pickWeighted(random, board.mix.actions).name](this.#context);
       await this.#think();
     }
   }
@@ -69,23 +69,23 @@ export class Client {
     if (this.#hasEnded) return undefined;
     const target = this.#target();
     if (target === undefined) {
-      await this.#pause(NOBODY_THERE_PAUSE_MS);
+      await this.#pause(NO_MEMBER_PAUSE_MS);
       return undefined;
     }
-    const { endlessPercent, deadlinePercent, takenBackPercent } = board.mix;
-    const patienceMs = chance(random, endlessPercent) ? ENDLESS_MS : pick(random, board.mix.patienceMs);
+    const { endlessPercent, deadlinePercent, canceledPercent } = board.mix;
+    const timeoutMs = chance(random, endlessPercent) ? ENDLESS_MS : pick(random, board.mix.timeoutMs);
     board.keys.called(call);
-    const operation = await caller.ask({
+    const operation = await caller.send({
       client,
       target,
       call,
       user: this.#login(),
       isPhysical,
-      patienceMs,
+      timeoutMs,
       // The deadline is shorter than the client's timeout, so that the response has time to arrive.
-      deadlineMs: chance(random, deadlinePercent) ? random.below(patienceMs) : undefined,
-      takenBackAfterMs: chance(random, takenBackPercent) ? random.below(TAKEN_BACK_AFTER_MS) : undefined,
-      saysWhenGivingUp: chance(random, 30),
+      deadlineMs: chance(random, deadlinePercent) ? random.below(timeoutMs) : undefined,
+      cancelAfterMs: chance(random, canceledPercent) ? random.below(CANCEL_AFTER_MS) : undefined,
+      cancelsOnTimeout: chance(random, 30),
     });
     const { kind } = operation.outcome;
     // After a permission error, the client logs in again.
@@ -94,7 +94,7 @@ export class Client {
     return operation;
   }
 
-  async #insist(make: () => Call): Promise<Operation | undefined> {
+  async #sendWithRetries(make: () => Call): Promise<Operation | undefined> {
     const { random, board } = this.#parts;
     for (let tries = 1; ; tries += 1) {
       const operation = await this.#ask(make());

@@ -5,7 +5,7 @@ import { longTail } from '../plan/draws.js';
 import { WALL_START } from '../world/member-clock.js';
 import { CRON_NAMESPACE } from '../checks/cron.js';
 import { connectSdk } from './sdk-connect.js';
-import { CronLife, type CronParts } from './cron-life.js';
+import { CronProcess, type CronParts } from './cron-process.js';
 import { chance, pick } from './draw.js';
 
 const PAUSE_MS = 200;
@@ -23,7 +23,7 @@ export class CronClient {
   #running: Promise<void> | undefined;
   #quieted: (() => void) | undefined;
   #hasEnded = false;
-  #life: CronLife | undefined;
+  #instance: CronProcess | undefined;
 
   constructor(parts: CronParts, random: Random) {
     this.#parts = parts;
@@ -35,86 +35,86 @@ export class CronClient {
   }
 
   /** Triggers a run manually, as an operator would, and ignores any error. */
-  ask(schedule: string): void {
-    if (this.#life === undefined) return;
+  trigger(schedule: string): void {
+    if (this.#instance === undefined) return;
     this.#parts.tally.add('cron runs asked for');
-    this.#life.client.schedules.trigger(schedule).catch(() => undefined);
+    this.#instance.client.schedules.trigger(schedule).catch(() => undefined);
   }
 
   /** Stops starting new processes. */
   quiet(): void {
     this.#hasEnded = true;
-    this.#life?.quiet();
+    this.#instance?.quiet();
     this.#quieted?.();
   }
 
   /** Prepares the fault-free phase. The process is restarted if `isFirst`, and otherwise with a chance of 50%. */
   async renew(isFirst: boolean): Promise<void> {
     await this.#running;
-    if (this.#life !== undefined && !isFirst && chance(this.#random, 50)) return;
-    if (this.#life !== undefined) await this.#endOf(this.#life);
+    if (this.#instance !== undefined && !isFirst && chance(this.#random, 50)) return;
+    if (this.#instance !== undefined) await this.#endOf(this.#instance);
     // A clock that is behind delays its schedules, and the liveness check needs one process that is on time.
-    this.#life = await this.#begin(isFirst ? Math.abs(this.#drawAheadMs()) : this.#drawAheadMs());
-    this.#life.quiet();
-    while (isFirst && !this.#life.isKnowing) await this.#pause(PAUSE_MS);
+    this.#instance = await this.#begin(isFirst ? Math.abs(this.#drawAheadMs()) : this.#drawAheadMs());
+    this.#instance.quiet();
+    while (isFirst && !this.#instance.isKnowing) await this.#pause(PAUSE_MS);
   }
 
   async end(): Promise<void> {
-    if (this.#life !== undefined) await this.#endOf(this.#life);
-    this.#life = undefined;
+    if (this.#instance !== undefined) await this.#endOf(this.#instance);
+    this.#instance = undefined;
   }
 
   async #run(): Promise<void> {
     const { mix } = this.#parts;
     while (!this.#hasEnded) {
-      const life = await this.#begin(this.#drawAheadMs());
-      this.#life = life;
-      if (this.#hasEnded) life.quiet();
+      const instance = await this.#begin(this.#drawAheadMs());
+      this.#instance = instance;
+      if (this.#hasEnded) instance.quiet();
       const quieted = new Promise<void>((resolve) => {
         this.#quieted = resolve;
         if (this.#hasEnded) resolve();
       });
       const isDying = chance(this.#random, mix.deathPercent);
-      await Promise.race([quieted, ...(mix.lifeMs === Infinity ? [] : [this.#untilEnd(life, isDying)])]);
+      await Promise.race([quieted, ...(mix.lifeMs === Infinity ? [] : [this.#untilEnd(instance, isDying)])]);
       if (this.#hasEnded) return;
-      this.#life = undefined;
-      await this.#endOf(life, isDying);
+      this.#instance = undefined;
+      await this.#endOf(instance, isDying);
       await Promise.race([quieted, this.#pause(longTail(this.#random, 0, mix.awayMsMax))]);
       // Sometimes the next process starts exactly at a slot.
       if (chance(this.#random, 30)) await this.#untilSlot();
     }
   }
 
-  async #untilEnd(life: CronLife, isDying: boolean): Promise<void> {
+  async #untilEnd(instance: CronProcess, isDying: boolean): Promise<void> {
     const { mix } = this.#parts;
     await this.#pause(this.#random.below(2 * mix.lifeMs));
     if (!isDying || !chance(this.#random, mix.atWorkPercent)) return;
     const moment = pick(this.#random, ['slot', 'begins', 'begins', 'ends'] as const);
-    if (moment !== 'slot') return Promise.race([life.diesAtWork(moment), this.#pause(NO_WORK_MS)]);
+    if (moment !== 'slot') return Promise.race([instance.diesAtWork(moment), this.#pause(NO_WORK_MS)]);
     await this.#untilSlot();
     await this.#pause(longTail(this.#random, 0, SLOT_WORK_MS));
   }
 
   /** Ends the process, either by closing its client or as a crash. */
-  async #endOf(life: CronLife, isDying = chance(this.#random, this.#parts.mix.deathPercent)): Promise<void> {
+  async #endOf(instance: CronProcess, isDying = chance(this.#random, this.#parts.mix.deathPercent)): Promise<void> {
     const { tally } = this.#parts;
     tally.add(isDying ? 'cron processes died' : 'cron processes closed');
-    if (!isDying) await life.client.close();
-    life.end();
+    if (!isDying) await instance.client.close();
+    instance.end();
   }
 
-  async #begin(wallAheadMs: number): Promise<CronLife> {
-    const { ports, findings, told, mix } = this.#parts;
+  async #begin(wallAheadMs: number): Promise<CronProcess> {
+    const { ports, findings, recorder, mix } = this.#parts;
     const { client, process } = await connectSdk({
       ports,
       findings,
       process: { isDriftBounded: true, wallAheadMs },
       optionsOf: (name) => ({ namespace: CRON_NAMESPACE, logger: this.#loggerOf(name) }),
     });
-    told.begins(process.name, WALL_START + ports.clock.now());
-    const life = new CronLife(this.#parts, client, process, this.#random);
-    await life.open(ports.clock.now() >= mix.deployAtMs ? 1 : 0);
-    return life;
+    recorder.begins(process.name, WALL_START + ports.clock.now());
+    const instance = new CronProcess(this.#parts, client, process, this.#random);
+    await instance.open(ports.clock.now() >= mix.deployAtMs ? 1 : 0);
+    return instance;
   }
 
   #loggerOf(name: string): Logger {

@@ -8,7 +8,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { WorkloadPorts } from '../world/workload-ports.js';
 import { CronClient } from './cron-client.js';
 import { drawCronMix } from './cron-mix.js';
-import { CronTold } from './cron-told.js';
+import { CronRecorder } from './cron-recorder.js';
 import { chance, pick } from './draw.js';
 import type { Findings } from './findings.js';
 import type { Tally } from './tally.js';
@@ -36,13 +36,13 @@ export interface CronClientsParts {
 
 export class CronClients {
   readonly #parts: CronClientsParts;
-  readonly #told = new CronTold();
+  readonly #recorder = new CronRecorder();
   readonly #clients: readonly CronClient[];
   readonly #calmMs: number;
   readonly #takenUpMs: number;
   readonly #schedules: readonly string[];
   /** A separate random stream, so that manual triggers do not change the other draws of a seed. */
-  readonly #asking: Random;
+  readonly #triggerRandom: Random;
   #hasEnded = false;
 
   constructor(parts: CronClientsParts) {
@@ -53,9 +53,9 @@ export class CronClients {
     const mix = drawCronMix(random, plan.faultyMs);
     this.#calmMs = mix.calmMs;
     this.#schedules = mix.schedules.map(({ name }) => name);
-    this.#asking = streamOf(plan.seed, 'cron runs by hand');
+    this.#triggerRandom = streamOf(plan.seed, 'cron runs by hand');
     this.#takenUpMs = Math.max(TAKEN_UP_MS, CUT_OFF_ELECTIONS * plan.electionMs + 1_000);
-    const shared = { ports, findings, tally, told: this.#told, mix };
+    const shared = { ports, findings, tally, recorder: this.#recorder, mix };
     this.#clients = Array.from(
       { length: plan.cronClients },
       () => new CronClient(shared, seededRandom(random.below(0x1_0000_0000))),
@@ -64,7 +64,7 @@ export class CronClients {
 
   start(): void {
     for (const client of this.#clients) client.start();
-    if (this.#clients.length > 0 && chance(this.#asking, 60)) this.#askLater();
+    if (this.#clients.length > 0 && chance(this.#triggerRandom, 60)) this.#triggerLater();
   }
 
   quiet(): void {
@@ -72,19 +72,19 @@ export class CronClients {
   }
 
   /** Triggers manual runs at random intervals until the simulation ends. */
-  #askLater(): void {
+  #triggerLater(): void {
     this.#parts.ports.clock.setTimer(
       () => {
         if (this.#hasEnded) return;
-        pick(this.#asking, this.#clients).ask(pick(this.#asking, this.#schedules));
-        this.#askLater();
+        pick(this.#triggerRandom, this.#clients).trigger(pick(this.#triggerRandom, this.#schedules));
+        this.#triggerLater();
       },
-      longTail(this.#asking, 100, ASKED_MS_MAX),
+      longTail(this.#triggerRandom, 100, ASKED_MS_MAX),
     );
   }
 
   /** Runs the fault-free phase, in which every due slot must be claimed. */
-  async prove(): Promise<void> {
+  async checkLiveness(): Promise<void> {
     const [first, ...others] = this.#clients;
     if (first === undefined) return;
     const { clock } = this.#parts.ports;
@@ -92,7 +92,7 @@ export class CronClients {
     const from = WALL_START + clock.now();
     await new Promise<void>((resolve) => clock.setTimer(resolve, this.#calmMs));
     this.#hasEnded = true;
-    this.#told.calm = { from, until: WALL_START + clock.now(), takenUpMs: this.#takenUpMs };
+    this.#recorder.calm = { from, until: WALL_START + clock.now(), takenUpMs: this.#takenUpMs };
     await Promise.all(this.#clients.map((client) => client.end()));
   }
 
@@ -129,7 +129,7 @@ export class CronClients {
     const isAlone = plan.sessionClients + plan.sdkGrantClients === 0;
     const counts = isAlone ? { ...sessionRecords.counts, ...sdk.counts, ...held.counts } : {};
     for (const [name, count] of Object.entries(counts)) tally.add(name, count);
-    this.#told.judge(plan, ports, findings);
+    this.#recorder.judge(plan, ports, findings);
   }
 
   #revisions(until: number): readonly number[] {

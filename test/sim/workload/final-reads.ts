@@ -6,14 +6,14 @@ import type { FinalHistory } from '../../checkers/final-history.js';
 import type { KeyValue } from '../../checkers/operation.js';
 import type { Target } from '../world/workload-ports.js';
 import { ALL_KEYS } from './keys.js';
-import { persist, type PersistParts } from './persist.js';
+import { retryUntilServed, type RetryParts } from './retry.js';
 import type { RevisionGaps } from './revision-gaps.js';
 
 const POINTS = 8;
 /** The reads repeat if the revision changes, because a request sent before the end can still commit afterward. */
 const ROUNDS_MAX = 5;
 
-export interface FinalParts extends PersistParts {
+export interface FinalParts extends RetryParts {
   readonly gaps: RevisionGaps;
   /** The revision of the empty store. */
   readonly firstRevision: number;
@@ -58,7 +58,7 @@ class FinalReader {
   /** Reads all keys at a revision. Returns undefined if it is compacted or the member does not respond. */
   async at(at: number): Promise<{ revision: number; kvs: readonly KeyValue[] } | undefined> {
     const call = { kind: 'range', ...ALL_KEYS, revision: at, limit: 0, read: 'linearizable' } as const;
-    const outcome = (await persist(this.#target, this.#parts, () => call))?.outcome;
+    const outcome = (await retryUntilServed(this.#target, this.#parts, () => call))?.outcome;
     if (outcome?.kind !== 'ok' || outcome.answer.kind !== 'range') return undefined;
     const { kvs } = outcome.answer;
     for (const kv of kvs) this.#past.set(nameOf(kv), kv);
@@ -68,7 +68,7 @@ class FinalReader {
   async #closeGaps(): Promise<void> {
     const { gaps, isOver } = this.#parts;
     for (let next = gaps.next(); next !== undefined && !isOver(); next = gaps.next()) {
-      for (const look of next.looks) await this.at(look);
+      for (const readRevision of next.readAt) await this.at(readRevision);
       gaps.close(next.gap);
     }
   }

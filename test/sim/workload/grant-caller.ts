@@ -15,11 +15,11 @@ import type { Findings } from './findings.js';
 import { isGrantDoubt, isGrantRefusal } from './outcome-codes.js';
 import type { Tally } from './tally.js';
 
-export interface GrantAsking {
+export interface GrantCallRequest {
   readonly client: number;
   readonly target: Target;
   readonly call: GrantCall;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
 }
 
 export interface GrantCallerParts {
@@ -28,7 +28,7 @@ export interface GrantCallerParts {
   readonly tally: Tally;
 }
 
-const NAMES_TOLD = 100;
+const DESCRIBE_LIMIT = 100;
 
 export class GrantCaller {
   /** The operations in order of completion. */
@@ -46,16 +46,16 @@ export class GrantCaller {
   }
 
   /** Sends a call and resolves with the recorded operation, at the latest when the call times out. */
-  ask(asking: GrantAsking): Promise<GrantOperation> {
-    const asked = this.#ask(asking);
+  send(request: GrantCallRequest): Promise<GrantOperation> {
+    const asked = this.#ask(request);
     this.#open.add(asked);
     void asked.then(() => this.#open.delete(asked));
     return asked;
   }
 
-  #ask(asking: GrantAsking): Promise<GrantOperation> {
+  #ask(request: GrantCallRequest): Promise<GrantOperation> {
     const { ports } = this.#parts;
-    const { client, target, call, patienceMs } = asking;
+    const { client, target, call, timeoutMs } = request;
     const startMs = ports.clock.now();
     ports.trace(`c${client} ${describeGrantCall(call)} at m${target.id}`);
     return new Promise((resolve) => {
@@ -64,38 +64,38 @@ export class GrantCaller {
       const settle = (outcome: GrantOutcome): void => {
         if (isOver) return;
         isOver = true;
-        patience.cancel();
-        resolve(this.#record(asking, startMs, outcome));
+        timer.cancel();
+        resolve(this.#record(request, startMs, outcome));
       };
-      const patience = ports.clock.setTimer(() => {
+      const timer = ports.clock.setTimer(() => {
         settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' });
         gone.abort();
-      }, patienceMs);
-      send(target, call, { deadline: startMs + patienceMs }, gone.signal).then(
+      }, timeoutMs);
+      send(target, call, { deadline: startMs + timeoutMs }, gone.signal).then(
         (answer) => settle({ kind: 'ok', answer }),
         (error: unknown) => {
-          if (!isOver) settle(this.#rejected(asking, error));
+          if (!isOver) settle(this.#rejected(request, error));
         },
       );
     });
   }
 
-  #rejected(asking: GrantAsking, error: unknown): GrantOutcome {
+  #rejected(request: GrantCallRequest, error: unknown): GrantOutcome {
     if (error instanceof QuorateError) {
-      if (isGrantRefusal(asking.call, error.code)) return { kind: 'failed', code: error.code };
-      if (isGrantDoubt(asking.call, error.code)) return { kind: 'unknown', code: error.code };
+      if (isGrantRefusal(request.call, error.code)) return { kind: 'failed', code: error.code };
+      if (isGrantDoubt(request.call, error.code)) return { kind: 'unknown', code: error.code };
     }
-    const message = `c${asking.client} ${describeGrantCall(asking.call)} at m${asking.target.id}: rejected with ${String(error)}`;
+    const message = `c${request.client} ${describeGrantCall(request.call)} at m${request.target.id}: rejected with ${String(error)}`;
     this.#parts.findings.add('client', message);
     return { kind: 'unknown', code: error instanceof QuorateError ? error.code : 'NO_QUORATE_ERROR' };
   }
 
-  #record({ client, target, call }: GrantAsking, startMs: number, outcome: GrantOutcome): GrantOperation {
+  #record({ client, target, call }: GrantCallRequest, startMs: number, outcome: GrantOutcome): GrantOperation {
     const { ports, tally } = this.#parts;
     const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: ports.clock.now() };
     ports.trace(`c${client} ${describeGrantCall(call)}: ${describeGrantOutcome(outcome)}`);
     this.history.push(operation);
-    const name = call.kind === 'acquire' && call.mayWait && call.waitsThere ? 'attain' : call.kind;
+    const name = call.kind === 'acquire' && call.mayWait && call.isBlocking ? 'attain' : call.kind;
     tally.add(`grant ${name} ${outcome.kind}`);
     if (outcome.kind !== 'ok') tally.add(`code ${outcome.code}`);
     return operation;
@@ -110,16 +110,16 @@ async function send(
 ): Promise<GrantAnswer> {
   switch (call.kind) {
     case 'acquire': {
-      const { wish, mayWait, waitsThere } = call;
-      const command = { kind: 'grantAcquire', ...wish, mayWait } as const;
-      const acquired = waitsThere ? grants.attain(command, { ...options, signal }) : grants.acquire(command, options);
+      const { request, mayWait, isBlocking } = call;
+      const command = { kind: 'grantAcquire', ...request, mayWait } as const;
+      const acquired = isBlocking ? grants.attain(command, { ...options, signal }) : grants.acquire(command, options);
       const { place, token, slots, change } = await acquired;
       return { kind: 'acquire', place, token, slots, change };
     }
     case 'granted': {
       const { attempt, name, change } = call;
-      const told = await grants.granted({ attempt, name, change, until: 'granted' }, { ...options, signal });
-      return { kind: 'granted', token: told.token, slots: told.slots, change: told.change };
+      const response = await grants.granted({ attempt, name, change, until: 'granted' }, { ...options, signal });
+      return { kind: 'granted', token: response.token, slots: response.slots, change: response.change };
     }
     case 'release': {
       const { released } = await grants.release({ kind: 'grantRelease', attempt: call.attempt, to: call.to }, options);
@@ -135,7 +135,7 @@ async function send(
       );
       return { kind: 'proclaim' };
     case 'describe': {
-      const { queues } = await grants.describe(undefined, NAMES_TOLD, options);
+      const { queues } = await grants.describe(undefined, DESCRIBE_LIMIT, options);
       return { kind: 'describe', queues };
     }
     case 'next':

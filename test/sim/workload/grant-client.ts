@@ -10,16 +10,16 @@ import { between, chance, pick, pickWeighted } from './draw.js';
 import type { GrantBoard } from './grant-board.js';
 import type { GrantCaller } from './grant-caller.js';
 import type { GrantMix } from './grant-mix.js';
-import { grantPlays } from './grant-plays.js';
-import type { GrantTurn, Want } from './grant-turn.js';
+import { grantActions } from './grant-actions.js';
+import type { GrantContext, Want } from './grant-context.js';
 import type { HeldLease, HeldLeases } from './held-leases.js';
-import type { LeaseTurn } from './lease-turn.js';
+import type { LeaseContext } from './lease-context.js';
 import { grantLease } from './lease-upkeep.js';
 import type { Values } from './values.js';
 
-const NOBODY_THERE_PAUSE_MS = 200;
+const NO_MEMBER_PAUSE_MS = 200;
 const TRIES_MAX = 6;
-const OBSERVER_PATIENCE_MS = 5000;
+const OBSERVER_TIMEOUT_MS = 5000;
 
 export interface GrantClientParts {
   readonly client: number;
@@ -30,11 +30,11 @@ export interface GrantClientParts {
   readonly mix: GrantMix;
   readonly values: Values;
   /** The lease client that grants and renews this client's own leases. */
-  readonly turn: LeaseTurn;
+  readonly context: LeaseContext;
   readonly leases: HeldLeases;
 }
 
-export class GrantClient implements GrantTurn {
+export class GrantClient implements GrantContext {
   readonly client: number;
   readonly random: Random;
   readonly mix: GrantMix;
@@ -67,7 +67,7 @@ export class GrantClient implements GrantTurn {
     const { random, mix } = this;
     while (!this.#hasEnded) {
       await this.pause(random.below(2 * mix.thinkMs));
-      await grantPlays[pickWeighted(random, mix.plays).name](this);
+      await grantActions[pickWeighted(random, mix.actions).name](this);
     }
   }
 
@@ -75,16 +75,17 @@ export class GrantClient implements GrantTurn {
   async observe(name: string): Promise<void> {
     let change = 0;
     while (!this.#hasEnded) {
-      const told = await this.ask({ kind: 'next', name, change });
-      if (told?.outcome.kind === 'ok' && told.outcome.answer.kind === 'next') change = told.outcome.answer.queue.change;
+      const response = await this.send({ kind: 'next', name, change });
+      if (response?.outcome.kind === 'ok' && response.outcome.answer.kind === 'next')
+        change = response.outcome.answer.queue.change;
       await this.pause(this.random.below(200));
     }
   }
 
-  async wish(want: Want): Promise<AcquireRequest | undefined> {
-    const { turn, leases } = this.#parts;
+  async buildRequest(want: Want): Promise<AcquireRequest | undefined> {
+    const { context, leases } = this.#parts;
     const { random, mix, client } = this;
-    if (this.#lease === undefined || !leases.has(this.#lease)) this.#lease = await grantLease(turn, '0');
+    if (this.#lease === undefined || !leases.has(this.#lease)) this.#lease = await grantLease(context, '0');
     if (this.#lease === undefined) return undefined;
     this.#attempts += 1;
     return {
@@ -101,10 +102,10 @@ export class GrantClient implements GrantTurn {
     };
   }
 
-  async insist(call: GrantCall): Promise<GrantAnswer | undefined> {
+  async sendWithRetries(call: GrantCall): Promise<GrantAnswer | undefined> {
     for (let tries = 0; tries < TRIES_MAX && !this.#hasEnded; tries += 1) {
       const isTwice = chance(this.random, this.mix.twicePercent);
-      const [first, second] = await Promise.all([this.ask(call), isTwice ? this.ask(call) : undefined]);
+      const [first, second] = await Promise.all([this.send(call), isTwice ? this.send(call) : undefined]);
       for (const operation of [first, second]) {
         if (operation?.outcome.kind === 'ok') return operation.outcome.answer;
         if (operation?.outcome.kind === 'failed' && IS_FINAL.has(operation.outcome.code)) return undefined;
@@ -114,15 +115,15 @@ export class GrantClient implements GrantTurn {
     return undefined;
   }
 
-  async ask(call: GrantCall): Promise<GrantOperation | undefined> {
+  async send(call: GrantCall): Promise<GrantOperation | undefined> {
     const target = await this.#target();
     if (target === undefined) return undefined;
     const { client, random, mix } = this;
-    return this.#parts.caller.ask({
+    return this.#parts.caller.send({
       client,
       target,
       call,
-      patienceMs: call.kind === 'next' ? OBSERVER_PATIENCE_MS : pick(random, mix.patienceMs),
+      timeoutMs: call.kind === 'next' ? OBSERVER_TIMEOUT_MS : pick(random, mix.timeoutMs),
     });
   }
 
@@ -139,7 +140,7 @@ export class GrantClient implements GrantTurn {
     if (this.#hasEnded) return undefined;
     const targets = this.#parts.ports.targets();
     if (targets.length > 0) return pick(this.random, targets);
-    await this.pause(NOBODY_THERE_PAUSE_MS);
+    await this.pause(NO_MEMBER_PAUSE_MS);
     return undefined;
   }
 }

@@ -13,13 +13,13 @@ import { GrantBoard } from './grant-board.js';
 import { GrantCaller } from './grant-caller.js';
 import { GrantClient } from './grant-client.js';
 import { drawGrantMix } from './grant-mix.js';
-import { lockNames } from './grant-plays.js';
+import { lockNames } from './grant-actions.js';
 import { HeldLeases } from './held-leases.js';
 import type { LeaseCaller } from './lease-caller.js';
 import { LeaseClient } from './lease-client.js';
 import { drawLeaseMix } from './lease-mix.js';
 import type { Tally } from './tally.js';
-import type { Board } from './turn.js';
+import type { Board } from './action-context.js';
 
 export interface GrantClientsParts {
   readonly plan: Plan;
@@ -56,7 +56,7 @@ export class GrantClients {
       const own = seededRandom(random.below(0x1_0000_0000));
       const held = new HeldLeases();
       const leaseMix = drawLeaseMix(own);
-      const turn = new LeaseClient({
+      const context = new LeaseClient({
         client,
         ports,
         caller,
@@ -68,7 +68,7 @@ export class GrantClients {
         broke,
       });
       const shared = { ports, caller: this.#caller, board: grantBoard, mix, values: board.values };
-      return { client: new GrantClient({ ...shared, client, random: own, turn, leases: held }), leases: turn };
+      return { client: new GrantClient({ ...shared, client, random: own, context, leases: held }), leases: context };
     });
     for (const { client, leases } of this.#clients) {
       leases.begin(client.run());
@@ -119,11 +119,11 @@ function asWrite(
   { revision, puts }: GuardedWrite,
   nowMs: number,
 ): Operation {
-  const isTold = outcome.kind === 'ok';
+  const isAcknowledged = outcome.kind === 'ok';
   const results = puts.map(() => ({ kind: 'put' }) as const);
   return {
     // An unacknowledged write may overlap the client's later calls, so it gets its own client ID.
-    client: isTold ? client : FOUND_CLIENT + revision,
+    client: isAcknowledged ? client : FOUND_CLIENT + revision,
     member,
     call: {
       kind: 'txn',
@@ -133,6 +133,6 @@ function asWrite(
     },
     outcome: { kind: 'ok', revision, answer: { kind: 'txn', succeeded: true, results } },
     startMs,
-    endMs: isTold ? endMs : nowMs,
+    endMs: isAcknowledged ? endMs : nowMs,
   };
 }

@@ -2,13 +2,13 @@
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
-export const GRANT_PLAY_NAMES = ['lock', 'tryLock', 'share', 'permits', 'several', 'force', 'describe'] as const;
+export const GRANT_ACTION_NAMES = ['lock', 'tryLock', 'share', 'permits', 'several', 'force', 'describe'] as const;
 
-export type GrantPlayName = (typeof GRANT_PLAY_NAMES)[number];
+export type GrantActionName = (typeof GRANT_ACTION_NAMES)[number];
 
 export interface GrantMix {
   /** The actions that are enabled in this run, with their weights. */
-  readonly plays: readonly (Weighted & { readonly name: GrantPlayName })[];
+  readonly actions: readonly (Weighted & { readonly name: GrantActionName })[];
   /** The number of mutexes. There is always one read-write lock and one semaphore. */
   readonly locks: number;
   readonly permits: number;
@@ -18,13 +18,13 @@ export interface GrantMix {
   readonly thinkMs: number;
   /** The mean time for which a grant is held, in ms. */
   readonly holdMs: number;
-  readonly patienceMs: readonly number[];
+  readonly timeoutMs: readonly number[];
   /** The chance in percent that a waiter gives up before each wait call. */
   readonly abandonPercent: number;
   /** The percentage of holders that never release, so that the grant ends with its lease. */
   readonly forgetPercent: number;
   /** The percentage of acquire calls that block on the member until they are granted. */
-  readonly waitTherePercent: number;
+  readonly blockingPercent: number;
   /** The percentage of requests that are sent twice concurrently. */
   readonly twicePercent: number;
   readonly ownerPercent: number;
@@ -33,7 +33,7 @@ export interface GrantMix {
 
 export function drawGrantMix(random: Random): GrantMix {
   return {
-    plays: GRANT_PLAY_NAMES.filter((name) => name === 'lock' || chance(random, 70)).map((name) => ({
+    actions: GRANT_ACTION_NAMES.filter((name) => name === 'lock' || chance(random, 70)).map((name) => ({
       name,
       weight: WEIGHTS[name] * between(random, 1, 4),
     })),
@@ -43,17 +43,17 @@ export function drawGrantMix(random: Random): GrantMix {
     lockDelaysMs: pick(random, [[0], [0, 0, 400], [0, 3000]]),
     thinkMs: pick(random, [100, 400, 1000]),
     holdMs: pick(random, [20, 300, 2000]),
-    patienceMs: pickSome(random, [300, 1000, 5000], between(random, 1, 3)),
+    timeoutMs: pickSome(random, [300, 1000, 5000], between(random, 1, 3)),
     abandonPercent: pick(random, [5, 30]),
     forgetPercent: pick(random, [5, 30]),
-    waitTherePercent: pick(random, [0, 50, 100]),
+    blockingPercent: pick(random, [0, 50, 100]),
     twicePercent: pick(random, [0, 10, 40]),
     ownerPercent: pick(random, [0, 40]),
     observePercent: pick(random, [0, 50, 100]),
   };
 }
 
-const WEIGHTS: Readonly<Record<GrantPlayName, number>> = {
+const WEIGHTS: Readonly<Record<GrantActionName, number>> = {
   lock: 6,
   tryLock: 2,
   share: 4,

@@ -43,7 +43,7 @@ export class HeldLeases {
     return ids.length === 0 ? '99' : pick(random, ids);
   }
 
-  hung(key: string): void {
+  attached(key: string): void {
     this.#keys = [...this.#keys, key].slice(-KEYS_REMEMBERED);
   }
 

@@ -7,19 +7,19 @@ import { runPlan } from '../runner/run-seed.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Member } from '../../../server/member/member.js';
 import type { Finding, MakeWorkload, Target } from '../world/workload-ports.js';
-import { lyingWatches, type WatchLie } from './lying-watches.js';
+import { faultyWatches, type WatchFault } from './faulty-watches.js';
 import { makeWorkload } from './workload.js';
 
 /** Wraps a member's key-value API, so that clients call the wrapper instead. */
-export type Door = (kv: Member, id: bigint) => Member;
+export type MemberWrapper = (kv: Member, id: bigint) => Member;
 
 export interface JudgedRun {
   readonly seed: number;
   readonly faults?: Plan['faults'];
   /** The duration of the fault phase. Default: 5 s. */
   readonly faultyMs?: number;
-  readonly door?: Door;
-  readonly watchLie?: WatchLie;
+  readonly wrap?: MemberWrapper;
+  readonly watchFault?: WatchFault;
   readonly leaseClients?: number;
   readonly sessionClients?: number;
   readonly sdkGrantClients?: number;
@@ -35,17 +35,17 @@ export async function judgedRun({
   seed,
   faults = {},
   faultyMs = 5000,
-  door,
-  watchLie,
+  wrap,
+  watchFault,
   leaseClients = 0,
   sessionClients = 0,
   sdkGrantClients = 0,
   cronClients = 0,
 }: JudgedRun): Promise<Judgement> {
   let findings: readonly Finding[] | undefined;
-  const isHonest = door === undefined && watchLie === undefined;
-  const through = isHonest ? (target: Target): Target => target : doorKeeper(door, watchLie);
-  const makeBehindDoors: MakeWorkload = (plan, ports) => {
+  const isValid = wrap === undefined && watchFault === undefined;
+  const through = isValid ? (target: Target): Target => target : cachedWrappers(wrap, watchFault);
+  const makeWrapped: MakeWorkload = (plan, ports) => {
     const workload = makeWorkload(plan, { ...ports, targets: () => ports.targets().map(through) });
     return {
       start: () => workload.start(),
@@ -62,7 +62,7 @@ export async function judgedRun({
   };
   const { violation, counts } = await runPlan(
     { ...planOf(seed, faults, faultyMs), leaseClients, sessionClients, sdkGrantClients, cronClients },
-    { makeWorkload: makeBehindDoors },
+    { makeWorkload: makeWrapped },
   );
   if (findings === undefined) throw new Error(`never judged: ${violation?.checker}: ${violation?.message}`);
   return { findings, counts };
@@ -81,12 +81,15 @@ export async function cleanRuns(seeds: number, options: Omit<JudgedRun, 'seed'>)
 }
 
 /** Creates one wrapper per member incarnation, because clients recognize an incarnation by object identity. */
-function doorKeeper(door: Door = (kv) => kv, lie: WatchLie = () => (told) => [told]): (target: Target) => Target {
-  const doors = new Map<Member, Target>();
+function cachedWrappers(
+  wrap: MemberWrapper = (kv) => kv,
+  lie: WatchFault = () => (response) => [response],
+): (target: Target) => Target {
+  const wrappers = new Map<Member, Target>();
   return (target) => {
     const { id, kv, watches } = target;
-    const known = doors.get(kv) ?? { ...target, kv: door(kv, id), watches: lyingWatches(watches, lie) };
-    doors.set(kv, known);
+    const known = wrappers.get(kv) ?? { ...target, kv: wrap(kv, id), watches: faultyWatches(watches, lie) };
+    wrappers.set(kv, known);
     return known;
   };
 }

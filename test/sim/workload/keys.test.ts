@@ -36,9 +36,9 @@ describe('registers', () => {
   it('are shared by no more clients than a checker can try the orders of, and every client has one', () => {
     const keys = keysFor(8, 1_000_000);
     const clientsOf = new Map<string, Set<number>>();
-    for (let turn = 0; turn < 4000; turn += 1) {
-      const key = keys.register(turn % 8, random);
-      clientsOf.set(key, (clientsOf.get(key) ?? new Set()).add(turn % 8));
+    for (let context = 0; context < 4000; context += 1) {
+      const key = keys.register(context % 8, random);
+      clientsOf.set(key, (clientsOf.get(key) ?? new Set()).add(context % 8));
     }
     const all = [...clientsOf.values()];
     expect(Math.max(...all.map(({ size }) => size))).toBe(REGISTER_CLIENTS_MAX);

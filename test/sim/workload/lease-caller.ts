@@ -14,15 +14,15 @@ import {
 } from '../../checkers/lease-operation.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
-import { MemberLives } from './member-lives.js';
+import { HeaderChecker } from './header-checker.js';
 import { isLeaseRefusal } from './outcome-codes.js';
 import type { Tally } from './tally.js';
 
-export interface LeaseAsking {
+export interface LeaseCallRequest {
   readonly client: number;
   readonly target: Target;
   readonly call: LeaseCall;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** The timeout that is sent to the member, in ms after the invocation. */
   readonly deadlineMs: number | undefined;
 }
@@ -42,7 +42,7 @@ export class LeaseCaller {
   /** The operations in order of completion. */
   readonly history: LeaseOperation[] = [];
   readonly #parts: LeaseCallerParts;
-  readonly #lives = new MemberLives();
+  readonly #lives = new HeaderChecker();
   readonly #open = new Set<Promise<LeaseOperation>>();
 
   constructor(parts: LeaseCallerParts) {
@@ -55,16 +55,16 @@ export class LeaseCaller {
   }
 
   /** Sends a call and resolves with the recorded operation, at the latest when the call times out. */
-  ask(asking: LeaseAsking): Promise<LeaseOperation> {
-    const asked = this.#ask(asking);
+  send(request: LeaseCallRequest): Promise<LeaseOperation> {
+    const asked = this.#ask(request);
     this.#open.add(asked);
     void asked.then(() => this.#open.delete(asked));
     return asked;
   }
 
-  #ask(asking: LeaseAsking): Promise<LeaseOperation> {
+  #ask(request: LeaseCallRequest): Promise<LeaseOperation> {
     const { ports } = this.#parts;
-    const { client, target, call, patienceMs, deadlineMs } = asking;
+    const { client, target, call, timeoutMs, deadlineMs } = request;
     const known = this.#lives.known(target);
     const startMs = ports.clock.now();
     ports.trace(`c${client} ${describeLeaseCall(call)} at m${target.id}`);
@@ -73,31 +73,31 @@ export class LeaseCaller {
       const settle = (outcome: LeaseOutcome): void => {
         if (isOver) return;
         isOver = true;
-        patience.cancel();
-        resolve(this.#record(asking, startMs, outcome));
+        timer.cancel();
+        resolve(this.#record(request, startMs, outcome));
       };
-      const patience = ports.clock.setTimer(() => settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' }), patienceMs);
+      const timer = ports.clock.setTimer(() => settle({ kind: 'unknown', code: 'TIMED_OUT_HERE' }), timeoutMs);
       send(target, call, deadlineMs === undefined ? {} : { deadline: startMs + deadlineMs }).then(
         ({ header, answer }) => {
-          for (const complaint of this.#lives.check(target, known, header)) this.#complain(asking, complaint);
+          for (const complaint of this.#lives.check(target, known, header)) this.#report(request, complaint);
           settle({ kind: 'ok', revision: header.revision, answer });
         },
-        (error: unknown) => settle(this.#rejected(asking, error)),
+        (error: unknown) => settle(this.#rejected(request, error)),
       );
     });
   }
 
-  #rejected(asking: LeaseAsking, error: unknown): LeaseOutcome {
+  #rejected(request: LeaseCallRequest, error: unknown): LeaseOutcome {
     if (error instanceof QuorateError) {
-      if (isLeaseRefusal(asking.call, error.code)) return { kind: 'failed', code: error.code };
-      const isWrite = asking.call.kind === 'grant' || asking.call.kind === 'revoke';
+      if (isLeaseRefusal(request.call, error.code)) return { kind: 'failed', code: error.code };
+      const isWrite = request.call.kind === 'grant' || request.call.kind === 'revoke';
       if (isWrite && error.code === 'OUTCOME_UNKNOWN') return { kind: 'unknown', code: error.code };
     }
-    this.#complain(asking, `rejected with ${String(error)}`);
+    this.#report(request, `rejected with ${String(error)}`);
     return { kind: 'unknown', code: error instanceof QuorateError ? error.code : 'NO_QUORATE_ERROR' };
   }
 
-  #record({ client, target, call }: LeaseAsking, startMs: number, outcome: LeaseOutcome): LeaseOperation {
+  #record({ client, target, call }: LeaseCallRequest, startMs: number, outcome: LeaseOutcome): LeaseOperation {
     const { ports, tally } = this.#parts;
     const operation = { client, member: `m${target.id}`, call, outcome, startMs, endMs: ports.clock.now() };
     ports.trace(`c${client} ${describeLeaseCall(call)}: ${describeLeaseOutcome(outcome)}`);
@@ -107,7 +107,7 @@ export class LeaseCaller {
     return operation;
   }
 
-  #complain({ client, target, call }: LeaseAsking, complaint: string): void {
+  #report({ client, target, call }: LeaseCallRequest, complaint: string): void {
     const message = `c${client} ${describeLeaseCall(call)} at m${target.id}: ${complaint}`;
     this.#parts.findings.add('client', message);
     this.#parts.ports.trace(`violation: ${message}`);

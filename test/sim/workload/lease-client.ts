@@ -11,11 +11,11 @@ import { between, chance, pick, pickWeighted } from './draw.js';
 import type { HeldLeases } from './held-leases.js';
 import type { LeaseCaller } from './lease-caller.js';
 import type { LeaseMix } from './lease-mix.js';
-import { leasePlays } from './lease-plays.js';
-import type { LeaseBoard, LeaseTurn } from './lease-turn.js';
-import type { Board } from './turn.js';
+import { leaseActions } from './lease-actions.js';
+import type { LeaseBoard, LeaseContext } from './lease-context.js';
+import type { Board } from './action-context.js';
 
-const NOBODY_THERE_PAUSE_MS = 200;
+const NO_MEMBER_PAUSE_MS = 200;
 
 export interface LeaseClientParts extends LeaseBoard {
   readonly client: number;
@@ -27,7 +27,7 @@ export interface LeaseClientParts extends LeaseBoard {
   readonly broke: (error: unknown) => void;
 }
 
-export class LeaseClient implements LeaseTurn {
+export class LeaseClient implements LeaseContext {
   readonly client: number;
   readonly random: Random;
   readonly board: Board;
@@ -58,7 +58,7 @@ export class LeaseClient implements LeaseTurn {
     const { random, mix } = this;
     while (!this.#hasEnded) {
       await this.pause(random.below(2 * mix.thinkMs));
-      await leasePlays[pickWeighted(random, mix.plays).name](this);
+      await leaseActions[pickWeighted(random, mix.actions).name](this);
     }
   }
 
@@ -66,21 +66,21 @@ export class LeaseClient implements LeaseTurn {
     return this.#parts.ports.clock.now();
   }
 
-  async ask(call: Call): Promise<Operation | undefined> {
+  async send(call: Call): Promise<Operation | undefined> {
     const target = await this.#target();
     if (target === undefined) return undefined;
     const { client, board, random, mix } = this;
     board.keys.called(call);
-    return this.#parts.caller.ask({ client, target, call, patienceMs: pick(random, mix.patienceMs) });
+    return this.#parts.caller.send({ client, target, call, timeoutMs: pick(random, mix.timeoutMs) });
   }
 
-  async askLease(call: LeaseCall): Promise<LeaseOperation | undefined> {
+  async sendLease(call: LeaseCall): Promise<LeaseOperation | undefined> {
     const target = await this.#target();
     if (target === undefined) return undefined;
     const { client, random, mix } = this;
-    const patienceMs = pick(random, mix.patienceMs);
-    const deadlineMs = chance(random, mix.deadlinePercent) ? between(random, 1, patienceMs) : undefined;
-    return this.#parts.leaseCaller.ask({ client, target, call, patienceMs, deadlineMs });
+    const timeoutMs = pick(random, mix.timeoutMs);
+    const deadlineMs = chance(random, mix.deadlinePercent) ? between(random, 1, timeoutMs) : undefined;
+    return this.#parts.leaseCaller.send({ client, target, call, timeoutMs, deadlineMs });
   }
 
   begin(task: Promise<void>): void {
@@ -96,7 +96,7 @@ export class LeaseClient implements LeaseTurn {
     if (this.#hasEnded) return undefined;
     const targets = this.#parts.ports.targets();
     if (targets.length > 0) return pick(this.random, targets);
-    await this.pause(NOBODY_THERE_PAUSE_MS);
+    await this.pause(NO_MEMBER_PAUSE_MS);
     return undefined;
   }
 }

@@ -12,7 +12,7 @@ import { LeaseCaller } from './lease-caller.js';
 import { LeaseClient } from './lease-client.js';
 import { drawLeaseMix } from './lease-mix.js';
 import type { Tally } from './tally.js';
-import type { Board } from './turn.js';
+import type { Board } from './action-context.js';
 
 /** The rate of the slowest simulated clock, relative to real time. */
 const RATE_MIN = 0.9;

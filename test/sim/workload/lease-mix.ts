@@ -2,9 +2,9 @@
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
-export const LEASE_PLAY_NAMES = ['grant', 'attach', 'move', 'renew', 'timeToLive', 'leases', 'revoke'] as const;
+export const LEASE_ACTION_NAMES = ['grant', 'attach', 'move', 'renew', 'timeToLive', 'leases', 'revoke'] as const;
 
-export type LeasePlayName = (typeof LEASE_PLAY_NAMES)[number];
+export type LeaseActionName = (typeof LEASE_ACTION_NAMES)[number];
 
 export const UPKEEPS = ['none', 'steady', 'edge', 'irregular', 'anew'] as const;
 
@@ -16,7 +16,7 @@ export type Upkeep = (typeof UPKEEPS)[number];
 
 export interface LeaseMix {
   /** The actions that are enabled in this run, with their weights. */
-  readonly plays: readonly (Weighted & { readonly name: LeasePlayName })[];
+  readonly actions: readonly (Weighted & { readonly name: LeaseActionName })[];
   readonly upkeeps: readonly Upkeep[];
   /** The TTLs to request, in seconds. The server raises those below its minimum. */
   readonly ttls: readonly number[];
@@ -27,7 +27,7 @@ export interface LeaseMix {
   readonly chosenPercent: number;
   /** The mean pause between two actions of a client, in ms. */
   readonly thinkMs: number;
-  readonly patienceMs: readonly number[];
+  readonly timeoutMs: readonly number[];
   readonly deadlinePercent: number;
   /** The maximum number of keys that one action attaches. */
   readonly keysMax: number;
@@ -36,26 +36,26 @@ export interface LeaseMix {
 export function drawLeaseMix(random: Random): LeaseMix {
   const hasLong = chance(random, 30);
   return {
-    plays: drawPlays(random),
+    actions: drawActions(random),
     upkeeps: pickSome(random, UPKEEPS, between(random, 2, UPKEEPS.length)),
     ttls: [1, between(random, 2, 4), between(random, 3, 8), ...(hasLong ? [between(random, 15, 60)] : [])],
     leasesMax: pick(random, [3, 8, 20]),
     chosenIds: pick(random, [2, 6, 1000]),
     chosenPercent: pick(random, [20, 60, 100]),
     thinkMs: pick(random, [200, 600, 1500]),
-    patienceMs: pickSome(random, [200, 1000, 5000], between(random, 1, 3)),
+    timeoutMs: pickSome(random, [200, 1000, 5000], between(random, 1, 3)),
     deadlinePercent: pick(random, [0, 30, 90]),
     keysMax: pick(random, [1, 3, 6]),
   };
 }
 
 /** Draws the enabled actions. `grant` and `attach` are always included, because the others depend on them. */
-function drawPlays(random: Random): LeaseMix['plays'] {
-  const drawn = LEASE_PLAY_NAMES.filter((name) => name === 'grant' || name === 'attach' || chance(random, 75));
+function drawActions(random: Random): LeaseMix['actions'] {
+  const drawn = LEASE_ACTION_NAMES.filter((name) => name === 'grant' || name === 'attach' || chance(random, 75));
   return drawn.map((name) => ({ name, weight: WEIGHTS[name] * between(random, 1, 4) }));
 }
 
-const WEIGHTS: Readonly<Record<LeasePlayName, number>> = {
+const WEIGHTS: Readonly<Record<LeaseActionName, number>> = {
   grant: 5,
   attach: 6,
   move: 3,

@@ -3,7 +3,7 @@ import type { LeaseOperation } from '../../checkers/lease-operation.js';
 import { between, chance, pick } from './draw.js';
 import type { HeldLease } from './held-leases.js';
 import type { Upkeep } from './lease-mix.js';
-import type { LeaseTurn } from './lease-turn.js';
+import type { LeaseContext } from './lease-context.js';
 
 const RETRY_PAUSE_MS = 100;
 /** For each pattern, the range of the renewal interval as a percentage of the TTL. */
@@ -17,57 +17,57 @@ const ROUNDS_MAX = 12;
 const FOR_EVER_PERCENT = 30;
 
 /** Grants a lease and starts its renewal task. Returns undefined if the grant did not succeed. */
-export async function grantLease(turn: LeaseTurn, id: string): Promise<HeldLease | undefined> {
-  const { leases, mix, random } = turn;
-  const sentMs = turn.now();
-  const granted = await turn.askLease({ kind: 'grant', id, ttl: pick(random, mix.ttls) });
+export async function grantLease(context: LeaseContext, id: string): Promise<HeldLease | undefined> {
+  const { leases, mix, random } = context;
+  const sentMs = context.now();
+  const granted = await context.sendLease({ kind: 'grant', id, ttl: pick(random, mix.ttls) });
   if (granted?.outcome.kind !== 'ok' || granted.outcome.answer.kind !== 'grant') return undefined;
   const { answer } = granted.outcome;
   const lease: HeldLease = { id: answer.id, ttlMs: 1000 * answer.ttl, sentMs };
   leases.add(lease);
-  turn.begin(keep(turn, lease, pick(random, mix.upkeeps)));
+  context.begin(keep(context, lease, pick(random, mix.upkeeps)));
   return lease;
 }
 
-async function keep(turn: LeaseTurn, lease: HeldLease, upkeep: Upkeep): Promise<void> {
-  const { leases, random } = turn;
+async function keep(context: LeaseContext, lease: HeldLease, upkeep: Upkeep): Promise<void> {
+  const { leases, random } = context;
   if (upkeep === 'none') {
-    await turn.pause(lease.ttlMs);
+    await context.pause(lease.ttlMs);
     leases.lose(lease);
     return;
   }
   const rounds = chance(random, FOR_EVER_PERCENT) ? Infinity : 1 + random.below(ROUNDS_MAX);
-  for (let round = 0; round < rounds && leases.has(lease) && !turn.hasEnded; round += 1) {
+  for (let round = 0; round < rounds && leases.has(lease) && !context.hasEnded; round += 1) {
     const [from, to] = RHYTHMS[upkeep];
     const dueMs = lease.sentMs + (between(random, from, to) * lease.ttlMs) / 100;
-    await turn.pause(Math.max(0, dueMs - turn.now()));
+    await context.pause(Math.max(0, dueMs - context.now()));
     if (upkeep === 'anew') {
-      await grantAnew(turn, lease);
+      await grantAnew(context, lease);
       return;
     }
-    await renew(turn, lease);
+    await renew(context, lease);
   }
   leases.lose(lease);
 }
 
-async function renew(turn: LeaseTurn, lease: HeldLease): Promise<void> {
-  const { leases, random } = turn;
-  const sentMs = turn.now();
-  const renewed = await turn.askLease({ kind: 'keepAlive', id: lease.id });
+async function renew(context: LeaseContext, lease: HeldLease): Promise<void> {
+  const { leases, random } = context;
+  const sentMs = context.now();
+  const renewed = await context.sendLease({ kind: 'keepAlive', id: lease.id });
   const ttl = ttlOf(renewed);
   if (ttl === 0) leases.lose(lease);
-  else if (ttl === undefined) await turn.pause(random.below(RETRY_PAUSE_MS));
+  else if (ttl === undefined) await context.pause(random.below(RETRY_PAUSE_MS));
   else lease.sentMs = sentMs;
 }
 
 /** Revokes the lease and grants the same ID again. The two requests usually race. */
-async function grantAnew(turn: LeaseTurn, lease: HeldLease): Promise<void> {
-  const { leases, random } = turn;
+async function grantAnew(context: LeaseContext, lease: HeldLease): Promise<void> {
+  const { leases, random } = context;
   leases.lose(lease);
-  const revoked = turn.askLease({ kind: 'revoke', id: lease.id });
+  const revoked = context.sendLease({ kind: 'revoke', id: lease.id });
   if (chance(random, 30)) await revoked;
-  else await turn.pause(random.below(5));
-  await grantLease(turn, lease.id);
+  else await context.pause(random.below(5));
+  await grantLease(context, lease.id);
   await revoked;
 }
 

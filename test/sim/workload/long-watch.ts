@@ -4,14 +4,14 @@
  */
 import type { WatchSpec } from '../../../server/member/member.js';
 import type { Event } from '../../../server/state/model/result.js';
-import type { WatchHistory, WatchRecord, WatchSaid } from '../../checkers/watch-record.js';
+import type { WatchHistory, WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
 import { wantsEvent } from '../../checkers/watch-checker.js';
 import { UNKNOWN_SUB, type SimWatchResponse } from '../world/watch-ports.js';
 
 interface Stretch {
   readonly name: string;
   readonly spec: WatchSpec;
-  readonly said: WatchSaid[];
+  readonly responses: RecordedResponse[];
   isCut: boolean;
 }
 
@@ -23,7 +23,7 @@ export class LongWatch {
    */
   readonly #isByEvents: boolean;
   readonly #stretches: Stretch[] = [];
-  readonly #whole: WatchSaid[] = [];
+  readonly #whole: RecordedResponse[] = [];
   /** The events of a batch whose last fragment has not arrived. */
   #fragments: readonly Event[] = [];
   /** The revision to resume from. 0 means that the watch is not yet created and starts at the current revision. */
@@ -64,28 +64,28 @@ export class LongWatch {
   begin(member: bigint): WatchSpec {
     const spec = { ...this.spec, startRevision: this.#next };
     const name = `${this.name} on m${member} from ${this.#next}`;
-    this.#stretches.push({ name, spec, said: [], isCut: false });
+    this.#stretches.push({ name, spec, responses: [], isCut: false });
     this.#isAsked = true;
     return spec;
   }
 
-  take(told: Exclude<SimWatchResponse, { readonly kind: 'refused' }>, compactedRevision: number): void {
-    const said: WatchSaid = { ...told, compactedRevision };
-    this.#stretches.at(-1)?.said.push(said);
-    switch (told.kind) {
+  take(response: Exclude<SimWatchResponse, { readonly kind: 'refused' }>, compactedRevision: number): void {
+    const responses: RecordedResponse = { ...response, compactedRevision };
+    this.#stretches.at(-1)?.responses.push(responses);
+    switch (response.kind) {
       case 'created':
         this.#isCreated = true;
-        if (!this.#whole.some(({ kind }) => kind === 'created')) this.#whole.push(said);
-        if (this.spec.startRevision === 0 && this.#next === 0) this.#next = told.revision + 1;
-        else this.#goOnAfter(told.revision);
+        if (!this.#whole.some(({ kind }) => kind === 'created')) this.#whole.push(responses);
+        if (this.spec.startRevision === 0 && this.#next === 0) this.#next = response.revision + 1;
+        else this.#goOnAfter(response.revision);
         return;
       case 'events':
-        this.#takeEvents(told, compactedRevision);
+        this.#takeEvents(response, compactedRevision);
         return;
       case 'progress':
         // A watch that resumes after its last event may later receive a lower progress revision.
-        if (!this.#isByEvents) this.#whole.push(said);
-        this.#goOnAfter(told.revision);
+        if (!this.#isByEvents) this.#whole.push(responses);
+        this.#goOnAfter(response.revision);
         return;
       case 'canceled':
         this.#isOver = true;
@@ -118,21 +118,21 @@ export class LongWatch {
   records(demandedUpTo: number): readonly WatchRecord[] {
     const isDemanded = !this.#isOver && this.#isCreated;
     const demand = isDemanded ? { demandedUpTo } : {};
-    const records = this.#stretches.map(({ name, spec, said, isCut }, place): WatchRecord => {
-      return { name, spec, said, isCut, ...(place === this.#stretches.length - 1 ? demand : {}) };
+    const records = this.#stretches.map(({ name, spec, responses, isCut }, place): WatchRecord => {
+      return { name, spec, responses, isCut, ...(place === this.#stretches.length - 1 ? demand : {}) };
     });
     if (records.length < 2) return records;
-    return [...records, { name: `${this.name} as a whole`, spec: this.spec, said: this.#whole, ...demand }];
+    return [...records, { name: `${this.name} as a whole`, spec: this.spec, responses: this.#whole, ...demand }];
   }
 
-  #takeEvents(told: Extract<SimWatchResponse, { kind: 'events' }>, compactedRevision: number): void {
-    const events = [...this.#fragments, ...told.events];
-    this.#fragments = told.isFragment ? events : [];
-    if (told.isFragment) return;
-    this.#whole.push({ kind: 'events', revision: told.revision, events, compactedRevision });
+  #takeEvents(response: Extract<SimWatchResponse, { kind: 'events' }>, compactedRevision: number): void {
+    const events = [...this.#fragments, ...response.events];
+    this.#fragments = response.isFragment ? events : [];
+    if (response.isFragment) return;
+    this.#whole.push({ kind: 'events', revision: response.revision, events, compactedRevision });
     const last = events.at(-1)?.revision.main ?? 0;
     this.#next = Math.max(this.#next, last + 1);
-    this.#goOnAfter(told.revision);
+    this.#goOnAfter(response.revision);
   }
 
   #goOnAfter(revision: number): void {
@@ -147,10 +147,10 @@ export function withPlaces(record: WatchRecord, places: ReadonlyMap<string, Even
     const revision = places.get(placeName(event))?.revision;
     return revision === undefined ? event : { ...event, revision };
   };
-  const said = record.said.map((one): WatchSaid => {
+  const responses = record.responses.map((one): RecordedResponse => {
     return one.kind === 'events' ? { ...one, events: one.events.map(placed) } : one;
   });
-  return { ...record, said };
+  return { ...record, responses };
 }
 
 /** Identifies an event without its sub-revision. A revision puts a key at most once and deletes it at most once. */

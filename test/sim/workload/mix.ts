@@ -4,7 +4,7 @@ import { streamOf } from '../plan/draws.js';
 import type { Plan } from '../plan/plan-types.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
-export const PLAY_NAMES = [
+export const ACTION_NAMES = [
   'put',
   'get',
   'range',
@@ -20,9 +20,9 @@ export const PLAY_NAMES = [
   'sweep',
 ] as const;
 
-export type PlayName = (typeof PLAY_NAMES)[number];
+export type ActionName = (typeof ACTION_NAMES)[number];
 
-const DRAWN_PLAYS = PLAY_NAMES.filter((name) => name !== 'sweep');
+const DRAWN_ACTIONS = ACTION_NAMES.filter((name) => name !== 'sweep');
 
 export interface ValueSizes {
   /** The exclusive upper bound of a normal value's padding, in bytes. */
@@ -33,19 +33,19 @@ export interface ValueSizes {
 
 export interface Mix {
   /** The actions that are enabled in this run, with their weights. */
-  readonly plays: readonly (Weighted & { readonly name: PlayName })[];
+  readonly actions: readonly (Weighted & { readonly name: ActionName })[];
   /** The mean pause between two actions of a client, in ms. */
   readonly thinkMs: number;
   /** The percentage of actions that follow without think time. The other pauses are longer, to keep the mean. */
   readonly burstPercent: number;
   /** The client-side timeouts. Each call draws one of them. */
-  readonly patienceMs: readonly number[];
+  readonly timeoutMs: readonly number[];
   /** The percentage of calls that wait longer than the member's own request timeout. */
   readonly endlessPercent: number;
   /** The percentage of calls that send a deadline to the member. */
   readonly deadlinePercent: number;
   /** The percentage of calls that the client cancels shortly after sending them. */
-  readonly takenBackPercent: number;
+  readonly canceledPercent: number;
   /** The percentage of clients that pick a random member for each call. The others have a preferred member. */
   readonly roamingPercent: number;
   readonly registers: number;
@@ -72,14 +72,14 @@ export function drawMix(plan: Plan, random: Random): Mix {
   const registersMin = Math.max(1, plan.clients - REGISTER_CLIENTS_MAX + 1);
   const callsPerSecond = pick(random, [4, 8, 15, 30, 90]);
   return {
-    plays: [...drawPlays(random), ...drawSweep(plan)],
+    actions: [...drawActions(random), ...drawSweep(plan)],
     // An action makes about 1.5 calls.
     thinkMs: (1500 * plan.clients) / callsPerSecond,
     burstPercent: pick(random, [0, 50, 80, 95]),
-    patienceMs: pickSome(random, [200, 1000, 5000], between(random, 1, 3)),
+    timeoutMs: pickSome(random, [200, 1000, 5000], between(random, 1, 3)),
     endlessPercent: pick(random, [0, 5, 30]),
     deadlinePercent: pick(random, [0, 30, 90]),
-    takenBackPercent: pick(random, [0, 0, 3]),
+    canceledPercent: pick(random, [0, 0, 3]),
     roamingPercent: pick(random, [0, 50, 100]),
     registers: registersMin + random.below(6),
     hotPercent: pick(random, [0, 50, 90]),
@@ -97,8 +97,8 @@ export function drawMix(plan: Plan, random: Random): Mix {
 }
 
 /** Draws a random subset of the actions (swarm testing), so that the enabled ones interact more often. */
-function drawPlays(random: Random): Mix['plays'] {
-  const drawn = DRAWN_PLAYS.filter((name) => name === 'put' || name === 'get' || chance(random, 70));
+function drawActions(random: Random): Mix['actions'] {
+  const drawn = DRAWN_ACTIONS.filter((name) => name === 'put' || name === 'get' || chance(random, 70));
   return drawn.map((name) => ({
     name,
     weight: name === 'compact' ? pick(random, [1, 4, 12]) : between(random, 4, 24),
@@ -106,7 +106,7 @@ function drawPlays(random: Random): Mix['plays'] {
 }
 
 /** Uses a separate random stream, so that the sweep action does not change the other draws of a seed. */
-function drawSweep({ seed }: Plan): Mix['plays'] {
+function drawSweep({ seed }: Plan): Mix['actions'] {
   const random = streamOf(seed, 'sweep');
   return chance(random, 30) ? [{ name: 'sweep', weight: between(random, 4, 24) }] : [];
 }

@@ -58,8 +58,8 @@ export function rejectionOf(call: Call, error: unknown, isOfUser = false): Rejec
   if (isRefusal || isAnswer || isFull || (isOfUser && isRightsRefusal(code))) {
     return { outcome: { kind: 'failed', code }, complaint: undefined };
   }
-  const isHonest = code === 'OUTCOME_UNKNOWN' && !isRead(call);
-  return { outcome: { kind: 'unknown', code }, complaint: isHonest ? undefined : `rejected with ${error.message}` };
+  const isValid = code === 'OUTCOME_UNKNOWN' && !isRead(call);
+  return { outcome: { kind: 'unknown', code }, complaint: isValid ? undefined : `rejected with ${error.message}` };
 }
 
 /** Returns whether the code means that a lease call definitely failed. */
@@ -86,7 +86,7 @@ export function isGrantRefusal(call: GrantCall, code: ErrorCode): boolean {
   const { kind } = call;
   if (isGrantDoubt(call, code)) return false;
   // A blocking acquire gets this error when its queued attempt is lost.
-  if (kind === 'acquire' && call.waitsThere && code === 'GRANT_NOT_FOUND') return true;
+  if (kind === 'acquire' && call.isBlocking && code === 'GRANT_NOT_FOUND') return true;
   // Learners serve no grant calls.
   if (code === 'NOT_ON_LEARNER') return true;
   const isQuestion = kind === 'granted' || kind === 'describe' || kind === 'next';
@@ -96,7 +96,7 @@ export function isGrantRefusal(call: GrantCall, code: ErrorCode): boolean {
 /** Returns whether the code makes a grant call indeterminate. An interrupted blocking acquire may already be queued. */
 export function isGrantDoubt(call: GrantCall, code: ErrorCode): boolean {
   if (code === 'OUTCOME_UNKNOWN') return true;
-  return call.kind === 'acquire' && call.mayWait && call.waitsThere && WAITS_END.has(code);
+  return call.kind === 'acquire' && call.mayWait && call.isBlocking && WAITS_END.has(code);
 }
 
 const WAITS_END: ReadonlySet<ErrorCode> = new Set(['STOPPED', 'CANCELED', 'DEADLINE_EXCEEDED']);

@@ -24,10 +24,10 @@ describe('revisions that nobody knows the making of', () => {
     gaps.learn(answered(2, { kind: 'put' }));
     gaps.learn(shown(6, 4));
     gaps.learn(answered(5, { kind: 'txn', succeeded: false, results: [{ kind: 'deleteRange', deleted: 1 }] }));
-    expect(gaps.next()).toEqual({ gap: 3, looks: [2, 3] });
+    expect(gaps.next()).toEqual({ gap: 3, readAt: [2, 3] });
     gaps.close(3);
     expect(gaps.next(5)).toBeUndefined();
-    expect(gaps.next()).toEqual({ gap: 6, looks: [5, 6] });
+    expect(gaps.next()).toEqual({ gap: 6, readAt: [5, 6] });
     gaps.learn(shown(6, 6));
     expect(gaps.next()).toBeUndefined();
   });
@@ -36,13 +36,13 @@ describe('revisions that nobody knows the making of', () => {
     const gaps = new RevisionGaps();
     gaps.learn(answered(2, { kind: 'deleteRange', deleted: 0 }));
     gaps.learn(answered(2, { kind: 'compact' }));
-    expect(gaps.next()).toEqual({ gap: 2, looks: [1, 2] });
+    expect(gaps.next()).toEqual({ gap: 2, readAt: [1, 2] });
   });
 
   it('are not those that the end of a lease has made', () => {
     const gaps = new RevisionGaps((revision) => revision === 3);
     gaps.learn(answered(5, { kind: 'put' }));
     gaps.learn(shown(5, 2));
-    expect(gaps.next()).toEqual({ gap: 4, looks: [3, 4] });
+    expect(gaps.next()).toEqual({ gap: 4, readAt: [3, 4] });
   });
 });

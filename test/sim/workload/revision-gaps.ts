@@ -29,9 +29,9 @@ export class RevisionGaps {
   }
 
   /** Returns the lowest open gap up to `revision`, and the revisions to read in order to resolve it. */
-  next(revision = this.#highest): { readonly gap: number; readonly looks: readonly number[] } | undefined {
+  next(revision = this.#highest): { readonly gap: number; readonly readAt: readonly number[] } | undefined {
     for (let gap = this.#closedTo + 1; gap <= revision; gap += 1) {
-      if (!this.#known.has(gap) && !this.#isKnown(gap)) return { gap, looks: [gap - 1, gap] };
+      if (!this.#known.has(gap) && !this.#isKnown(gap)) return { gap, readAt: [gap - 1, gap] };
     }
     return undefined;
   }

@@ -15,10 +15,10 @@ import { isRead } from './outcome-codes.js';
 import { callSdk, type SdkAnswer } from './sdk-call.js';
 import type { Sightings } from './sightings.js';
 import type { Tally } from './tally.js';
-import { ToldOutcomes } from './told-outcomes.js';
+import { OutcomeChecker } from './outcome-checker.js';
 
 /** One SDK client instance, from its connection to its end. */
-export interface SdkLife {
+export interface SdkInstance {
   readonly name: string;
   readonly client: Client;
   /** The highest revision in any response to this client. */
@@ -29,8 +29,8 @@ export interface SdkLife {
 /** The consistency levels that simulated clients read with. */
 export type SdkConsistency = Extract<Consistency, string>;
 
-export interface SdkAsking {
-  readonly life: SdkLife;
+export interface SdkCallRequest {
+  readonly instance: SdkInstance;
   readonly client: number;
   readonly call: Call;
   readonly consistency: SdkConsistency;
@@ -47,7 +47,7 @@ export interface SdkCallerParts {
 }
 
 interface Open {
-  readonly asking: SdkAsking;
+  readonly request: SdkCallRequest;
   readonly startMs: number;
   readonly floor: number;
   readonly seenBefore: number;
@@ -55,7 +55,7 @@ interface Open {
 }
 
 /** The error codes that the SDK may return for a valid call. */
-const HONEST_CODES: ReadonlySet<string> = new Set([
+const EXPECTED_CODES: ReadonlySet<string> = new Set([
   'DEADLINE_EXCEEDED',
   'CANCELED',
   'SESSION_EXPIRED',
@@ -66,7 +66,7 @@ const HONEST_CODES: ReadonlySet<string> = new Set([
 export class SdkCaller {
   /** The operations in order of completion. */
   readonly history: Operation[] = [];
-  readonly told = new ToldOutcomes();
+  readonly reported = new OutcomeChecker();
   readonly #parts: SdkCallerParts;
   readonly #open = new Set<Open>();
   #idle = createDeferred<void>();
@@ -79,24 +79,24 @@ export class SdkCaller {
     while (this.#open.size > 0) await this.#idle.promise;
   }
 
-  ask(asking: SdkAsking): Promise<Operation> {
+  send(request: SdkCallRequest): Promise<Operation> {
     const { ports, tally } = this.#parts;
-    const { life, client, call, consistency, timeoutMs, canceledAfterMs } = asking;
-    ports.trace(`c${client} of ${life.name} ${describeCall(call)} ${JSON.stringify(consistency)}`);
+    const { instance, client, call, consistency, timeoutMs, canceledAfterMs } = request;
+    ports.trace(`c${client} of ${instance.name} ${describeCall(call)} ${JSON.stringify(consistency)}`);
     const controller = canceledAfterMs === undefined ? undefined : new AbortController();
     if (canceledAfterMs !== undefined) {
       ports.clock.setTimer(() => controller?.abort(), canceledAfterMs);
       tally.add('sdk calls canceled');
     }
     const open: Open = {
-      asking,
+      request,
       startMs: ports.clock.now(),
       floor: ports.answers.floor,
-      seenBefore: life.seenRevision,
+      seenBefore: instance.seenRevision,
       done: createDeferred(),
     };
     this.#open.add(open);
-    callSdk(life.client, call, { consistency, timeout: timeoutMs, signal: controller?.signal }).then(
+    callSdk(instance.client, call, { consistency, timeout: timeoutMs, signal: controller?.signal }).then(
       (answer) => this.#answered(open, answer),
       (error: unknown) => this.#rejected(open, error),
     );
@@ -104,53 +104,58 @@ export class SdkCaller {
   }
 
   /** Records all pending calls of a crashed process as indeterminate. */
-  died(life: SdkLife): void {
+  died(instance: SdkInstance): void {
     for (const open of [...this.#open]) {
-      if (open.asking.life !== life) continue;
-      this.#tell(open, 'unknown', 'DIED');
+      if (open.request.instance !== instance) continue;
+      this.#recordOutcome(open, 'unknown', 'DIED');
       this.#settle(open, { kind: 'unknown', code: 'DIED' });
     }
   }
 
   #answered(open: Open, { revision, answer }: SdkAnswer): void {
     if (!this.#open.has(open)) return;
-    const { life, call, consistency } = open.asking;
+    const { instance, call, consistency } = open.request;
     const isFresh = call.kind !== 'range' || consistency === 'linearizable';
-    this.#parts.ports.answers.answered(0n, `${life.name}'s ${call.kind}`, revision, isFresh ? open.floor : undefined);
+    this.#parts.ports.answers.answered(
+      0n,
+      `${instance.name}'s ${call.kind}`,
+      revision,
+      isFresh ? open.floor : undefined,
+    );
     if (consistency === 'session' && revision < open.seenBefore) {
-      this.#complain(open, 'session-read', `revision ${revision}, after ${open.seenBefore} was seen`);
+      this.#report(open, 'session-read', `revision ${revision}, after ${open.seenBefore} was seen`);
     }
-    life.seenRevision = Math.max(life.seenRevision, revision);
-    this.#tell(open, 'applied', 'OK');
+    instance.seenRevision = Math.max(instance.seenRevision, revision);
+    this.#recordOutcome(open, 'applied', 'OK');
     this.#settle(open, { kind: 'ok', revision, answer });
   }
 
   #rejected(open: Open, error: unknown): void {
     if (!this.#open.has(open)) return;
     if (!isQuorateError(error)) {
-      this.#complain(open, 'sdk', `rejected with ${error instanceof Error ? (error.stack ?? '') : String(error)}`);
+      this.#report(open, 'sdk', `rejected with ${error instanceof Error ? (error.stack ?? '') : String(error)}`);
       this.#settle(open, { kind: 'unknown', code: 'NO_QUORATE_ERROR' });
       return;
     }
-    const complaint = complaintAbout(error, open.asking);
-    if (complaint !== undefined) this.#complain(open, 'sdk', complaint);
-    this.#tell(open, error.outcome, error.code);
+    const complaint = complaintAbout(error, open.request);
+    if (complaint !== undefined) this.#report(open, 'sdk', complaint);
+    this.#recordOutcome(open, error.outcome, error.code);
     const isOver = error.outcome === 'notApplied';
     this.#settle(open, { kind: isOver ? 'failed' : 'unknown', code: error.code });
   }
 
-  #tell({ asking }: Open, outcome: QuorateError['outcome'], code: string): void {
-    const { life, client, call } = asking;
-    if (!isRead(call)) this.told.add(`c${client} of ${life.name}`, call, outcome, code);
+  #recordOutcome({ request }: Open, outcome: QuorateError['outcome'], code: string): void {
+    const { instance, client, call } = request;
+    if (!isRead(call)) this.reported.add(`c${client} of ${instance.name}`, call, outcome, code);
   }
 
   #settle(open: Open, outcome: Outcome): void {
     const { ports, sightings, onAnswer, tally } = this.#parts;
-    const { life, client, call, consistency } = open.asking;
+    const { instance, client, call, consistency } = open.request;
     this.#open.delete(open);
     const { startMs } = open;
-    const operation = { client, member: life.name, call, outcome, startMs, endMs: ports.clock.now() };
-    ports.trace(`c${client} of ${life.name} ${describeOutcome(outcome)}`);
+    const operation = { client, member: instance.name, call, outcome, startMs, endMs: ports.clock.now() };
+    ports.trace(`c${client} of ${instance.name} ${describeOutcome(outcome)}`);
     this.history.push(operation);
     tally.add(`sdk ${call.kind === 'range' ? `${consistency} read` : call.kind} ${outcome.kind}`);
     if (outcome.kind !== 'ok') tally.add(`sdk code ${outcome.code}`);
@@ -162,16 +167,19 @@ export class SdkCaller {
     this.#idle = createDeferred();
   }
 
-  #complain({ asking: { life, client, call } }: Open, checker: string, complaint: string): void {
-    this.#parts.findings.add(checker, `c${client} of ${life.name} ${describeCall(call)}: ${complaint}`);
+  #report({ request: { instance, client, call } }: Open, checker: string, complaint: string): void {
+    this.#parts.findings.add(checker, `c${client} of ${instance.name} ${describeCall(call)}: ${complaint}`);
   }
 }
 
-function complaintAbout({ code, outcome, message }: QuorateError, { life, call }: SdkAsking): string | undefined {
+function complaintAbout(
+  { code, outcome, message }: QuorateError,
+  { instance, call }: SdkCallRequest,
+): string | undefined {
   const isFull = code === 'NO_SPACE' && putsOf(call).length > 0;
   // An earlier try was rejected for lack of space, and that response was lost.
   const isSettled = code === 'SEQUENCE_SETTLED' && outcome === 'notApplied' && !isRead(call);
-  const isHonest = HONEST_CODES.has(code) || isFull || isSettled || (code === 'CLOSED' && life.isOver);
-  if (!isHonest) return `rejected with ${message}`;
+  const isValid = EXPECTED_CODES.has(code) || isFull || isSettled || (code === 'CLOSED' && instance.isOver);
+  if (!isValid) return `rejected with ${message}`;
   return isRead(call) && outcome !== 'notApplied' ? `a read reported the outcome ${outcome}` : undefined;
 }

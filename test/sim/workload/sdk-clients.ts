@@ -9,9 +9,9 @@ import type { Findings } from './findings.js';
 import { SdkCaller } from './sdk-caller.js';
 import { SdkClient } from './sdk-client.js';
 import { drawSdkMix } from './sdk-mix.js';
-import { hotKey } from './sdk-plays.js';
+import { hotKey } from './sdk-actions.js';
 import type { Tally } from './tally.js';
-import type { Board } from './turn.js';
+import type { Board } from './action-context.js';
 
 /** The base of these clients' IDs, above those of the plan's clients. */
 const FIRST_CLIENT = 10_000;
@@ -76,9 +76,9 @@ export class SdkClients {
     for (const client of this.#clients) client.quiet();
   }
 
-  async prove(targets: readonly Target[]): Promise<void> {
+  async checkLiveness(targets: readonly Target[]): Promise<void> {
     const addresses = targets.map(({ id }) => this.#parts.ports.sdk.addressOf(id));
-    await Promise.all(this.#clients.map((client) => client.prove(addresses)));
+    await Promise.all(this.#clients.map((client) => client.checkLiveness(addresses)));
   }
 
   untilIdle(): Promise<void> {
@@ -94,6 +94,6 @@ export class SdkClients {
     const current = new Map(finalHistory?.current.map(({ key, version }) => [key, version]));
     const versions =
       finalHistory === undefined ? [] : this.#hotKeys.map((key) => [key, current.get(key) ?? 0] as const);
-    this.#caller.told.judge(sessionRecords, new Map(versions), findings, tally);
+    this.#caller.reported.judge(sessionRecords, new Map(versions), findings, tally);
   }
 }

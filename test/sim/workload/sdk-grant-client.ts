@@ -6,9 +6,9 @@ import { seededRandom, type Random } from '../../../server/lib/random.js';
 import { connectSdk } from './sdk-connect.js';
 import { chance, pickWeighted } from './draw.js';
 import { campaign, observe } from './sdk-grant-election.js';
-import { SdkGrantLane } from './sdk-grant-lane.js';
-import { type SdkGrantParts, SdkGrantLife } from './sdk-grant-life.js';
-import { everything, sdkGrantPlays } from './sdk-grant-plays.js';
+import { SdkGrantWorker } from './sdk-grant-worker.js';
+import { type SdkGrantParts, SdkGrantProcess } from './sdk-grant-process.js';
+import { everything, sdkGrantActions } from './sdk-grant-actions.js';
 
 const PAUSE_MS = 200;
 const PROOF_MS = 20_000;
@@ -19,7 +19,7 @@ export class SdkGrantClient {
   #running: Promise<void> | undefined;
   #quieted: (() => void) | undefined;
   #hasEnded = false;
-  #life: SdkGrantLife | undefined;
+  #instance: SdkGrantProcess | undefined;
 
   constructor(parts: SdkGrantParts, random: Random) {
     this.#parts = parts;
@@ -33,44 +33,44 @@ export class SdkGrantClient {
   /** Lets pending work complete and starts nothing new. */
   quiet(): void {
     this.#hasEnded = true;
-    this.#life?.quiet();
+    this.#instance?.quiet();
     this.#quieted?.();
   }
 
   /** The liveness check: after the faults, every lock must be acquirable. `addresses` are the serving members. */
-  async prove(addresses: readonly string[]): Promise<void> {
-    const known = this.#life?.process.addresses;
+  async checkLiveness(addresses: readonly string[]): Promise<void> {
+    const known = this.#instance?.process.addresses;
     const isLost = known !== undefined && !known.some((address) => addresses.includes(address));
     // A client that knows none of the remaining members would wait forever.
     if (isLost) await this.#close();
     await this.#running;
-    let life = this.#life;
-    if (isLost || life === undefined) {
-      life?.end();
-      life = await this.#begin();
+    let instance = this.#instance;
+    if (isLost || instance === undefined) {
+      instance?.end();
+      instance = await this.#begin();
     }
-    const lane = new SdkGrantLane(life, this.#random);
-    for (const wanted of everything(lane)) {
-      while (!(await lane.proves(wanted, PROOF_MS))) await this.#pause(PAUSE_MS);
+    const worker = new SdkGrantWorker(instance, this.#random);
+    for (const wanted of everything(worker)) {
+      while (!(await worker.canAcquire(wanted, PROOF_MS))) await this.#pause(PAUSE_MS);
     }
-    this.#life = life;
+    this.#instance = instance;
     await this.#close();
-    life.end();
+    instance.end();
   }
 
   async #close(): Promise<void> {
-    if (this.#life === undefined) return;
-    this.#life.isOver = true;
-    await this.#life.client.close();
+    if (this.#instance === undefined) return;
+    this.#instance.isOver = true;
+    await this.#instance.client.close();
   }
 
   async #run(): Promise<void> {
     const { mix } = this.#parts;
     while (!this.#hasEnded) {
-      const life = await this.#begin();
-      this.#life = life;
-      if (this.#hasEnded) life.quiet();
-      const lanes = this.#lanes(life);
+      const instance = await this.#begin();
+      this.#instance = instance;
+      if (this.#hasEnded) instance.quiet();
+      const workers = this.#startWorkers(instance);
       await Promise.race([
         new Promise<void>((resolve) => {
           this.#quieted = resolve;
@@ -79,41 +79,41 @@ export class SdkGrantClient {
         ...(mix.lifeMs === Infinity ? [] : [this.#pause(this.#random.below(2 * mix.lifeMs))]),
       ]);
       if (this.#hasEnded) {
-        await Promise.all(lanes);
+        await Promise.all(workers);
         return;
       }
-      this.#life = undefined;
-      await this.#endOf(life);
+      this.#instance = undefined;
+      await this.#endOf(instance);
     }
   }
 
   /** Ends the process, either by closing its client or as a crash. */
-  async #endOf(life: SdkGrantLife): Promise<void> {
+  async #endOf(instance: SdkGrantProcess): Promise<void> {
     const { mix, tally } = this.#parts;
     if (chance(this.#random, mix.deathPercent)) tally.add('sdk grant processes died');
     else {
       tally.add('sdk grant processes closed');
       // A paused process cannot close its client until it resumes.
-      await life.pause(0);
-      life.isOver = true;
-      await life.client.close();
+      await instance.pause(0);
+      instance.isOver = true;
+      await instance.client.close();
     }
-    life.end();
+    instance.end();
   }
 
-  #lanes(life: SdkGrantLife): readonly Promise<void>[] {
+  #startWorkers(instance: SdkGrantProcess): readonly Promise<void>[] {
     const { mix } = this.#parts;
-    const each = (count: number, work: (lane: SdkGrantLane) => Promise<void>): readonly Promise<void>[] =>
+    const each = (count: number, work: (worker: SdkGrantWorker) => Promise<void>): readonly Promise<void>[] =>
       Array.from({ length: count }, () =>
-        work(new SdkGrantLane(life, seededRandom(this.#random.below(0x1_0000_0000)))),
+        work(new SdkGrantWorker(instance, seededRandom(this.#random.below(0x1_0000_0000)))),
       );
-    return [...each(mix.lanes, play), ...each(mix.candidates, campaign), ...each(mix.observers, observe)];
+    return [...each(mix.workers, play), ...each(mix.candidates, campaign), ...each(mix.observers, observe)];
   }
 
-  async #begin(): Promise<SdkGrantLife> {
+  async #begin(): Promise<SdkGrantProcess> {
     const { ports, findings } = this.#parts;
     const { client, process } = await connectSdk({ ports, findings, process: { isDriftBounded: true } });
-    return new SdkGrantLife(this.#parts, client, process);
+    return new SdkGrantProcess(this.#parts, client, process);
   }
 
   #pause(ms: number): Promise<void> {
@@ -121,11 +121,11 @@ export class SdkGrantClient {
   }
 }
 
-async function play(lane: SdkGrantLane): Promise<void> {
-  const { mix } = lane.life.parts;
+async function play(worker: SdkGrantWorker): Promise<void> {
+  const { mix } = worker.instance.parts;
   for (;;) {
-    await lane.life.pause(lane.random.below(2 * mix.thinkMs));
-    if (lane.isOver) return;
-    await sdkGrantPlays[pickWeighted(lane.random, mix.plays).name](lane);
+    await worker.instance.pause(worker.random.below(2 * mix.thinkMs));
+    if (worker.isOver) return;
+    await sdkGrantActions[pickWeighted(worker.random, mix.actions).name](worker);
   }
 }

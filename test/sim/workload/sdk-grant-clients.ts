@@ -7,9 +7,9 @@ import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { SdkGrantClient } from './sdk-grant-client.js';
 import { drawSdkGrantMix } from './sdk-grant-mix.js';
-import { SdkGrantTold } from './sdk-grant-told.js';
+import { GuardedWriteChecker } from './guarded-write-checker.js';
 import type { Tally } from './tally.js';
-import type { Board } from './turn.js';
+import type { Board } from './action-context.js';
 
 /** The base of these clients' IDs, above those of the plan's clients. */
 const FIRST_CLIENT = 20_000;
@@ -24,7 +24,7 @@ export interface SdkGrantClientsParts {
 
 export class SdkGrantClients {
   readonly #parts: SdkGrantClientsParts;
-  readonly #told = new SdkGrantTold();
+  readonly #reported = new GuardedWriteChecker();
   readonly #clients: readonly SdkGrantClient[];
 
   constructor(parts: SdkGrantClientsParts) {
@@ -36,7 +36,7 @@ export class SdkGrantClients {
     let next = FIRST_CLIENT;
     const nextClient = (): number => (next += 1);
     const { values } = board;
-    const shared = { ports, findings, tally, told: this.#told, values, mix, nextClient, known: [] };
+    const shared = { ports, findings, tally, reported: this.#reported, values, mix, nextClient, known: [] };
     this.#clients = Array.from(
       { length: plan.sdkGrantClients },
       () => new SdkGrantClient(shared, seededRandom(random.below(0x1_0000_0000))),
@@ -51,15 +51,15 @@ export class SdkGrantClients {
     for (const client of this.#clients) client.quiet();
   }
 
-  async prove(targets: readonly Target[]): Promise<void> {
+  async checkLiveness(targets: readonly Target[]): Promise<void> {
     const addresses = targets.map(({ id }) => this.#parts.ports.sdk.addressOf(id));
-    await Promise.all(this.#clients.map((client) => client.prove(addresses)));
+    await Promise.all(this.#clients.map((client) => client.checkLiveness(addresses)));
   }
 
   /** Returns the guarded writes as key-value operations. No call may be pending. */
   writes(): readonly Operation[] {
     const { ports } = this.#parts;
-    return this.#told.writes(ports.held, ports.clock.now());
+    return this.#reported.writes(ports.held, ports.clock.now());
   }
 
   /** Checks the reported outcomes against the log at the end of a run. No call may be pending. */
@@ -70,7 +70,7 @@ export class SdkGrantClients {
     // If session clients are present, they have already added these shared counters.
     const shared = plan.sessionClients === 0 ? { ...sessionRecords.counts, ...sdk.counts } : {};
     for (const [name, count] of Object.entries({ ...shared, ...held.counts })) tally.add(name, count);
-    this.#told.judge(held, findings);
+    this.#reported.judge(held, findings);
     if (held.left.length > 0) findings.add('sdk-left', `attempts remain in the queue of ${held.left.join()}`);
   }
 }

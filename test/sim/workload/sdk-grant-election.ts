@@ -1,9 +1,9 @@
 /** Election candidates and observers. Checks that one candidate's terms never overlap and observers never go back. */
 import type { Election } from '../../../client/recipes/election.js';
 import { chance, pick } from './draw.js';
-import type { SdkGrantLane } from './sdk-grant-lane.js';
-import { ELECTION } from './sdk-grant-plays.js';
-import type { SdkHolding } from './sdk-grant-life.js';
+import type { SdkGrantWorker } from './sdk-grant-worker.js';
+import { ELECTION } from './sdk-grant-actions.js';
+import type { SdkHolding } from './sdk-grant-process.js';
 
 const NAMES = [`election/${ELECTION}`] as const;
 
@@ -12,22 +12,22 @@ class TermFailed extends Error {
 }
 
 /** Campaigns repeatedly with one `Election` object until the run ends. */
-export async function campaign(lane: SdkGrantLane): Promise<void> {
-  const { life, random, who } = lane;
-  const election = life.client.election(ELECTION);
+export async function campaign(worker: SdkGrantWorker): Promise<void> {
+  const { instance, random, who } = worker;
+  const election = instance.client.election(ELECTION);
   const terms = { open: 0 };
   do {
-    await lead(lane, election, terms);
-    await life.pause(random.below(2 * life.parts.mix.thinkMs));
-  } while (!lane.isOver);
-  life.parts.ports.trace(`${who} campaigns no more`);
+    await lead(worker, election, terms);
+    await instance.pause(random.below(2 * instance.parts.mix.thinkMs));
+  } while (!worker.isOver);
+  instance.parts.ports.trace(`${who} campaigns no more`);
 }
 
 /** Makes one `lead` call, which returns when a term completes without losing leadership. */
-async function lead(lane: SdkGrantLane, election: Election, terms: { open: number }): Promise<void> {
-  const { life, random, who } = lane;
-  const { tally, findings, mix, ports } = life.parts;
-  const { ttl, priority, lockDelay, signal } = lane.options();
+async function lead(worker: SdkGrantWorker, election: Election, terms: { open: number }): Promise<void> {
+  const { instance, random, who } = worker;
+  const { tally, findings, mix, ports } = instance.parts;
+  const { ttl, priority, lockDelay, signal } = worker.options();
   const options = { ttl, priority, lockDelay, signal, value: who, stopTimeout: pick(random, mix.stopTimeoutsMs) };
   let last: SdkHolding | undefined;
   let isFailure = false;
@@ -39,9 +39,9 @@ async function lead(lane: SdkGrantLane, election: Election, terms: { open: numbe
         findings.add('sdk-lead', `${who}: term ${term.token} begins, and the work of the last one goes on`);
       terms.open += 1;
       tally.add('sdk terms');
-      last = life.hold(who, NAMES, term, true);
+      last = instance.hold(who, NAMES, term, true);
       try {
-        await lane.work(last, term);
+        await worker.work(last, term);
         last.isBusy = false;
         if (chance(random, 10)) await term.resign();
         isFailure = chance(random, 15);
@@ -55,20 +55,20 @@ async function lead(lane: SdkGrantLane, election: Election, terms: { open: numbe
     tally.add('sdk terms to the end');
   } catch (error) {
     if (error instanceof TermFailed && isFailure) tally.add('sdk terms failed');
-    else judge(lane, error, { isOverrun, open: terms.open });
+    else judge(worker, error, { isOverrun, open: terms.open });
   }
   if (last !== undefined) ports.held.untrack(last);
 }
 
 function judge(
-  { life, who }: SdkGrantLane,
+  { instance, who }: SdkGrantWorker,
   error: unknown,
   { isOverrun, open }: { isOverrun: boolean; open: number },
 ): void {
-  const code = life.rejected(`${who} lead`, error, 'TERM_OVERRUN', ...(isOverrun ? ['GRANT_OWNED'] : []));
+  const code = instance.rejected(`${who} lead`, error, 'TERM_OVERRUN', ...(isOverrun ? ['GRANT_OWNED'] : []));
   if (code !== 'TERM_OVERRUN') return;
-  life.parts.tally.add('sdk terms overrun');
-  if (open > 1) life.parts.findings.add('sdk-lead', `${who}: TERM_OVERRUN reported with ${open} open terms`);
+  instance.parts.tally.add('sdk terms overrun');
+  if (open > 1) instance.parts.findings.add('sdk-lead', `${who}: TERM_OVERRUN reported with ${open} open terms`);
 }
 
 /** Removes undefined properties, which the option types do not allow. */
@@ -77,12 +77,12 @@ function withoutUndefined<T extends object>(options: T): { [Key in keyof T]: Exc
 }
 
 /** Observes the election, and checks that each observed state is in the log and later than the previous one. */
-export async function observe(lane: SdkGrantLane): Promise<void> {
-  const { life, who } = lane;
-  const { ports, findings, tally } = life.parts;
+export async function observe(worker: SdkGrantWorker): Promise<void> {
+  const { instance, who } = worker;
+  const { ports, findings, tally } = instance.parts;
   let place = -1;
   try {
-    for await (const seen of life.client.election(ELECTION).observe({ signal: life.quieted })) {
+    for await (const seen of instance.client.election(ELECTION).observe({ signal: instance.quieted })) {
       const text = seen === null ? '' : `${seen.term} ${Buffer.from(seen.leader.value).toString('latin1')}`;
       tally.add('sdk observations');
       ports.trace(`${who} sees ${text}`);
@@ -92,6 +92,6 @@ export async function observe(lane: SdkGrantLane): Promise<void> {
       place = found ?? place;
     }
   } catch (error) {
-    life.rejected(`${who} observe`, error);
+    instance.rejected(`${who} observe`, error);
   }
 }

@@ -2,15 +2,15 @@
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
-export const SDK_GRANT_PLAY_NAMES = ['lock', 'tryLock', 'run', 'share', 'permits', 'several', 'force'] as const;
+export const SDK_GRANT_ACTION_NAMES = ['lock', 'tryLock', 'run', 'share', 'permits', 'several', 'force'] as const;
 
-export type SdkGrantPlayName = (typeof SDK_GRANT_PLAY_NAMES)[number];
+export type SdkGrantActionName = (typeof SDK_GRANT_ACTION_NAMES)[number];
 
 export interface SdkGrantMix {
   /** The actions that are enabled in this run, with their weights. */
-  readonly plays: readonly (Weighted & { readonly name: SdkGrantPlayName })[];
+  readonly actions: readonly (Weighted & { readonly name: SdkGrantActionName })[];
   /** The number of concurrent workers per process, not counting candidates and observers. */
-  readonly lanes: number;
+  readonly workers: number;
   /** The number of election candidates per process, each with its own `Election` object. */
   readonly candidates: number;
   readonly observers: number;
@@ -42,11 +42,11 @@ export interface SdkGrantMix {
 /** `keeping` is a separate random stream, so that lock caching does not change the other draws of a seed. */
 export function drawSdkGrantMix(random: Random, keeping: Random): SdkGrantMix {
   return {
-    plays: SDK_GRANT_PLAY_NAMES.filter((name) => name === 'lock' || chance(random, 70)).map((name) => ({
+    actions: SDK_GRANT_ACTION_NAMES.filter((name) => name === 'lock' || chance(random, 70)).map((name) => ({
       name,
       weight: WEIGHTS[name] * between(random, 1, 4),
     })),
-    lanes: between(random, 1, 3),
+    workers: between(random, 1, 3),
     candidates: pick(random, [0, 1, 1, 2]),
     observers: pick(random, [0, 1]),
     locks: pick(random, [1, 2, 3]),
@@ -67,7 +67,7 @@ export function drawSdkGrantMix(random: Random, keeping: Random): SdkGrantMix {
   };
 }
 
-const WEIGHTS: Readonly<Record<SdkGrantPlayName, number>> = {
+const WEIGHTS: Readonly<Record<SdkGrantActionName, number>> = {
   lock: 6,
   tryLock: 3,
   run: 5,

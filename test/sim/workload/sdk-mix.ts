@@ -2,14 +2,14 @@
 import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 
-export const SDK_PLAY_NAMES = ['put', 'read', 'erase', 'transfer', 'append'] as const;
+export const SDK_ACTION_NAMES = ['put', 'read', 'erase', 'transfer', 'append'] as const;
 
-export type SdkPlayName = (typeof SDK_PLAY_NAMES)[number];
+export type SdkActionName = (typeof SDK_ACTION_NAMES)[number];
 
 export interface SdkMix {
-  readonly plays: readonly (Weighted & { readonly name: SdkPlayName })[];
+  readonly actions: readonly (Weighted & { readonly name: SdkActionName })[];
   /** The number of concurrent workers per client. */
-  readonly lanes: number;
+  readonly workers: number;
   /** The mean pause between two actions of a worker, in ms. */
   readonly thinkMs: number;
   readonly timeoutMs: readonly number[];
@@ -29,8 +29,8 @@ const FLOODED_VOTERS_MAX = 3;
 
 export function drawSdkMix(random: Random, voters: number): SdkMix {
   return {
-    plays: SDK_PLAY_NAMES.map((name) => ({ name, weight: WEIGHTS[name] * between(random, 0, 3) + 1 })),
-    lanes: pick(random, [1, 2, 4]),
+    actions: SDK_ACTION_NAMES.map((name) => ({ name, weight: WEIGHTS[name] * between(random, 0, 3) + 1 })),
+    workers: pick(random, [1, 2, 4]),
     thinkMs: pick(random, [300, 800, 2000]),
     timeoutMs: pickSome(random, [150, 1000, 5000, 20_000], between(random, 1, 3)),
     canceledPercent: pick(random, [0, 0, 10]),
@@ -41,4 +41,4 @@ export function drawSdkMix(random: Random, voters: number): SdkMix {
   };
 }
 
-const WEIGHTS: Readonly<Record<SdkPlayName, number>> = { put: 6, read: 5, erase: 3, transfer: 3, append: 2 };
+const WEIGHTS: Readonly<Record<SdkActionName, number>> = { put: 6, read: 5, erase: 3, transfer: 3, append: 2 };

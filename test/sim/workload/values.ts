@@ -18,8 +18,8 @@ export class Values {
     this.#sizes = sizes;
   }
 
-  fresh(client: number, random: Random, says = ''): string {
-    return `${this.token(client)}${says === '' ? '' : `:${says}`}${this.#filler(random)}`;
+  fresh(client: number, random: Random, payload = ''): string {
+    return `${this.token(client)}${payload === '' ? '' : `:${payload}`}${this.#filler(random)}`;
   }
 
   token(client: number): string {
@@ -40,7 +40,7 @@ export function shortOf(value: string): string {
   return end === -1 ? value : value.slice(0, end);
 }
 
-export function saidBy(value: string): string {
+export function payloadOf(value: string): string {
   const short = shortOf(value);
   const start = short.indexOf(':');
   return start === -1 ? '' : short.slice(start + 1);

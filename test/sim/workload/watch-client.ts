@@ -17,7 +17,7 @@ import { drawSpec } from './watch-specs.js';
 
 /** The number of client-chosen watch IDs. It is small, so that IDs are reused. */
 const CHOSEN_IDS = 3;
-const NOBODY_THERE_PAUSE_MS = 200;
+const NO_MEMBER_PAUSE_MS = 200;
 const RECONNECT_PAUSE_MS = 300;
 /** How often a client checks its stream after the faults have ended. */
 const QUIET_PAUSE_MS = 100;
@@ -61,7 +61,7 @@ export class WatchClient {
     const { random, mix } = this.#parts;
     await this.#pause(random.below(mix.thinkMs + 1));
     while (!this.#isOver) {
-      this.#lookAfterStream();
+      this.#checkStream();
       if (!this.#isQuiet) this.#act(pickWeighted(random, mix.acts).name);
       await this.#pause(this.#isQuiet ? QUIET_PAUSE_MS : between(random, 0, 2 * mix.thinkMs));
     }
@@ -95,8 +95,8 @@ export class WatchClient {
       return `${late.name} on m${member} needs ${late.next}, and has not caught up to ${revision}`;
     // A member sends no progress response while a watcher's start revision is in the future.
     if (open.length === 0 || open.some((watch) => watch.startsAt > revision)) return undefined;
-    if (reading.toldUpTo >= revision) return undefined;
-    reading.askProgress();
+    if (reading.progressRevision >= revision) return undefined;
+    reading.requestProgress();
     return `${name} has no progress response from m${member} for revision ${revision}`;
   }
 
@@ -124,7 +124,7 @@ export class WatchClient {
         return;
       }
       case 'askProgress':
-        reading.askProgress();
+        reading.requestProgress();
         return;
       case 'stall':
         tally.add('watch stalls');
@@ -188,7 +188,7 @@ export class WatchClient {
 
   // Stream management
 
-  #lookAfterStream(): void {
+  #checkStream(): void {
     if (this.#reading === undefined) {
       this.#connect();
       return;
@@ -200,14 +200,14 @@ export class WatchClient {
 
   #isSilent({ isReading, lastHeardMs }: WatchReading): boolean {
     const { ports, mix } = this.#parts;
-    return isReading && ports.clock.now() - lastHeardMs >= mix.patienceMs;
+    return isReading && ports.clock.now() - lastHeardMs >= mix.timeoutMs;
   }
 
   /**
    * Returns whether the stream's member incarnation is still up. After the faults, silence alone is no reason to leave.
    */
-  #isThere({ door }: WatchReading): boolean {
-    return (this.#targets ?? this.#parts.ports.targets()).some(({ watches }) => watches === door);
+  #isThere({ endpoint }: WatchReading): boolean {
+    return (this.#targets ?? this.#parts.ports.targets()).some(({ watches }) => watches === endpoint);
   }
 
   #connect(): void {
@@ -217,7 +217,7 @@ export class WatchClient {
     const isWire = chance(random, mix.wirePercent);
     const reading = new WatchReading(
       target,
-      { ...mix.wish, isWire },
+      { ...mix.streamOptions, isWire },
       {
         name,
         ports,
@@ -290,7 +290,7 @@ export class WatchClient {
 
   #pause(ms: number): Promise<void> {
     const { random, ports } = this.#parts;
-    const wait = this.#reading === undefined && !this.#isQuiet ? random.below(NOBODY_THERE_PAUSE_MS) : ms;
+    const wait = this.#reading === undefined && !this.#isQuiet ? random.below(NO_MEMBER_PAUSE_MS) : ms;
     return new Promise((resolve) => ports.clock.setTimer(resolve, wait));
   }
 }

@@ -7,7 +7,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { placeName, withPlaces } from './long-watch.js';
-import type { Board } from './turn.js';
+import type { Board } from './action-context.js';
 import { WatchClient } from './watch-client.js';
 import { drawWatchMix } from './watch-mix.js';
 
@@ -15,7 +15,7 @@ import { drawWatchMix } from './watch-mix.js';
 const PROGRESS_MS_MAX = 15_000;
 /** A member must drop the watchers of a closed stream within this time, including the time to detect a dead client. */
 const CLOSE_MS_MAX = 21_000;
-const LOOK_EVERY_MS = 20;
+const POLL_MS = 20;
 
 export interface WatchClientsParts {
   readonly plan: Plan;
@@ -122,7 +122,7 @@ export class WatchClients {
     const { clock } = this.#ports;
     const endMs = clock.now() + maxMs;
     while (!holds() && clock.now() < endMs) {
-      await new Promise<void>((resolve) => clock.setTimer(resolve, LOOK_EVERY_MS));
+      await new Promise<void>((resolve) => clock.setTimer(resolve, POLL_MS));
     }
   }
 }

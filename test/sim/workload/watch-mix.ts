@@ -39,7 +39,7 @@ export interface WatchMix {
   /** The time that a client takes to process each message, in ms. */
   readonly readMs: number;
   /** A client abandons a stream that has been silent for this long. */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** The percentage of streams that go through the gRPC service. The others call the member directly. */
   readonly wirePercent: number;
   /** The percentage of watchers that resume after their last event, rather than after the last reported revision. */
@@ -48,7 +48,7 @@ export interface WatchMix {
   readonly prevKvPercent: number;
   readonly progressNotifyPercent: number;
   readonly fragmentPercent: number;
-  readonly wish: Omit<SimWatchOptions, 'isWire'>;
+  readonly streamOptions: Omit<SimWatchOptions, 'isWire'>;
 }
 
 export function drawWatchMix(random: Random): WatchMix {
@@ -60,14 +60,14 @@ export function drawWatchMix(random: Random): WatchMix {
     watchersMax: between(random, 1, 5),
     stallMs: pick(random, [200, 2000, 20_000]),
     readMs: pick(random, [0, 0, 0, 20, 200]),
-    patienceMs: pick(random, [2000, 10_000]),
+    timeoutMs: pick(random, [2000, 10_000]),
     wirePercent: pick(random, [0, 50, 100]),
     byEventsPercent: pick(random, [0, 50, 100]),
     filteredPercent: pick(random, [0, 20, 60]),
     prevKvPercent: pick(random, [0, 50, 100]),
     progressNotifyPercent: pick(random, [0, 50, 100]),
     fragmentPercent: pick(random, [0, 0, 50]),
-    wish: {
+    streamOptions: {
       window: pick(random, [1, 4, 32]),
       writesMax: pick(random, [1, 16]),
       fragmentBytes: pick(random, [120, 300, 1_000, 1_000_000]),

@@ -36,10 +36,10 @@ interface Creation {
 
 export class WatchReading {
   readonly member: bigint;
-  readonly door: WatchTarget;
+  readonly endpoint: WatchTarget;
   lastHeardMs: number;
   /** The revision of the last progress response for the whole stream. */
-  toldUpTo = 0;
+  progressRevision = 0;
   readonly #parts: WatchReadingParts;
   readonly #connection: WatchConnection;
   readonly #creations: Creation[] = [];
@@ -51,16 +51,16 @@ export class WatchReading {
   /** The number of progress requests without a response. Some never get one. */
   #progressAsks = 0;
 
-  constructor({ id, watches }: Target, wish: SimWatchOptions, parts: WatchReadingParts) {
+  constructor({ id, watches }: Target, streamOptions: SimWatchOptions, parts: WatchReadingParts) {
     this.member = id;
-    this.door = watches;
+    this.endpoint = watches;
     this.#parts = parts;
     this.lastHeardMs = parts.ports.clock.now();
     const listener = {
-      onResponse: (told: SimWatchResponse) => this.#told(told),
+      onResponse: (response: SimWatchResponse) => this.#onResponse(response),
       onBroken: (why: string) => parts.broken(why),
     };
-    this.#connection = watches.open(listener, wish);
+    this.#connection = watches.open(listener, streamOptions);
   }
 
   get isReading(): boolean {
@@ -108,7 +108,7 @@ export class WatchReading {
     this.#connection.request({ kind: 'cancel', id: 1_000n });
   }
 
-  askProgress(): void {
+  requestProgress(): void {
     this.#progressAsks += 1;
     this.#connection.request({ kind: 'progress' });
   }
@@ -131,60 +131,61 @@ export class WatchReading {
 
   // Responses
 
-  #told(told: SimWatchResponse): void {
+  #onResponse(response: SimWatchResponse): void {
     const { ports, tally, heard } = this.#parts;
     this.lastHeardMs = ports.clock.now();
-    if (told.kind === 'created' || told.kind === 'refused') this.#answered(told);
-    else if (told.kind === 'progress' && told.watchId === ALL_WATCHERS) this.#toldAll(told);
-    else this.#toldOne(told);
-    if (told.kind === 'events') tally.add('watch events', told.events.length);
+    if (response.kind === 'created' || response.kind === 'refused') this.#answered(response);
+    else if (response.kind === 'progress' && response.watchId === ALL_WATCHERS) this.#onStreamProgress(response);
+    else this.#onWatcherResponse(response);
+    if (response.kind === 'events') tally.add('watch events', response.events.length);
     heard();
   }
 
-  #answered(told: Extract<SimWatchResponse, { kind: 'created' | 'refused' }>): void {
+  #answered(response: Extract<SimWatchResponse, { kind: 'created' | 'refused' }>): void {
     const creation = this.#creations.shift();
     if (creation === undefined) {
-      this.#complain(`${told.kind}, without a create request`);
+      this.#report(`${response.kind}, without a create request`);
       return;
     }
     const { watch, id, mustBeRefused, mayBeRefused } = creation;
-    if (told.kind === 'refused') {
+    if (response.kind === 'refused') {
       watch.end();
       this.#parts.tally.add('watches refused');
-      if (told.reason !== (mustBeRefused ?? mayBeRefused)) this.#complain(`${watch.name} is refused: ${told.reason}`);
+      if (response.reason !== (mustBeRefused ?? mayBeRefused))
+        this.#report(`${watch.name} is refused: ${response.reason}`);
       return;
     }
-    const { watchId } = told;
-    if (mustBeRefused !== undefined) this.#complain(`${watch.name} is created in spite of ${mustBeRefused}`);
-    if (id !== 0n && watchId !== id) this.#complain(`${watch.name} is created as ${watchId}, not as ${id}`);
-    if (this.#watches.has(watchId)) this.#complain(`${watch.name} is created as ${watchId}, which is taken`);
+    const { watchId } = response;
+    if (mustBeRefused !== undefined) this.#report(`${watch.name} is created in spite of ${mustBeRefused}`);
+    if (id !== 0n && watchId !== id) this.#report(`${watch.name} is created as ${watchId}, not as ${id}`);
+    if (this.#watches.has(watchId)) this.#report(`${watch.name} is created as ${watchId}, which is taken`);
     this.#watches.set(watchId, watch);
-    watch.take(told, this.#compactedRevision);
+    watch.take(response, this.#compactedRevision);
   }
 
-  #toldAll(told: Extract<SimWatchResponse, { kind: 'progress' }>): void {
+  #onStreamProgress(response: Extract<SimWatchResponse, { kind: 'progress' }>): void {
     this.#progressAsks -= 1;
-    if (this.#progressAsks < 0) this.#complain('unrequested progress response');
-    if (this.#watches.size === 0) this.#complain('progress response on a stream without watchers');
-    this.toldUpTo = told.revision;
+    if (this.#progressAsks < 0) this.#report('unrequested progress response');
+    if (this.#watches.size === 0) this.#report('progress response on a stream without watchers');
+    this.progressRevision = response.revision;
     this.#parts.tally.add('watch progress answers');
-    for (const watch of this.#watches.values()) watch.take(told, this.#compactedRevision);
+    for (const watch of this.#watches.values()) watch.take(response, this.#compactedRevision);
   }
 
-  #toldOne(told: Extract<SimWatchResponse, { kind: 'events' | 'progress' | 'canceled' }>): void {
+  #onWatcherResponse(response: Extract<SimWatchResponse, { kind: 'events' | 'progress' | 'canceled' }>): void {
     const { tally } = this.#parts;
-    const watch = this.#watches.get(told.watchId);
+    const watch = this.#watches.get(response.watchId);
     if (watch === undefined) {
-      this.#complain(`${told.kind} for the unknown watch ID ${told.watchId}`);
+      this.#report(`${response.kind} for the unknown watch ID ${response.watchId}`);
       return;
     }
-    watch.take(told, this.#compactedRevision);
-    if (told.kind === 'progress') {
+    watch.take(response, this.#compactedRevision);
+    if (response.kind === 'progress') {
       tally.add('watch progress notifications');
-      if (!watch.spec.progressNotify) this.#complain(`${watch.name} got an unrequested progress notification`);
+      if (!watch.spec.progressNotify) this.#report(`${watch.name} got an unrequested progress notification`);
     }
-    if (told.kind === 'events' && told.isFragment) tally.add('watch fragments');
-    if (told.kind === 'canceled') this.#canceled(watch, told);
+    if (response.kind === 'events' && response.isFragment) tally.add('watch fragments');
+    if (response.kind === 'canceled') this.#canceled(watch, response);
   }
 
   #canceled(watch: LongWatch, { watchId, compactRevision }: Extract<SimWatchResponse, { kind: 'canceled' }>): void {
@@ -192,14 +193,14 @@ export class WatchReading {
     this.#watches.delete(watchId);
     if (compactRevision > 0) compacted(watch, compactRevision);
     else if (this.#cancels.delete(watchId)) tally.add('watches canceled');
-    else this.#complain(`${watch.name} was canceled without a cancel request`);
+    else this.#report(`${watch.name} was canceled without a cancel request`);
   }
 
   get #compactedRevision(): number {
     return this.#parts.ports.history().compactedRevision;
   }
 
-  #complain(complaint: string): void {
+  #report(complaint: string): void {
     const { findings, ports, name } = this.#parts;
     const message = `${name} at m${this.member}: ${complaint}`;
     findings.add('watch', message);

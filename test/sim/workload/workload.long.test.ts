@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import type { Plan } from '../plan/plan-types.js';
-import { cleanRuns, type Door, judgedRun } from './judged-run.js';
-import * as doors from './lying-doors.js';
+import { cleanRuns, type MemberWrapper, judgedRun } from './judged-run.js';
+import * as wrappers from './faulty-members.js';
 
 const HISTORY = /^(revision order|linearizability|append cycles): /;
 
@@ -83,44 +83,56 @@ describe('processes with grants of the SDK', () => {
 });
 
 describe('the checkers detect a member that', slow, () => {
-  const lies: readonly (readonly [string, Door, RegExp])[] = [
-    ['names another member', doors.saysOtherMember, /^client: .* member 2 in the header/],
-    ['names another cluster', doors.saysOtherCluster, /^client: .* cluster \d+ in the header, not \d+/],
-    ['goes back in terms', doors.goesBackInTerms, /^client: .* term \d+ after term \d+/],
-    ['goes back in revisions', doors.goesBackInTime, /^client: .* revision 1 after revision \d+/],
-    ['rejects with a bug', doors.rejectsWith(new TypeError('x')), /^client: .* rejected with TypeError: x/],
-    ['misses a key', doors.rejectsWith(new QuorateError('KEY_NOT_FOUND')), /^client: .* rejected with KEY_NOT_FOUND/],
-    ['cancels on its own', doors.rejectsWith(new QuorateError('CANCELED')), /^client: .* the client did not cancel it/],
-    ['calls a write a late read', doors.rejectsWith(new QuorateError('TIMEOUT')), /^client: .* rejected with TIMEOUT/],
-    ['throws', doors.throws, /^client: .* threw Error: thrown instead of rejecting/],
-    ['settles twice', doors.settlesTwice, /^client: .* settled twice/],
-    ['answers other ops', doors.answersOtherOps, /^client: .* a deleteRange answers a put/],
-    ['loses writes', doors.losesWrites, HISTORY],
-    ['reads what is stale', doors.readsStale, HISTORY],
-    ['applies half a transaction', doors.appliesHalfTxns, HISTORY],
-    ['applies half a transfer', doors.appliesHalfTxns, /^bank: c\d saw \d of \d accounts/],
-    ['writes twice', doors.writesTwice, HISTORY],
-    ['writes what nobody asked for', doors.writesUnasked, HISTORY],
-    ['takes the wrong branch', doors.takesTheWrongBranch, HISTORY],
-    ['ignores what a transaction is guarded by', doors.ignoresGuards, HISTORY],
-    ['denies writes that happened', doors.deniesWrites, HISTORY],
-    ['miscounts', doors.miscounts, HISTORY],
-    ['miscounts what it deletes', doors.miscountsDeletes, HISTORY],
-    ['changes the past', doors.changesThePast, HISTORY],
-    ['forgets in the end', doors.forgets, HISTORY],
-    ['mixes values up', doors.mixesValuesUp, HISTORY],
+  const lies: readonly (readonly [string, MemberWrapper, RegExp])[] = [
+    ['names another member', wrappers.saysOtherMember, /^client: .* member 2 in the header/],
+    ['names another cluster', wrappers.saysOtherCluster, /^client: .* cluster \d+ in the header, not \d+/],
+    ['goes back in terms', wrappers.goesBackInTerms, /^client: .* term \d+ after term \d+/],
+    ['goes back in revisions', wrappers.goesBackInTime, /^client: .* revision 1 after revision \d+/],
+    ['rejects with a bug', wrappers.rejectsWith(new TypeError('x')), /^client: .* rejected with TypeError: x/],
+    [
+      'misses a key',
+      wrappers.rejectsWith(new QuorateError('KEY_NOT_FOUND')),
+      /^client: .* rejected with KEY_NOT_FOUND/,
+    ],
+    [
+      'cancels on its own',
+      wrappers.rejectsWith(new QuorateError('CANCELED')),
+      /^client: .* the client did not cancel it/,
+    ],
+    [
+      'calls a write a late read',
+      wrappers.rejectsWith(new QuorateError('TIMEOUT')),
+      /^client: .* rejected with TIMEOUT/,
+    ],
+    ['throws', wrappers.throws, /^client: .* threw Error: thrown instead of rejecting/],
+    ['settles twice', wrappers.settlesTwice, /^client: .* settled twice/],
+    ['answers other ops', wrappers.answersOtherOps, /^client: .* a deleteRange answers a put/],
+    ['loses writes', wrappers.losesWrites, HISTORY],
+    ['reads what is stale', wrappers.readsStale, HISTORY],
+    ['applies half a transaction', wrappers.appliesHalfTxns, HISTORY],
+    ['applies half a transfer', wrappers.appliesHalfTxns, /^bank: c\d saw \d of \d accounts/],
+    ['writes twice', wrappers.writesTwice, HISTORY],
+    ['writes what nobody asked for', wrappers.writesUnasked, HISTORY],
+    ['takes the wrong branch', wrappers.takesTheWrongBranch, HISTORY],
+    ['ignores what a transaction is guarded by', wrappers.ignoresGuards, HISTORY],
+    ['denies writes that happened', wrappers.deniesWrites, HISTORY],
+    ['miscounts', wrappers.miscounts, HISTORY],
+    ['miscounts what it deletes', wrappers.miscountsDeletes, HISTORY],
+    ['changes the past', wrappers.changesThePast, HISTORY],
+    ['forgets in the end', wrappers.forgets, HISTORY],
+    ['mixes values up', wrappers.mixesValuesUp, HISTORY],
   ];
-  for (const [name, door, expected] of lies) {
+  for (const [name, wrap, expected] of lies) {
     it(name, async () => {
-      expect(await firstFinding(expected, door)).toMatch(expected);
+      expect(await firstFinding(expected, wrap)).toMatch(expected);
     });
   }
 });
 
 /** Returns the first violation that matches `expected`. It tries several seeds, since not all trigger the fault. */
-async function firstFinding(expected: RegExp, door: Door): Promise<string> {
+async function firstFinding(expected: RegExp, wrap: MemberWrapper): Promise<string> {
   for (let seed = 1; seed < 10; seed += 1) {
-    const { findings } = await judgedRun({ seed, door });
+    const { findings } = await judgedRun({ seed, wrap });
     const found = findings.map(({ checker, message }) => `${checker}: ${message}`).find((said) => expected.test(said));
     if (found !== undefined) return found;
   }

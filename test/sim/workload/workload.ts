@@ -21,15 +21,15 @@ import { GrantClients } from './grant-clients.js';
 import { Keys } from './keys.js';
 import { LeaseClients } from './lease-clients.js';
 import { drawMix } from './mix.js';
-import type { PersistParts } from './persist.js';
+import type { RetryParts } from './retry.js';
 import { afterOlderCluster } from './older-cluster.js';
-import { proveMember } from './prover.js';
+import { checkMemberLiveness } from './member-liveness.js';
 import { RevisionGaps } from './revision-gaps.js';
 import { SdkClients } from './sdk-clients.js';
 import { SdkGrantClients } from './sdk-grant-clients.js';
 import { Sightings } from './sightings.js';
 import { Tally } from './tally.js';
-import type { Board } from './turn.js';
+import type { Board } from './action-context.js';
 import { Values } from './values.js';
 import { WatchClients } from './watch-clients.js';
 
@@ -170,11 +170,15 @@ class ClusterWorkload implements Workload {
     const proofs = targets.map((target) => {
       const others = targets.filter((other) => other !== target);
       const isOver = (): boolean => !this.#isProving;
-      return proveMember(target, others, { ...this.#parts(isOver), values: this.#board.values });
+      return checkMemberLiveness(target, others, { ...this.#parts(isOver), values: this.#board.values });
     });
     // Learners reject sessions, so they are of no use to SDK clients.
     const serving = targets.filter(({ kv }) => !kv.isLearner);
-    const ofSdk = [this.#sdkClients.prove(serving), this.#sdkGrantClients.prove(serving), this.#cronClients.prove()];
+    const ofSdk = [
+      this.#sdkClients.checkLiveness(serving),
+      this.#sdkGrantClients.checkLiveness(serving),
+      this.#cronClients.checkLiveness(),
+    ];
     await Promise.all([...proofs, ...ofSdk]);
   }
 
@@ -231,7 +235,7 @@ class ClusterWorkload implements Workload {
     return finalHistory;
   }
 
-  #parts(isOver: () => boolean): PersistParts {
+  #parts(isOver: () => boolean): RetryParts {
     this.#nextClient += 1;
     return { client: this.#nextClient - 1, ports: this.#ports, caller: this.#caller, isOver };
   }

@@ -9,7 +9,7 @@ import type { Member } from '../../../server/member/member.js';
 import type { CronWrite } from '../../checkers/cron-record.js';
 import type { WatchHistory } from '../../checkers/watch-record.js';
 import type { GrantLife } from '../../checkers/grant-spec.js';
-import type { ToldQueue } from '../../checkers/grant-operation.js';
+import type { QueueState } from '../../checkers/grant-operation.js';
 import type { LeaseHistory } from '../../checkers/lease-checker.js';
 import type { LeaseLife } from '../../checkers/lease-life.js';
 import type { GrantTarget } from './grant-endpoint.js';
@@ -61,7 +61,7 @@ export interface GuardedWrite {
 /** The true history of grants according to the committed log. */
 export interface GrantRecords {
   readonly lives: Iterable<GrantLife>;
-  stateAt(name: string, change: number): ToldQueue;
+  stateAt(name: string, change: number): QueueState;
   /** Looks up a guarded write by the unique value that it put. */
   writeOf(value: string): GuardedWrite | undefined;
   isWrite(revision: number): boolean;

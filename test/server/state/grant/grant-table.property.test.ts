@@ -93,7 +93,7 @@ class Run {
     const entry = this.#pick(this.model.entries.filter(({ barsUntilMs }) => barsUntilMs === 0));
     if (entry === undefined) return;
     this.#count('retry');
-    const applied = this.#apply({ kind: 'grantAcquire', ...entry.wish, mayWait: true });
+    const applied = this.#apply({ kind: 'grantAcquire', ...entry.request, mayWait: true });
     const { place, token, slots } = entry;
     const change = this.machine.grants.clock.changes;
     deepStrictEqual(applied.outcome, { ok: true, result: { kind: 'grantAcquire', place, token, slots, change } });
@@ -102,12 +102,12 @@ class Run {
 
   #release(): void {
     const { entries } = this.model;
-    const attempt = this.#random.below(10) === 0 ? 'nobody' : (this.#pick(entries)?.wish.attempt ?? 'nobody');
-    const to = this.#random.below(4) === 0 ? (this.#pick(entries)?.wish.attempt ?? '') : '';
+    const attempt = this.#random.below(10) === 0 ? 'nobody' : (this.#pick(entries)?.request.attempt ?? 'nobody');
+    const to = this.#random.below(4) === 0 ? (this.#pick(entries)?.request.attempt ?? '') : '';
     const from = this.model.living(attempt);
     const next = this.model.living(to);
     const mayFollow =
-      to === '' || from === undefined || (from.token > 0 && next?.token === 0 && sameNames(from.wish, next.wish));
+      to === '' || from === undefined || (from.token > 0 && next?.token === 0 && sameNames(from.request, next.request));
     const { outcome } = this.#apply({ kind: 'grantRelease', attempt, to });
     if (!mayFollow) {
       this.#count('no hand-over');
@@ -123,9 +123,9 @@ class Run {
     const held = this.model.entries.filter(({ token, barsUntilMs }) => token > 0 && barsUntilMs === 0);
     const entry = this.#pick(held);
     if (entry === undefined) return;
-    const [name = ''] = entry.wish.names;
+    const [name = ''] = entry.request.names;
     const isStale = this.#random.below(4) === 0;
-    const token = entry.token + (isStale ? 1000 : this.#random.below(entry.wish.tokens));
+    const token = entry.token + (isStale ? 1000 : this.#random.below(entry.request.tokens));
     const { outcome } = this.#apply({ kind: 'grantForce', name, token });
     this.#count(isStale ? 'forced by an old token' : 'forced');
     deepStrictEqual(outcome.ok, !isStale);
@@ -136,7 +136,7 @@ class Run {
     const entry = this.#pick(this.model.entries.filter(({ barsUntilMs }) => barsUntilMs === 0));
     if (entry === undefined) return;
     const value = `v${this.#random.below(1000)}`;
-    const { attempt } = entry.wish;
+    const { attempt } = entry.request;
     const { outcome } = this.#apply({ kind: 'grantProclaim', attempt, token: entry.token, value });
     this.#count(outcome.ok ? 'proclaimed' : 'not elected');
     deepStrictEqual(outcome.ok, entry.token > 0);
@@ -238,11 +238,10 @@ class Run {
 
   #mustBeRefused({ names, owner, mode }: AcquireRequest): string | undefined {
     const own = this.model.entries.filter(
-      ({ wish: request, barsUntilMs }) =>
+      ({ request, barsUntilMs }) =>
         request.owner === owner && barsUntilMs === 0 && request.names.some((name) => names.includes(name)),
     );
-    const isInItsWay =
-      owner !== '' && own.some(({ wish: request }) => mode === 'exclusive' || request.mode === 'exclusive');
+    const isInItsWay = owner !== '' && own.some(({ request }) => mode === 'exclusive' || request.mode === 'exclusive');
     return isInItsWay ? 'GRANT_OWNED' : undefined;
   }
 

@@ -1,0 +1,46 @@
+import { describe, expect, it } from 'vitest';
+import { cleanRuns, judgedRun } from './judged-run.js';
+import * as lies from './faulty-watches.js';
+
+/** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
+const slow = { timeout: 180_000 };
+
+describe('correct members cause no watch violations', slow, () => {
+  it('whatever is watched, and however it is read', async () => {
+    const sum = await cleanRuns(12, {});
+    const names = ['watch events', 'watches', 'watches resumed', 'watches canceled', 'watches refused'];
+    const others = ['watch progress answers', 'watch streams', 'watch streams over the wire', 'watches compacted'];
+    expect([...names, ...others].filter((name) => (sum[name] ?? 0) === 0)).toEqual([]);
+  });
+});
+
+describe('the watch checks detect a member that', slow, () => {
+  const cases: readonly (readonly [string, lies.WatchFault, RegExp])[] = [
+    ['loses events', lies.losesEvents, /^watch (reliable|resumable|bookmarkable): /],
+    ['repeats events', lies.repeatsEvents, /^watch unique: /],
+    ['delivers half a revision', lies.tellsHalfARevision, /^watch (atomic|bookmarkable): /],
+    ['reports progress before the events', lies.marksTooEarly, /^watch bookmarkable: /],
+    ['mixes values up', lies.mixesValuesUp, /^watch reliable: .* is not what happened/],
+    ['omits prevKv', lies.forgetsWhatWasBefore, /^watch prevKv: /],
+    ['sends events for an unknown watch ID', lies.speaksOfNobody, /^watch: .* for the unknown watch ID/],
+    [
+      'cancels a watch for a compaction that never happened',
+      lies.endsForACompaction,
+      /^watch (protocol|reliable): .* canceled as comp/,
+    ],
+    ['falls silent', lies.fallsSilent, /^watch-liveness: /],
+  ];
+  it.each(cases)('%s', async (_, watchFault, expected) => {
+    expect(await firstFinding(expected, watchFault)).toMatch(expected);
+  });
+});
+
+/** Returns the first violation that matches `expected`. It tries several seeds, since not all trigger the fault. */
+async function firstFinding(expected: RegExp, watchFault: lies.WatchFault): Promise<string> {
+  for (let seed = 1; seed < 10; seed += 1) {
+    const { findings } = await judgedRun({ seed, watchFault });
+    const found = findings.map(({ checker, message }) => `${checker}: ${message}`).find((said) => expected.test(said));
+    if (found !== undefined) return found;
+  }
+  return 'nothing of the kind in any seed';
+}
