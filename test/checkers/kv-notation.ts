@@ -4,7 +4,7 @@
  *   put a=x -> 2                           revision 2 in the header
  *   get a -> 2 [a=x@2]                     created at revision 2
  *   get a -> 9 [a=y@5/2/3]                 mod and create revision, version
- *   get a..d at 5 limit 1 -> 9 [a=x@2] of 2   count is 2, so there are more (`no more` says the contrary)
+ *   get a..d at 5 limit 1 -> 9 [a=x@2] of 2   count is 2, so there are more (override with `no more`)
  *   peek a -> 2 []                         serializable
  *   del a..d -> 4 del 2                    deleted two
  *   txn if mod(a)=2 & value(b)=x then put a=y; get a else - -> 5 yes ok; [a=y@5/2/2]

@@ -1,7 +1,7 @@
 /**
  * A reference model of sessions that checks the state machine entry by entry, and shares no code with it. A write with
  * a session stamp takes effect exactly once and in sequence order. A duplicate gets the original reply, any other write
- * is rejected, and neither has an effect. A session expires for good when its client has been idle too long in cluster
+ * is rejected, and neither has an effect. A session expires permanently when its client has been idle too long in cluster
  * time. The model keeps every outcome for as long as the session exists.
  */
 import type { Command, Stamp } from '../../server/state/model/command.js';

@@ -48,7 +48,7 @@ export function rejectionOf(call: Call, error: unknown, isOfUser = false): Rejec
     return { outcome: { kind: 'unknown', code: 'NO_QUORATE_ERROR' }, complaint: `rejected with ${String(error)}` };
   }
   const { code } = error;
-  // In a mixed-version cluster, only one of the two releases supports compaction. See ../releases.ts.
+  // In a mixed-version cluster, only one of the two releases supports compaction. See test/sim/world/releases.ts.
   const isNewer = code === 'UNIMPLEMENTED' && call.kind === 'compact';
   const isRefusal = isNewer || (isRead(call) ? REFUSED_READ.has(code) : REFUSED_WRITE.has(code));
   const isAnswer =

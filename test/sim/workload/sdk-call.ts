@@ -19,13 +19,14 @@ export interface SdkCallOptions extends CallOptions {
 }
 
 export async function callSdk(client: Client, call: Call, options: SdkCallOptions): Promise<SdkAnswer> {
+  const writeOptions = { signal: options.signal, timeout: options.timeout };
   switch (call.kind) {
     case 'put': {
-      const done = await client.kv.put(bytes(call.key), bytes(call.value), options);
+      const done = await client.kv.put(bytes(call.key), bytes(call.value), writeOptions);
       return { revision: done.revision, answer: { kind: 'put' } };
     }
     case 'deleteRange': {
-      const done = await client.kv.delete(rangeOf(call), options);
+      const done = await client.kv.delete(rangeOf(call), writeOptions);
       return { revision: done.revision, answer: { kind: 'deleteRange', deleted: done.deleted } };
     }
     case 'range': {
@@ -44,7 +45,7 @@ export async function callSdk(client: Client, call: Call, options: SdkCallOption
       return { revision: done.revision, answer: { kind: 'txn', succeeded: ok, results: answers } };
     }
     case 'compact': {
-      const done = await client.kv.compact(revision(call.revision), options);
+      const done = await client.kv.compact(revision(call.revision), writeOptions);
       return { revision: done.revision, answer: { kind: 'compact' } };
     }
   }
