@@ -30,9 +30,7 @@ const causes: Readonly<Record<number, string>> = {
 
 /** Interval between progress requests on the watch stream. */
 const PROGRESS_INTERVAL_MS = 100;
-/**
- * etcd 3.4 may report progress before it has sent all events, so the watch ends only after this many reports in a row.
- */
+/** etcd 3.4 may report progress before it has sent all events, so a watch ends after this many reports in a row. */
 const IDLE_REPORTS = 3;
 
 export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number): Promise<KeyHistory> {

@@ -106,9 +106,7 @@ export const replace: Command = async ({ args, output, cluster }) => {
   return 'done';
 };
 
-/**
- * Returns the addresses to use after `former` is removed. That member stops, and may be the only configured endpoint.
- */
+/** Returns the addresses to use once `former` is removed. That member stops, and may be the only known endpoint. */
 function addressesWithout(former: Member, members: readonly Member[], named: readonly string[]): readonly string[] {
   const left = addressesOf(former.clientUrls);
   const advertised = members.filter(({ id }) => id !== former.id).flatMap(({ clientUrls }) => addressesOf(clientUrls));

@@ -10,9 +10,7 @@ import { type Instant, instant, isPast, later, type Deadlines } from './deadline
 
 /** The deadline is polled at this interval, because a timer would not account for a suspend of the machine. */
 const POLL_MS = 50;
-/**
- * Grace period before SIGKILL after the lock is lost. It is short, because another client may hold the lock already.
- */
+/** Grace period before SIGKILL after the lock is lost. It is short, since another client may already hold the lock. */
 const LOST_MS = 1_000;
 /** Grace period for the processes that remain when the command exits. */
 const LEFT_BEHIND_MS = 5_000;

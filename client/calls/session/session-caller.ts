@@ -15,7 +15,7 @@ import type { Random } from '../../lib/random.js';
 import type { Connection } from '../../transport/transport.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
-import { cancelRequest, type FramedRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
+import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
 import type { Request } from '../../wire/request.js';
 import {
   eachReply,
@@ -386,7 +386,7 @@ export class SessionCaller implements Caller {
       if (call.isWrite) this.#keepalive.wroteAt = now;
       if (call.attempts > 1) this.#stats.retries += 1;
     }
-    const requests: readonly FramedRequest[] = cancels.length === 0 ? calls : [...cancels, ...calls];
+    const requests = cancels.length === 0 ? calls : [...cancels, ...calls];
     this.#stats.sent += calls.length;
     this.#stats.frames += 1;
     this.#isSending = true;
