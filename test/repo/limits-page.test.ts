@@ -112,7 +112,7 @@ const expected: Record<string, () => number[]> = {
   'Names in one `multiLock`': () => [grants.NAMES_PER_ENTRY_MAX],
   'Holders and waiters per name': () => [grants.ENTRIES_PER_NAME_MAX],
   'Holders and waiters per lease': () => [grants.ENTRIES_PER_LEASE_MAX],
-  'Holders and waiters in total': () => [constant('member/grant-room', 'GRANT_ENTRIES_MAX')],
+  'Holders and waiters in total': () => [constant('member/requests', 'GRANT_ENTRIES_MAX')],
   'Permits of a semaphore': () => [grants.GRANT_CAPACITY_MAX],
   'Owner name of a holder': () => [grants.OWNER_LENGTH_MAX],
   'Lock metadata or election value': () => [grants.GRANT_METADATA_BYTES_MAX],

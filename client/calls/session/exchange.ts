@@ -2,7 +2,6 @@
  * One session stream (the Exchange RPC) to one member. It handles the handshake and frames, but does not interpret
  * requests. It closes the stream if the member stays silent while replies are pending, as in a hang or a partition.
  */
-import { QuorateError } from '../../core/quorate-error.js';
 import type { Refusal } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { CallStatus, Connection, Metadata, Stream } from '../../transport/transport.js';
@@ -219,20 +218,4 @@ export class HandshakeTimeout {
   succeeded(): void {
     this.#consecutiveTimeouts = 0;
   }
-}
-
-/** The protocol that the cluster supports: Quorate's session stream, or only etcd's unary RPCs (`plain`). */
-export type Protocol = 'session' | 'plain';
-
-/** Interprets a failure of the first session stream: the protocol to use, a fatal error, or undefined to try again. */
-export function detectProtocol(end: ExchangeEnd): Protocol | QuorateError | undefined {
-  if (end.kind === 'status') {
-    const { code, detail } = faultOf(end.status);
-    if (code === 'UNIMPLEMENTED') return 'plain';
-    const isRefused = code === 'PERMISSION_DENIED' || code === 'AUTHENTICATION_FAILED';
-    return isRefused ? new QuorateError(code, { detail }) : undefined;
-  }
-  if (end.kind !== 'goodbye' || end.refusal.retryable || end.refusal.outcome === 'unknown') return undefined;
-  const { code, detail } = codeOfFailure(end.refusal);
-  return new QuorateError(code, { detail });
 }

@@ -29,19 +29,12 @@ import { admissionError } from '../admission.js';
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerEvent, CallerStats, CallOptions } from '../caller.js';
 import { Deadlines } from '../deadlines.js';
-import {
-  detectProtocol,
-  Exchange,
-  type ExchangeEnd,
-  HandshakeTimeout,
-  needsToken,
-  type Protocol,
-  reasonOf,
-} from './exchange.js';
+import { Exchange, type ExchangeEnd, HandshakeTimeout, needsToken, reasonOf } from './exchange.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderTimeout } from './leader.js';
 import { PendingCall } from '../pending-call.js';
 import { PendingWrites } from '../pending-writes.js';
+import { detectProtocol, type Protocol } from './protocol-detection.js';
 import type { ReadStreamOptions } from './read-stream.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { Reconnection } from './reconnection.js';
