@@ -142,7 +142,7 @@ describe('in good weather', () => {
   it('what is due is taken up soon', () => {
     const log = new Log().claim(10, 10).start(10, 10, 5).end(10, 10, 'succeeded');
     expect(log.idle(12, 24)).toEqual([]);
-    expect(log.idle(12, 26)).toEqual(['job: due at 00:00:20.000, and nobody had taken it up by 00:00:26.000']);
+    expect(log.idle(12, 26)).toEqual(['job: due at 00:00:20.000, but no instance had claimed it by 00:00:26.000']);
   });
 
   it('a slot from before is made up for, and not the next one in its place', () => {

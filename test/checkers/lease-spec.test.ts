@@ -232,9 +232,9 @@ describe('other effects are found out:', () => {
   it('leases that differ from those of the log', () => {
     const log = logWith(grant(7n, 5000), under(7n, 'a'), note(7n, 1, 1000));
     log.machine.apply(note(7n, 1, 2000), TERM);
-    expect(log.differences).toEqual(['lease 7 has 5000 ms and 2000 noted, not 5000 and 1000']);
+    expect(log.differences).toEqual(['lease 7 has 5000 ms and 2000 checkpointed, not 5000 and 1000']);
     log.machine.apply(under(7n, 'b'));
-    expect(log.differences).toEqual(['on lease 7 hang a, b, and a should']);
+    expect(log.differences).toEqual(['lease 7 has the keys a, b, expected a']);
     log.machine.apply(grant(8n, 5000));
     log.machine.apply(revoke(7n));
     expect(log.differences).toEqual(['lease 7 is missing', 'lease 8 is there and should not be']);

@@ -33,7 +33,7 @@ describe('registers at random', { timeout: 120_000 }, () => {
       const history = lie(validHistory(options(seed)), seededRandom(seed));
       if (history === undefined) continue;
       told += 1;
-      expect(checkLinearizability(history), `seed ${seed}`).toEqual([expect.stringContaining('has no place')]);
+      expect(checkLinearizability(history), `seed ${seed}`).toEqual([expect.stringContaining('is not linearizable')]);
     }
   });
 

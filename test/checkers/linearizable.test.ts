@@ -795,9 +795,9 @@ describe('the notation', () => {
   });
 
   it.each(['put a', '[put a', '[put a] x', '[fetch a]', '[if put a]', '[if a and b put c]', '[]'])(
-    'knows no %s',
+    'rejects %s',
     (text) => {
-      expect(() => story(text)).toThrow('of a story');
+      expect(() => story(text)).toThrow('in a register history');
     },
   );
 });
