@@ -1,22 +1,13 @@
 /** The `status` and `doctor` commands. */
-import {
-  isReachable,
-  appliedOf,
-  leaderOf,
-  type MemberView,
-  type ClusterView,
-  roleOf,
-  termOf,
-} from '../doctor/cluster-view.js';
+import { appliedOf, type ClusterView, isReachable, leaderOf, memberJson, type MemberView, roleOf, termOf } from '../doctor/cluster-view.js';
 import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
 import type { Finding, Level } from '../doctor/finding.js';
 import { collectClusterView } from '../doctor/collect.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
-import type { Paint } from '../output/paint.js';
+import type { Paint } from '../output/output.js';
 import { oneLine, formatSize } from '../output/text.js';
 import type { Command } from './command.js';
-import { memberJson } from './member-json.js';
 
 const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
   critical: 'red',

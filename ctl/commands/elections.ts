@@ -4,11 +4,11 @@ import type { Cluster } from '../cluster/cluster.js';
 import { ageText, findQueues, listQueues, queueJson, splitFullName, describeClient } from '../cluster/grants.js';
 import { allAddresses, localReadNote } from '../cluster/members.js';
 import { readRenewals } from '../cluster/renewals.js';
-import { Failure, ifDenied } from '../core/failure.js';
+import { Failure, ifDenied, ignoreUnimplemented } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
-import { ignoreUnimplemented, queueText, showEtcdQueue, forceRelease } from './locks.js';
+import { forceRelease, queueText, showEtcdQueue } from './locks.js';
 
 export const ls: Command = async ({ args, opts, output, cluster }) => {
   const { admin } = await cluster();

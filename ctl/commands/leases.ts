@@ -12,13 +12,12 @@ import { hexId, idFrom, signedId } from '../cluster/ids.js';
 import { allAddresses } from '../cluster/members.js';
 import { readRenewals } from '../cluster/renewals.js';
 import { formatDuration } from '../core/duration.js';
-import { Failure, failureOf } from '../core/failure.js';
+import { Failure, failureOf, ignoreUnimplemented } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { pairs } from '../output/grid.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Call, Command } from './command.js';
-import { ignoreUnimplemented } from './locks.js';
 
 interface LeaseInfo {
   readonly id: string;

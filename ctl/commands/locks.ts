@@ -19,7 +19,7 @@ import {
 import { allAddresses, localReadNote } from '../cluster/members.js';
 import { readRenewals, type Renewal } from '../cluster/renewals.js';
 import { formatDuration } from '../core/duration.js';
-import { Failure, usageError } from '../core/failure.js';
+import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { pluralize, oneLine, shellWord, formatBytes } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
@@ -119,12 +119,6 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
   const queued = waitingCount === 0 ? 'no waiters' : `${pluralize(waitingCount, 'waiter')}:`;
   const parts = [oneLine(`${kind} ${name}`), ...(holders.length === 0 ? ['not held'] : holders), queued];
   return [...parts, ...(waiting.length === 0 ? [] : [grid(waiterColumns, waiting)])].join('\n');
-}
-
-/** A `catch` handler that turns UNIMPLEMENTED into undefined, for etcd members, which lack Quorate's lock service. */
-export function ignoreUnimplemented(error: unknown): undefined {
-  if (error instanceof Error && 'code' in error && error.code === 'UNIMPLEMENTED') return undefined;
-  throw error;
 }
 
 export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'election'): Promise<'done'> {

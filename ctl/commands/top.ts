@@ -4,13 +4,12 @@ import type { Cluster } from '../cluster/cluster.js';
 import { formatDuration } from '../core/duration.js';
 import { messageOf } from '../core/failure.js';
 import { queryMembers } from '../doctor/query-members.js';
-import { isReachable, type MemberView, roleOf } from '../doctor/cluster-view.js';
+import { isReachable, memberJson, type MemberView, roleOf } from '../doctor/cluster-view.js';
 import { averageMs, type Requests, requestsBetween, type SharedRequests, sharedRequests } from '../doctor/requests.js';
 import { type Column, grid } from '../output/grid.js';
 import { formatBytes } from '../output/text.js';
 import type { View } from '../output/view.js';
 import type { Command } from './command.js';
-import { memberJson } from './member-json.js';
 
 const INTERVAL_MS = 2_000;
 const BUSIEST = 10;

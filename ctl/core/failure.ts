@@ -119,3 +119,9 @@ export function ifDenied(error: unknown): undefined {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Turns UNIMPLEMENTED into undefined and rethrows other errors. etcd and older releases lack some services. */
+export function ignoreUnimplemented(error: unknown): undefined {
+  if (failureOf(error).code === 'UNIMPLEMENTED') return undefined;
+  throw error;
+}

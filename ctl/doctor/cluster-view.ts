@@ -2,6 +2,7 @@
 import type { ClusterEvent, MemberReport, MemberStatus } from '@quorate/client';
 import type { Deadlock } from '../cluster/deadlocks.js';
 import type { Queue } from '../cluster/grants.js';
+import { jsonBytes } from '../output/text.js';
 
 export interface MemberView {
   readonly id: string;
@@ -81,4 +82,30 @@ export function roleOf(member: MemberView): string {
   if (member.report !== undefined)
     return member.report.role === 'preCandidate' ? 'looks for votes' : member.report.role;
   return leaderIn(member) === member.id ? 'leader' : member.isLearner ? 'learner' : 'follower';
+}
+
+/** Converts a member's state to the JSON of `status`, `doctor` and `top`, with timestamps in ISO 8601 format. */
+export function memberJson(member: MemberView): object {
+  const { id, name, address, isLearner, problem, report, status, events } = member;
+  return {
+    id,
+    name,
+    address,
+    isLearner,
+    role: roleOf(member),
+    problem,
+    look: report && plain({ ...report, role: undefined }),
+    status: status && plain({ ...status, endpoint: undefined }),
+    events: events.length === 0 ? undefined : events.map((event) => plain(event)),
+  };
+}
+
+function plain(value: unknown, name = ''): unknown {
+  if (typeof value === 'number' && (name === 'wallTimeMs' || name === 'certificateEndsMs')) {
+    return value === 0 ? undefined : new Date(value).toISOString();
+  }
+  if (value instanceof Uint8Array) return jsonBytes(value);
+  if (Array.isArray(value)) return value.map((item) => plain(item));
+  if (typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, plain(item, key)]));
 }

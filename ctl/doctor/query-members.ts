@@ -9,7 +9,7 @@ import {
 } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
 import { addressesOf, nonVoterIds } from '../cluster/members.js';
-import { Failure, failureOf } from '../core/failure.js';
+import { Failure, failureOf, ignoreUnimplemented } from '../core/failure.js';
 import { CERTIFICATE_ADVICE } from './finding.js';
 import type { MemberView } from './cluster-view.js';
 
@@ -89,12 +89,6 @@ function toLocalTime<T extends { wallTimeMs: number }>(item: T, clock: MemberVie
   const { aheadMs, errorMs } = clock;
   const surelyMs = Math.sign(aheadMs) * Math.max(0, Math.abs(aheadMs) - errorMs);
   return { ...item, wallTimeMs: item.wallTimeMs - Math.round(surelyMs) };
-}
-
-/** A `catch` handler for etcd and older releases, which lack the Diagnosis service. */
-function ignoreUnimplemented(error: unknown): undefined {
-  if (isQuorateError(error, 'UNIMPLEMENTED')) return undefined;
-  throw error;
 }
 
 function emptyIfLearner(error: unknown): [] {
