@@ -1,5 +1,14 @@
 /** The `status` and `doctor` commands. */
-import { appliedOf, type ClusterView, isReachable, leaderOf, memberJson, type MemberView, roleOf, termOf } from '../doctor/cluster-view.js';
+import {
+  appliedOf,
+  type ClusterView,
+  isReachable,
+  leaderOf,
+  memberJson,
+  type MemberView,
+  roleOf,
+  termOf,
+} from '../doctor/cluster-view.js';
 import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
 import type { Finding, Level } from '../doctor/finding.js';
 import { collectClusterView } from '../doctor/collect.js';

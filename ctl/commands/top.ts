@@ -169,7 +169,7 @@ interface BusyPrefix {
 
 const MINUTE_MS = 60_000;
 
-/** Returns the prefixes, busiest first. */
+/** Sums the members' request rates of the last minute by key prefix, busiest first. */
 function busyPrefixes(members: readonly MemberView[]): readonly BusyPrefix[] {
   const folders = new Map<string, BusyPrefix>();
   for (const { name: member, report } of members.filter(isReachable)) {
