@@ -1,7 +1,7 @@
 /** Validates the options of a schedule and fills in their defaults. */
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
-import { invalidArgument, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, type QuorateError } from '../core/quorate-error.js';
 import { checkTimezone } from './zone.js';
 
 /** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */

@@ -4,7 +4,7 @@ import type { CallOptions } from '../calls/caller.js';
 import { revision } from '../core/ids.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
-import { invalidArgument, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, type QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { type Send, type RetryPorts, withRetries } from '../grant/retry.js';
 import { type RangeWait, untilRange } from '../grant/range-mirror.js';
