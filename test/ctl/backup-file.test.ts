@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
-import { backUp, restored } from '../integration/restoring.js';
+import { backUp, runRestore } from '../integration/restoring.js';
 import { runCtl } from './fake-host.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-backup-'));
@@ -46,7 +46,7 @@ it('save writes to stdout, a pipe and a gzip file, and check reads each result f
 });
 
 it('restore reads gzip from a pipe', async () => {
-  const restoring = restored(pipe, '--data-dir', join(folder, 'piped'));
+  const restoring = runRestore(pipe, '--data-dir', join(folder, 'piped'));
   await writeFile(pipe, gzipSync(backup));
   expect(await restoring).toMatchObject({ reason: 'stopped', error: '' });
 });
@@ -65,7 +65,7 @@ it.each<[string, () => Buffer]>([
   writeFileSync(file, content());
   const before = readdirSync(folder);
   expect(await ctl('check', file)).toMatchObject({ code: 1, errors: expect.stringContaining(cause) });
-  const result = await restored(file, '--data-dir', join(folder, 'untouched'));
+  const result = await runRestore(file, '--data-dir', join(folder, 'untouched'));
   expect(result).toMatchObject({ reason: 'badBackup', error: expect.stringContaining(cause) });
   expect(readdirSync(folder)).toEqual(before);
 });

@@ -6,7 +6,7 @@ import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
-import { change, idOf, memberAdd, memberRemove, untilVoting } from './members-client.js';
+import { changeMembership, idOf, memberAdd, memberRemove, untilVoting } from './members-client.js';
 
 const running = new Map<string, Promise<RunningServer>>();
 const lines: string[] = [];
@@ -39,7 +39,7 @@ it('the member does not bootstrap a second cluster, and rejoins as a new member'
   const [a, b, c] = [await urlOf(), await urlOf(), await urlOf()];
   const first = await start('a', a, []);
   const join = async (name: string, url: string): Promise<RunningServer> => {
-    await change(first, memberAdd, { peerURLs: [url], isLearner: false });
+    await changeMembership(first, memberAdd, { peerURLs: [url], isLearner: false });
     const member = await start(name, url, [`a=${a}`]);
     await untilVoting(member, first);
     return member;
@@ -53,8 +53,8 @@ it('the member does not bootstrap a second cluster, and rejoins as a new member'
   await expect.poll(() => lines.some((line) => line.startsWith('a: the cluster knows this member'))).toBe(true);
   expect(await Promise.race([emptied, Promise.resolve('it waits')])).toBe('it waits');
   // Follow the advice in the member's log: remove the member and add it again.
-  await change(second, memberRemove, { ID: await idOf(second, a) });
-  await change(second, memberAdd, { peerURLs: [a], isLearner: false });
+  await changeMembership(second, memberRemove, { ID: await idOf(second, a) });
+  await changeMembership(second, memberAdd, { peerURLs: [a], isLearner: false });
   const replaced = await connect(await emptied, { timeout: 30_000 });
   expect((await replaced.kv.get('k'))?.text()).toBe('kept');
   await Promise.all([client.close(), replaced.close()]);

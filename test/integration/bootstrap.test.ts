@@ -17,7 +17,7 @@ import { podAdvice } from '../../server/bootstrap/startup-wait.js';
 import type { Description } from '../../server/storage/codec/description.js';
 import { MemoryIdentityFile, writeIdentity } from '../../server/storage/data-dir/identity.js';
 import { freePort } from '../harness/ports.js';
-import { callMember, change, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
+import { callMember, changeMembership, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
 
 const CLUSTER = 9n;
 const member = (id: bigint) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:1`], clientUrls: [] });
@@ -166,8 +166,8 @@ describe('three members', () => {
     await client.close();
     // Follow the advice in the member's log: remove the member and add it again.
     const url = urls['b'] ?? '';
-    await change(back, memberRemove, { ID: await idOf(back, url) });
-    await change(back, memberAdd, { peerURLs: [url], isLearner: false });
+    await changeMembership(back, memberRemove, { ID: await idOf(back, url) });
+    await changeMembership(back, memberAdd, { peerURLs: [url], isLearner: false });
     const replaced = await connect(await emptied, { timeout: 30_000, connectTimeout: 30_000 });
     expect((await replaced.kv.get('k'))?.text()).toBe('acknowledged');
     await replaced.close();
@@ -206,7 +206,7 @@ describe('three members', () => {
     running.delete('c');
     await client.close();
     const url = `http://127.0.0.1:${await freePort()}`;
-    await change(alone, memberAdd, { peerURLs: [url], isLearner: false });
+    await changeMembership(alone, memberAdd, { peerURLs: [url], isLearner: false });
     urls = { ...urls, d: url };
     // The new member has the flag too, because all pods of a StatefulSet get the same flags.
     await start('d', undefined, { 'initial-cluster-state': 'existing', 'force-new-cluster': true });

@@ -29,7 +29,7 @@ export async function callMember<Request, Response>(
 }
 
 /** Sends a membership change, with retries while the leader rejects it as unsafe, which happens on a busy machine. */
-export function change<Request, Response>(
+export function changeMembership<Request, Response>(
   server: Target,
   method: UnaryMethod<Request, Response>,
   request: Request,

@@ -7,7 +7,7 @@ import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import {
   callMember,
-  change,
+  changeMembership,
   idOf,
   memberAdd,
   memberList,
@@ -87,7 +87,7 @@ describe('a single member', () => {
     const places = [a, await planMember('b'), await planMember('c')];
     const joined: RunningServer[] = [];
     for (const place of places.slice(1)) {
-      const { member } = await change(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
+      const { member } = await changeMembership(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
       expect(member).toMatchObject({ name: '', isLearner: false, peerURLs: [place.peerUrl] });
       const server = await start(place, places);
       await untilVoting(server, first);
@@ -113,7 +113,7 @@ describe('three members', () => {
     running.delete('c');
     await expect.poll(() => refusalOf(callMember(first, memberRemove, { ID: id }))).toMatch(/done|member not found/);
     const place = await planMember('d');
-    await change(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
+    await changeMembership(first, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
     const newcomer = await start(place, [...places.slice(0, 2), place]);
     await untilVoting(newcomer, first);
     expect(await namesAt(first)).toEqual(['a', 'b', 'd']);
@@ -151,11 +151,11 @@ describe('three members', () => {
       const place = await planMember(`new-${at}`);
       all = [...all, place];
       const leader = [...running.values()].at(-1) as RunningServer;
-      await change(leader, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
+      await changeMembership(leader, memberAdd, { peerURLs: [place.peerUrl], isLearner: false });
       const server = await start(place, all);
       await untilVoting(server, leader);
       const left = running.get(old.name) as RunningServer;
-      await change(server, memberRemove, { ID: await idOf(server, old.peerUrl) });
+      await changeMembership(server, memberRemove, { ID: await idOf(server, old.peerUrl) });
       expect(await left.done).toBe('removed');
       running.delete(old.name);
       all = all.filter((one) => one !== old);
@@ -178,7 +178,7 @@ describe('three members', () => {
       [third, places[2]],
       [first, places[0]],
     ] as const) {
-      await change(second, memberRemove, { ID: await idOf(second, (place as MemberSpec).peerUrl) });
+      await changeMembership(second, memberRemove, { ID: await idOf(second, (place as MemberSpec).peerUrl) });
       expect(await server.done).toBe('removed');
     }
     expect(await namesAt(second)).toEqual(['b']);
@@ -190,7 +190,7 @@ describe('three members', () => {
     const [first, second] = servers as [RunningServer, RunningServer, RunningServer];
     for (const [at, server] of [first, second].entries()) {
       const id = await idOf(server, (places[at] as MemberSpec).peerUrl);
-      const { members } = await change(server, memberRemove, { ID: id });
+      const { members } = await changeMembership(server, memberRemove, { ID: id });
       expect(members.map(({ name }) => name)).toEqual(expect.not.arrayContaining([(places[at] as MemberSpec).name]));
       expect(members).toHaveLength(2 - at);
       expect(await server.done).toBe('removed');

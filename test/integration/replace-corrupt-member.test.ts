@@ -11,7 +11,7 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { idOf, untilVoting } from './members-client.js';
-import { backUp, restored } from './restoring.js';
+import { backUp, runRestore } from './restoring.js';
 
 const NAMES = ['a', 'b', 'c'] as const;
 type Name = (typeof NAMES)[number];
@@ -123,7 +123,7 @@ it('joins again also as the first member of a restored cluster, which no flag na
   await Promise.all(NAMES.map(stop));
   await Promise.all(NAMES.map((name) => rm(join(folder, name), { recursive: true })));
   const places = ['--name=a', `--data-dir=${join(folder, 'a')}`, `--initial-advertise-peer-urls=${urls.get('a')}`];
-  const result = await restored(
+  const result = await runRestore(
     file,
     ...places,
     `--initial-cluster=${initialCluster()}`,

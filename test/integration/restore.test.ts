@@ -9,7 +9,7 @@ import { connect, type PutResult } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
-import { backUp, restored } from './restoring.js';
+import { backUp, runRestore } from './restoring.js';
 
 let folder = '';
 let running: RunningServer[] = [];
@@ -53,7 +53,7 @@ describe('a cluster that is restored', () => {
     await client.close();
     await former.stop();
 
-    const result = await restored(backupFile(), '--data-dir', join(folder, 'restored'));
+    const result = await runRestore(backupFile(), '--data-dir', join(folder, 'restored'));
     expect(result).toMatchObject({ reason: 'stopped', error: '' });
     expect(result.out).toContain(`restored revision ${kept.revision}`);
     expect(result.out).toContain('1 locks');
@@ -75,7 +75,7 @@ describe('a cluster that is restored', () => {
 
   it('keeps all history when nothing was written after the backup', async () => {
     const dataDir = join(folder, 'moved');
-    const result = await restored(backupFile(), `--data-dir=${dataDir}`, '--bump-revision=0');
+    const result = await runRestore(backupFile(), `--data-dir=${dataDir}`, '--bump-revision=0');
     expect(result).toMatchObject({ reason: 'stopped', error: '' });
     const client = await connect(await start('moved'));
     expect(text((await client.kv.get('k', { consistency: { revision: first.revision } }))?.value)).toBe('one');
@@ -84,7 +84,7 @@ describe('a cluster that is restored', () => {
   });
 
   it('never overwrites the data of a member', async () => {
-    const result = await restored(backupFile(), '--data-dir', join(folder, 'former'));
+    const result = await runRestore(backupFile(), '--data-dir', join(folder, 'former'));
     expect(result.reason).toBe('badDataDir');
     expect(result.error).toContain('use an empty directory');
   });
@@ -102,19 +102,19 @@ describe('a backup that cannot be restored', () => {
   it.each(cases)('because it %s leaves the data directory alone', async (_, change, message) => {
     const file = join(folder, 'bad.db');
     await writeFile(file, change(await readFile(backupFile())));
-    const { reason, error } = await restored(file, '--data-dir', target());
+    const { reason, error } = await runRestore(file, '--data-dir', target());
     expect(reason).toBe('badBackup');
     expect(error).toContain(`"${file}" cannot be restored: ${message}`);
     expect(existsSync(target())).toBe(false);
   });
 
   it('is named, as are wrong options', async () => {
-    expect((await restored(join(folder, 'none.db'), '--data-dir', target())).error).toContain('no such file');
-    expect((await restored('--data-dir', target())).error).toContain('the first argument must be the backup file');
-    const { reason, error } = await restored(backupFile(), '--bump-revision=-1', '--data-dir', target());
+    expect((await runRestore(join(folder, 'none.db'), '--data-dir', target())).error).toContain('no such file');
+    expect((await runRestore('--data-dir', target())).error).toContain('the first argument must be the backup file');
+    const { reason, error } = await runRestore(backupFile(), '--bump-revision=-1', '--data-dir', target());
     expect([reason, error]).toEqual(['badConfig', expect.stringContaining('--bump-revision: "-1": must be')]);
-    expect((await restored(backupFile(), '--data-dri', target())).error).toContain('data-dir');
-    const switched = await restored(backupFile(), '--skip-hash-check=no', '--data-dir', target());
+    expect((await runRestore(backupFile(), '--data-dri', target())).error).toContain('data-dir');
+    const switched = await runRestore(backupFile(), '--skip-hash-check=no', '--data-dir', target());
     expect([switched.reason, switched.error]).toEqual(['badConfig', expect.stringContaining('"no": must be true or')]);
     expect(existsSync(target())).toBe(false);
   });
@@ -127,13 +127,13 @@ describe('a backup that cannot be restored', () => {
     expect(at).toBeGreaterThan(0);
     await writeFile(file, signed(flipped(database, at)));
     const dataDir = join(folder, 'half');
-    const result = await restored(file, '--data-dir', dataDir);
+    const result = await runRestore(file, '--data-dir', dataDir);
     expect([result.reason, result.error]).toEqual(['badBackup', expect.stringContaining('bucket quorate, entry 0a')]);
     await expect(start('half')).rejects.toMatchObject({
       reason: 'badDataDir',
       message: expect.stringContaining('restore'),
     });
-    expect((await restored(backupFile(), '--data-dir', dataDir)).reason).toBe('stopped');
+    expect((await runRestore(backupFile(), '--data-dir', dataDir)).reason).toBe('stopped');
     const client = await connect(await start('half'));
     expect(text((await client.kv.get('k'))?.value)).toBe('two');
     await client.close();

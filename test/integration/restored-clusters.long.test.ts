@@ -18,7 +18,7 @@ import { seededRandom } from '../../server/lib/random.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { callMember, memberList, untilVoting } from './members-client.js';
-import { backUp, restored } from './restoring.js';
+import { backUp, runRestore } from './restoring.js';
 
 const RESTORES = runs({ always: 3, exploring: 100 });
 const WRITERS = 4;
@@ -110,7 +110,7 @@ it(`${RESTORES} restores reuse no revision or token, and lose no saved data`, as
     await Promise.all([loaded, client.close({ timeout: 1_000 })]);
 
     const flags = ['--name=a', `--initial-cluster=${initialCluster}`, `--initial-advertise-peer-urls=${urls.a}`];
-    const result = await restored(file, `--data-dir=${join(folder, `a${trial}`)}`, ...flags);
+    const result = await runRestore(file, `--data-dir=${join(folder, `a${trial}`)}`, ...flags);
     expect(result, label).toMatchObject({ reason: 'stopped', error: '' });
     const saved = Number(/restored revision (\d+)/.exec(result.out)?.[1]);
     a = await start('a', `a${trial}`);

@@ -22,7 +22,7 @@ export interface RestoreResult {
   readonly error: string;
 }
 
-export async function restored(...args: readonly string[]): Promise<RestoreResult> {
+export async function runRestore(...args: readonly string[]): Promise<RestoreResult> {
   let [out, error] = ['', ''];
   const reason = await restore({
     args,

@@ -10,7 +10,7 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
-import { callMember, change, memberList, memberRemove } from './members-client.js';
+import { callMember, changeMembership, memberList, memberRemove } from './members-client.js';
 
 const BOOTSTRAP_SIZE = 3;
 
@@ -105,7 +105,7 @@ it('a removed member joins as a new member at its next start', async () => {
   const first = pods.get(0) as RunningServer;
   const { members } = await callMember(first, memberList, { linearizable: true });
   const former = members.find(({ name }) => name === 'q-1')?.ID ?? 0n;
-  await change(first, memberRemove, { ID: former });
+  await changeMembership(first, memberRemove, { ID: former });
   expect(await pods.get(1)?.done).toBe('removed');
   await start(1);
   await expect.poll(voters).toEqual(['q-0', 'q-1', 'q-2']);

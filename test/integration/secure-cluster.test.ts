@@ -11,7 +11,15 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
 import { freePort } from '../harness/ports.js';
-import { callMember, change, idOf, memberAdd, memberList, memberUpdate, untilVoting } from './members-client.js';
+import {
+  callMember,
+  changeMembership,
+  idOf,
+  memberAdd,
+  memberList,
+  memberUpdate,
+  untilVoting,
+} from './members-client.js';
 
 /** Long client timeouts, for a busy machine. */
 const LONG_TIMEOUTS = { timeout: 60_000, connectTimeout: 60_000 };
@@ -93,7 +101,7 @@ it('members bootstrap, tolerate a failure, and send a snapshot to a fourth membe
   await client.kv.put('k', 'after');
   await start('a', { ...certificateOf('a'), ...short });
   const asked = second as RunningServer;
-  await change(asked, memberAdd, { peerURLs: [urlOf('d')], isLearner: false });
+  await changeMembership(asked, memberAdd, { peerURLs: [urlOf('d')], isLearner: false });
   const cluster = names.map((name) => `${name}=${urlOf(name)}`).join();
   const joining = { 'initial-cluster': cluster, 'initial-cluster-state': 'existing' };
   const fourth = await start('d', { ...certificateOf('d'), ...short, ...joining });
@@ -149,7 +157,7 @@ it('members switch from plaintext to TLS one at a time, without a failed write',
   for (const name of initialMembers) {
     const server = running.get(name) as RunningServer;
     const id = await idOf(server, urlOf(name, 'http'));
-    await change(server, memberUpdate, { ID: id, peerURLs: [urlOf(name)] });
+    await changeMembership(server, memberUpdate, { ID: id, peerURLs: [urlOf(name)] });
     await stop(name);
     await start(name, { ...at(name), ...certificateOf(name) });
     await client.kv.put('k', name);

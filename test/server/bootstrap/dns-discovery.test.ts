@@ -12,7 +12,7 @@ import type { RunningServer } from '../../../server/host/running-server.js';
 import { startServer } from '../../../server/server.js';
 import { DnsServer } from '../../harness/dns-server.js';
 import { freePort } from '../../harness/ports.js';
-import { callMember, change, memberAdd, memberList } from '../../integration/members-client.js';
+import { callMember, changeMembership, memberAdd, memberList } from '../../integration/members-client.js';
 
 const NAME = '_etcd-server._tcp.example.test';
 const SECURE = '_etcd-server-ssl._tcp.example.test';
@@ -99,7 +99,7 @@ it('find a cluster to join, which need not name them', async () => {
   dns.records.set('_etcd-server-blue._tcp.example.test', [record(0)]);
   const blue = { 'discovery-srv-name': 'blue' };
   const first = await start(0, blue);
-  await change(first, memberAdd, { peerURLs: [`http://127.0.0.1:${ports[1]}`], isLearner: false });
+  await changeMembership(first, memberAdd, { peerURLs: [`http://127.0.0.1:${ports[1]}`], isLearner: false });
   await start(1, { ...blue, 'initial-cluster-state': 'existing' });
   const { members } = await callMember(first, memberList, { linearizable: true });
   expect(members).toHaveLength(2);

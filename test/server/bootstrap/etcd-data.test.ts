@@ -8,7 +8,7 @@ import { connect } from '../../../client/index.js';
 import { createConfig } from '../../../server/config/config.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { startServer } from '../../../server/server.js';
-import { backUp, restored } from '../../integration/restoring.js';
+import { backUp, runRestore } from '../../integration/restoring.js';
 
 const WAL = 'member/wal/0000000000000000-0000000000000000.wal';
 const root = mkdtempSync(join(tmpdir(), 'quorate-etcd-data-'));
@@ -52,7 +52,7 @@ it('the printed command restores the keys, and the member then starts with a war
   const refusal = await start(dataDir).then(String, String);
   const [, words] = /quorate restore (.*--skip-hash-check.*)/.exec(refusal) ?? [];
   const args = execFileSync('sh', ['-c', `printf '%s\\n' ${words}`], { encoding: 'utf8' });
-  expect(await restored(...args.trimEnd().split('\n'))).toMatchObject({ reason: 'stopped' });
+  expect(await runRestore(...args.trimEnd().split('\n'))).toMatchObject({ reason: 'stopped' });
 
   const warnings: string[] = [];
   const server = await start(dataDir, { ...silentLogger, warn: (text) => void warnings.push(text) });
