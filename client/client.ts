@@ -253,7 +253,7 @@ export class Client implements AsyncDisposable {
     await Promise.all([this.schedules.close(timeoutMs), this.#grants.resign(timeoutMs)]);
     await this.#grants.drainRuns(Math.max(0, deadlineAt - clock.now()));
     this.#pool.close();
-    // The order matters: the revocations must be submitted before the caller stops accepting calls.
+    // Submit the lease revocations first, because closing `caller` makes it reject new requests.
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));
     await Promise.all([this.lease.revokeAll(leftMs), caller.close(leftMs)]);
     end();

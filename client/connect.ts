@@ -52,7 +52,7 @@ import { WorkerKeeper } from './worker/worker-keeper.js';
 export type { ConnectOptions };
 
 const TIMEOUT_MS = 5_000;
-/** Members accept client names of 128 bytes. The rest is needed for a space and the random suffix. */
+/** The limit of the `name` option. Members accept 128 bytes, and the client appends a space and a random suffix. */
 const NAME_BYTES_MAX = 111;
 const NAME_WORDS = 2;
 /** Placeholder address of an in-process member. */
@@ -124,7 +124,7 @@ export function createAdmin(
     const { endpoints, ...settings } = environmentSettings(process.env, textOf);
     return createAdmin(endpoints, { ...settings, ...options });
   }
-  // `random` only selects the first endpoint here.
+  // A random source that always returns 0 makes the admin client start at the first endpoint.
   const basis = checkedBasis(target, { ...options, random: { below: () => 0 } });
   return Object.assign(new Admin(basis), { close: basis.end });
 }
@@ -313,8 +313,8 @@ interface Opened {
 /** Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
 async function openCaller(basis: Basis, options: ConnectOptions, leftMs: number): Promise<Opened> {
   const { name = 'quorate-client', signal, connectTimeout = TIMEOUT_MS } = options;
-  // A newly bootstrapped cluster may reuse this session's ID. The random suffix lets members tell the two clients
-  // apart.
+  // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
+  // members tell the two apart.
   const clientName = `${shortened(name)} ${randomId(basis.random, NAME_WORDS)}`;
   const session = new SessionCaller({ ...basis, clientName });
   const opening = await orAborted(session.start(leftMs, connectTimeout), signal, () => session.close(0));
@@ -349,7 +349,7 @@ async function newestRevision(caller: Caller, requests: Requests): Promise<Revis
     return (await caller.call(requests.range('quorate', 'linearizable', { countOnly: true }), options)).revision;
   } catch (error) {
     if (!isQuorateError(error, 'PERMISSION_DENIED')) throw error;
-    // An empty transaction needs no permission. It is only the fallback, because it goes through the log like a write.
+    // Without read permission, use an empty transaction. It needs none, but goes through the Raft log like a write.
     const answer = await caller.call(requests.guardedTxn([], [], [], []), options);
     if (answer === undefined) throw error;
     return answer.revision;

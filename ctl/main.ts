@@ -12,7 +12,7 @@ const INPUT_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Exit quietly when the reader closes the pipe, as in `quoratectl ls | head -1`. */
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  // `print` reports all other errors.
+  // EPIPE means that the reader closed stdout. All other write errors are reported by `Host.print`.
   if (error.code === 'EPIPE') process.exit(0);
 });
 

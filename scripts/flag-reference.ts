@@ -23,7 +23,7 @@ export function flagReference(): string {
 
 function cellsOf({ name, variable = '', defaultValue, description }: FlagHelp): readonly string[] {
   const code = (text: string): string => (text === '' ? '' : `\`${text}\``);
-  // Flags, URLs and words with characters that Markdown interprets become code.
+  // Format flags, URLs and words with Markdown special characters as inline code.
   const text = description.replace(/--[a-z-]+|https:[^\s,]+|[^\s(]*[_*=@][^\s)]*/g, code);
   return [code(`--${name}`), code(variable), code(defaultValue), `${text}.`];
 }

@@ -47,7 +47,7 @@ async function serve(): Promise<ExitReason> {
     const { startServer } = await import('./server.js');
     prioritizeMainThread();
     const server = await startServer(config, deps);
-    // Only after the start: optimizing startup code, which runs briefly, would slow the start down.
+    // Lower V8's optimization threshold only now: optimizing startup code, which runs briefly, would slow the start.
     optimizeEarly();
     void deprioritizeCompaction();
     void notifyReady(host.environment, deps.logger);

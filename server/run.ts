@@ -49,7 +49,7 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
     host.printOut(loaded.action === 'help' ? usage() : `quorate ${ownVersion()}\n`);
     return 'stopped';
   }
-  // startServer checks this too, but here the suggested commands repeat the user's flags and are not JSON-escaped.
+  // Check for etcd's data before startServer does, to print migration commands with the user's flags and not as JSON.
   const refusal = etcdDataRefusal(loaded.config.dataDir, host.args);
   if (refusal !== undefined) {
     host.printError(`quorate: ${refusal}\n`);
@@ -115,7 +115,7 @@ function stopOnSignal({ host, logger, timeoutMs, started, leave, fail, giveUpSta
       logger.error('the shutdown timed out: exiting', { timeoutMs });
       leave('stopForced');
     }, timeoutMs);
-    // A failed start has already been reported.
+    // Stop the member once it has started. If the start failed, its error has already been reported.
     started.then(
       (server) =>
         server

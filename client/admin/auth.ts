@@ -5,7 +5,7 @@ import { bufferOf } from '../wire/generated-message.js';
 import { boundsOf, type KeyRange } from '../wire/key-range.js';
 import type { AdminCallOptions, AdminRpc } from './rpc.js';
 
-/** In the order of etcd's `Permission.Type`. */
+/** The access levels of a permission, indexed by etcd's `Permission.Type` enum. */
 const ACCESS = ['read', 'write', 'readwrite'] as const;
 
 export type Access = (typeof ACCESS)[number];

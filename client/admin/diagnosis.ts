@@ -5,7 +5,7 @@ import { ADMIN_CALL_OPTIONS, type AdminCallOptions, type AdminRpc } from './rpc.
 import { diagnosisService } from './services.js';
 import { parseId, plain, type ResponseHeader } from './values.js';
 
-/** In the order of the `MemberRole` enum. */
+/** The names of the Raft roles, indexed by the protobuf enum `MemberRole`. */
 const ROLES = ['follower', 'preCandidate', 'candidate', 'leader', 'learner'] as const;
 
 /** A member's own view of itself and its peers. `wallTimeMs` fields are milliseconds since the Unix epoch. */
@@ -46,13 +46,13 @@ export interface MemberReport {
   /** The storage quota, or 0 if there is none. */
   readonly quotaBytes: number;
   readonly quotaUsedBytes: number;
-  /** When the member's first certificate expires, in milliseconds since the Unix epoch. It is 0 without TLS. */
+  /** The earliest expiry among the member's certificates, in milliseconds since the Unix epoch. 0 without TLS. */
   readonly certificateEndsMs: number;
   readonly sessions: number;
   /** Number of watchers that have not yet received all events. */
   readonly watchersBehind: number;
   readonly warnings: readonly string[];
-  /** Totals per request type since the process started. `ms` is the total duration of the `timed` requests. */
+  /** Totals per request type since startup. `timed` counts the requests that were measured, and `ms` is their sum. */
   readonly requests: readonly Readonly<{ name: string } & Record<'ended' | 'failed' | 'timed' | 'ms', number>>[];
   /** Request counts of the 20 busiest key prefixes in the last minute. With authentication enabled, only root sees them. */
   readonly folders: readonly { readonly folder: Uint8Array; readonly reads: number; readonly writes: number }[];

@@ -1,4 +1,4 @@
-/** The call layer of the admin API. It opens no session, so it also reaches members that have no leader. */
+/** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
 import { callError, faultOf } from '../calls/call-faults.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Tokens } from '../calls/unary-caller.js';
@@ -65,13 +65,13 @@ interface Call {
 
 /** A read fails over to the next member if it gets no response within this time. */
 const READ_ATTEMPT_MS = 2_000;
-/** A refused call is not retried with less time left, because a timeout would make a write's outcome unknown. */
+/** The least remaining time for retrying a rejected call. A retry that times out makes a write's outcome unknown. */
 const RETRY_MIN_MS = 500;
 /** Pause before retrying a member that has already failed, for example during a leader election. */
 const RETRY_PAUSE_MS = 200;
 /** A stream is paused while this many of its messages are unread. */
 const BUFFERED_MAX = 16;
-/** Errors of running members. They explain a failed call better than a connection error does. */
+/** Error codes that only a running member returns. If all members fail, these are reported before connection errors. */
 const PREFERRED_CODES: readonly ErrorCode[] = ['NO_LEADER', 'TIMEOUT', 'NOT_ON_LEARNER', 'STOPPED'];
 
 /** Calls any RPC with the client's transport, failover and login. Use it for RPCs that have no typed method. */
@@ -301,7 +301,7 @@ function decode(method: RpcMethod, bytes: Uint8Array, member: string, isWrite: b
 function summarize(errors: readonly QuorateError[]): QuorateError {
   const { code = 'UNAVAILABLE', member } =
     errors.find((error) => PREFERRED_CODES.includes(error.code)) ?? errors[0] ?? {};
-  // The error of a failed login lists the members itself.
+  // Prefix each error with its member's address, unless it has one already, as the error of a failed login does.
   const reasons = errors.map((error) =>
     error.detail.includes(`${error.member}: `) ? error.detail : `${error.member}: ${error.detail || error.message}`,
   );

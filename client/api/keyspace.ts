@@ -198,7 +198,9 @@ export class Keyspace<Input, Output, Key> {
     return this.#kv.delete(this.#path(key), options);
   }
 
-  /** Writes `next` only if the key matches `expected`. Rejects with INVALID_VALUE if `next` or `current` is invalid. */
+  /**
+   * Writes `next` only if the key matches `expected`. Rejects with INVALID_VALUE for an invalid new or stored value.
+   */
   async compareAndSwap(
     key: Key,
     expected: EntryExpected,

@@ -90,7 +90,7 @@ const NONE = {};
 const PAGE_SIZE = 1_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
-/** Tracks the updates whose `change` callback encloses the current code. */
+/** Tracks the `update` calls whose `change` callback is running the current code, to detect a nested `update`. */
 const changing = new CallContext<Update>();
 
 interface KvPorts {

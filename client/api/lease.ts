@@ -151,7 +151,7 @@ export class Leases {
     // A closed client would neither renew nor revoke the lease.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     const ended = new AbortController();
-    // Every grant on the lease adds a listener, so Node's listener leak warning would be a false alarm.
+    // Every lock on the lease adds an abort listener, so Node's listener leak warning would be a false alarm.
     setMaxListeners(0, ended.signal);
     const kept: HeldLease = this.#keeper.keep(granted, {
       onRenewed: (marginMs) => this.#onRenewed(kept, marginMs),

@@ -112,8 +112,8 @@ export class Requests {
   }
 
   /**
-   * Builds a transaction that runs only if all guards (fencing tokens) are current; otherwise it decodes to undefined.
-   * It is sent as a nested transaction, which goes through the Raft log even if it only reads.
+   * Builds a transaction that runs only if the locks in `guards` are still held; otherwise its result is undefined. It
+   * is sent as a nested transaction, which goes through the Raft log even if it only reads.
    */
   guardedTxn(
     guards: readonly Guard[],

@@ -96,8 +96,8 @@ export function del(range: KeyRange, options: { readonly prevKv?: boolean } = {}
 }
 
 /**
- * Returns an operation that stores the grant's fencing token at `key`, in decimal. If the stored token is higher, a
- * newer holder has written before, and the whole transaction is rejected with FENCED.
+ * Returns an operation that stores the fencing token of a held lock (`grant`) at `key`, in decimal. If the stored token
+ * is higher, a newer holder has written before, and the whole transaction is rejected with FENCED.
  *
  * @example
  * ```ts
@@ -217,8 +217,8 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   }
 
   /**
-   * Adds grants that must still be held when the cluster applies the transaction. Otherwise neither branch runs and
-   * `commit` rejects with FENCED, or with GRANT_LOST before sending if the client already knows of the loss.
+   * Adds locks, permits or election terms that must still be held when the transaction is applied. Otherwise no branch
+   * runs and `commit` rejects with FENCED, or with GRANT_LOST before sending if the client knows of the loss.
    */
   require(...grants: readonly Required[]): Txn<Then, Else> {
     return this.#with({ required: [...this.#parts.required, ...grants] });

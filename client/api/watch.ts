@@ -244,7 +244,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
           case 'began':
             if (!this.#isOpened) this.#trace('opened', notification.revision);
             this.#isOpened = true;
-            // With `from`, past events may still be pending, so the watch cannot report that it is up to date.
+            // Only a watch without a start revision (`from`) is up to date at once. Others have past events pending.
             if (from === undefined) yield { kind: 'synced', revision: notification.revision };
             break;
           case 'events':

@@ -50,7 +50,7 @@ export class History {
   #clusterId: bigint | undefined;
   #isOther = false;
   #isVerifying = false;
-  /** Consumers whose position is ahead of their member's revision, and which await verification. */
+  /** Watches and other consumers that are ahead of their member's revision, and wait for the check for a restore. */
   #ahead: HistoryReader[] = [];
 
   constructor(options: HistoryOptions) {
@@ -61,7 +61,7 @@ export class History {
     this.#newest = newest;
   }
 
-  /** The highest revision seen, for session reads. Undefined while the history is being verified. */
+  /** The highest revision seen, which `session` reads must reach. Undefined while checking for a cluster restore. */
   get seen(): number | undefined {
     return this.#isVerifying ? undefined : this.#options.stats.seenRevision;
   }
@@ -77,7 +77,7 @@ export class History {
     if (revision > stats.seenRevision) stats.seenRevision = revision;
   }
 
-  /** Records the cluster ID in a response, and starts a verification if the ID has changed. */
+  /** Records the cluster ID of a response. If it has changed, starts checking whether the history was replaced. */
   observeClusterId(clusterId: bigint): void {
     const isOther = this.#clusterId !== undefined && this.#clusterId !== clusterId;
     this.#clusterId = clusterId;
@@ -106,12 +106,12 @@ export class History {
           this.#endVerification();
           return this.#replaced(revision, seenRevision);
         }
-        // A consumer that is ahead of the whole cluster has its position from an earlier history.
+        // A watch that is ahead of the whole cluster got its revision before a restore or rebuild, so reset it.
         for (const reader of this.#ahead.splice(0, count)) {
           if (reader.deliveredRevision > revision) reader.resetHistory(revision);
         }
         if (this.#ahead.length === 0) return this.#endVerification();
-        // More consumers were added during the read, and may be newer than its result. Read again.
+        // More watches were queued for this check during the revision read, whose result may be too old for them.
         continue;
       } catch (error) {
         // The client is closed or has no read permission, so stop verifying.

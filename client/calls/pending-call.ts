@@ -67,14 +67,14 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.body = EMPTY;
   }
 
-  /** Upgrades a session read to a linearizable read, because the revision that the client saw may no longer exist. */
+  /** Makes a read with `session` consistency linearizable, as a restore may have removed the revision it waits for. */
   forgetSeen(): void {
     if (isSessionFreshness(this.freshness)) this.freshness = linearizableFreshness;
   }
 
   /**
-   * Records the member and computes the timeout for the next attempt. A no-op that replaces a write has no timeout: the
-   * caller's deadline may have passed, but the no-op must still resolve the write's sequence number.
+   * Records the member and computes the timeout for the next attempt. A no-op that is sent in place of a canceled write
+   * has no timeout: it must use up the write's sequence number even after the caller's deadline.
    */
   markSent(member: string, now: number): void {
     this.member = member;

@@ -72,7 +72,7 @@ class UnaryCall extends PendingCall {
   timer: Timer | undefined;
   /** The number of failed attempts, including those that were never sent. */
   failures = 0;
-  /** The error of a call that is being canceled. Reported once the attempt shows whether it was sent. */
+  /** The error for a call that is being canceled. It is reported once the transport knows if the request was sent. */
   ending: { readonly code: ErrorCode; readonly detail: string; readonly cause: unknown } | undefined;
   isOver = false;
 

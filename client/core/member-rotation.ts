@@ -5,7 +5,7 @@
 import { assert } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
 
-/** Member addresses that the cluster advertised. All rotations of a client share one instance. */
+/** The member addresses that the cluster advertised, shared by all of a client's member selectors (rotations). */
 export interface DiscoveredMembers {
   addresses: readonly string[];
   /** The advertised member that currently serves requests because no configured endpoint is reachable. */

@@ -36,13 +36,13 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ],
 ]);
 
-/** Shared options that a write refuses, because the caller would expect an expiry, a condition or a bound. */
+/** Options of other methods that a write rejects, because the caller would expect an expiry, a condition or a limit. */
 export const MISLEADING_IN_WRITES: readonly string[] = ['ttl', 'revision', 'limit'];
 export const CALL_OPTIONS = { signal: true, timeout: true } as const;
 
 /**
- * Throws INVALID_ARGUMENT for an option of `method` that the SDK does not know, and for a shared option in `misleading`. Options
- * that are undefined or null count as absent, and the methods and getters of an object that also serves as options are skipped.
+ * Throws INVALID_ARGUMENT for an option that is neither `known` nor in SHARED_OPTIONS, and for one of SHARED_OPTIONS
+ * that is listed in `misleading`. Undefined and null values, methods and getters are skipped.
  */
 export function checkOptions(
   method: string,

@@ -1,6 +1,6 @@
 /**
- * Tracks the sequence numbers of a session's writes. The server applies writes in sequence order and caches a limited
- * window of replies above `settled`, so the client assigns no number beyond that window.
+ * Tracks the sequence numbers of a session's writes. `settled` is the number up to which all writes have ended. The
+ * server applies writes in order and caches only a window of replies above `settled`, so no number may exceed it.
  *
  * A number is open (no result yet), applied, or a hole (abandoned before it reached the log). For example, with 1 and 2
  * applied, 3 a hole, 4 open and 5 applied, `settled` is 3. The server skips the hole once it receives that value.
@@ -52,12 +52,14 @@ export class SequenceWindow {
     this.#end(sequence, APPLIED);
   }
 
-  /** Marks a write that never reached the log as a hole. The next write must wait until `settled` covers the hole. */
+  /** Marks a write as abandoned before it reached the log. The next write waits until all earlier writes have ended. */
   abandoned(sequence: number): void {
     this.#end(sequence, HOLE);
   }
 
-  /** Returns whether the previous write is applied or settled, so that the server will accept `sequence`. */
+  /**
+   * Returns whether the server will accept `sequence`: the previous write is applied, or all earlier ones have ended.
+   */
   mayFollow(sequence: number): boolean {
     const before = sequence - 1;
     return before <= this.#settled || this.#states[before % this.#size] === APPLIED;

@@ -30,7 +30,7 @@ export abstract class LedgerEntry extends WheelEntry {
   sequence = 0;
   /** The request number of the latest attempt. Replies are matched to requests by this number. */
   number = 0;
-  /** The request number of the write that this no-op replaced. A late reply to that write is still accepted. */
+  /** If a no-op was sent in place of this write, the write's request number, so that its late reply is accepted. */
   replacedNumber = 0;
   place: 'fresh' | 'inFlight' | 'again' | 'over' = 'fresh';
   /** How many times the request was sent, not counting sends of the no-op that replaced it. */
@@ -38,7 +38,9 @@ export abstract class LedgerEntry extends WheelEntry {
   /** The combined outcome of all finished attempts. */
   outcome: Outcome = NOTHING_SENT;
   isVoid = false;
-  /** The error to report once a no-op proves that this write was not applied. Unset if the caller gave up. */
+  /**
+   * A retry's error, held back until a no-op proves that no earlier attempt was applied. Unset if the caller gave up.
+   */
   refusal: Refusal | undefined;
 
   /** Turns this write into a no-op (a "void") that keeps its sequence number. */
@@ -218,7 +220,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     const entry = this.#inFlight.get(number);
     if (entry === undefined) return { verdict: 'ignored' };
     this.#inFlight.delete(number);
-    // This reply is for a write that a no-op has replaced. Wait for the reply to the no-op.
+    // This reply is for a canceled write, and a no-op has taken over its sequence number. Wait for the no-op's reply.
     if (number !== entry.number) return { verdict: 'ignored' };
     if (!entry.isWrite) return { verdict: this.#refusedRead(entry, refusal, now), entry };
     if (refusal.code === 'SESSION_EXPIRED') {
@@ -382,7 +384,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** Handles a write's non-retryable error. The outcome to report depends on the write's earlier attempts. */
   #refusedPermanently(entry: Entry, refusal: Refusal): Verdict {
     if (entry.isVoid) {
-      // A reply that is marked as applied, or repeats the write's error, is the cached result. Others prove nothing.
+      // The no-op's error is the write's cached result only if it is marked as applied or repeats the write's error.
       const isProof = refusal.outcome === 'applied' || refusal.code === entry.refusal?.code;
       if (isProof && refusal.outcome === 'notApplied') entry.outcome = 'notApplied';
       this.#finish(entry, false);

@@ -4,7 +4,7 @@ import { slotText } from './schedule-keys.js';
 import type { Slots } from './slots.js';
 import type { Spec } from './spec.js';
 
-/** A run may always start this late. Otherwise a frequent rule's next slot could supersede every run. */
+/** A run may always start this late. Otherwise, under a frequent rule, the next run could supersede every run. */
 export const LATE_MS = 10_000;
 
 export class Calendar {
@@ -20,7 +20,7 @@ export class Calendar {
     this.#triggered = triggered;
   }
 
-  /** Returns this calendar with one extra slot for a manually triggered run. */
+  /** Returns this calendar with one extra scheduled time for a manually triggered run. */
   withTriggered(triggered: number | undefined): Calendar {
     return triggered === undefined ? this : new Calendar(this.#name, this.#spec, this.#slots, triggered);
   }
@@ -31,7 +31,9 @@ export class Calendar {
     return triggered > after && triggered < (next ?? Infinity) ? triggered : next;
   }
 
-  /** Returns the slot plus its `spread` delay, which is equal on all instances and ends before the next slot. */
+  /**
+   * Returns the scheduled time plus its jitter (`spread`), which all instances agree on and ends before the next one.
+   */
   dueAt(slot: number): number {
     const { spread } = this.#spec;
     if (spread === 0 || slot === this.#triggered) return slot;
@@ -42,7 +44,7 @@ export class Calendar {
     return slot + Math.floor((hash.readUInt32BE(0) / 2 ** 32) * Math.min(spread, gap));
   }
 
-  /** Returns when the first slot after the slot `decided` is due, or Infinity if there is none. */
+  /** Returns when the next run is due after `decided`, the last scheduled time handled. Infinity if there is none. */
   wakeAt(decided: number): number {
     const next = this.#slots.next(decided);
     const triggered = this.#triggered !== undefined && this.#triggered > decided ? this.#triggered : Infinity;
@@ -50,9 +52,9 @@ export class Calendar {
   }
 
   /**
-   * Returns whether the slot may still start: within `startWithin` and, unless `missed` is `{ all }`, before a newer
-   * slot is due. A retry passes `decided`. It is then exempt from `missed: 'skip'`, and newer slots up to `decided` are
-   * ignored because they were skipped for overlapping with it.
+   * Returns whether the run scheduled at `slot` may still start: within `startWithin` and, unless `missed` is `{ all
+   * }`, before a newer run is due. A retry passes `decided`, the last scheduled time handled. It is then exempt from
+   * `missed: 'skip'`, and runs up to `decided` are ignored because they were skipped for overlapping with it.
    */
   isInTime(slot: number, now: number, decided?: number): boolean {
     const { missed, startWithin } = this.#spec;
@@ -64,8 +66,8 @@ export class Calendar {
   }
 
   /**
-   * Returns the newest due slot after `decided`, and in `inTime` the due slots that may still start, in ascending
-   * order. Returns undefined if no slot is due.
+   * Returns the newest due scheduled time after `decided` (the last one handled), and in `inTime` the due times whose
+   * runs may still start, in ascending order. Returns undefined if none is due.
    */
   due(decided: number, now: number): { readonly newest: number; readonly inTime: readonly number[] } | undefined {
     const triggered =
@@ -73,8 +75,8 @@ export class Calendar {
         ? this.#triggered
         : undefined;
     let newest = this.#slots.newest(decided, now);
-    // If the newest slot is still within its `spread` delay, use the slot before it. The exception is a later triggered
-    // run: its claim would pass over the newest slot, so that slot runs now without its delay.
+    // If the newest scheduled time is still within its jitter (`spread`), use the one before it. But if a manual run
+    // was triggered after it, run it now without jitter, because starting the manual run would skip it.
     if (newest !== undefined && this.dueAt(newest) > now && (triggered === undefined || triggered < newest)) {
       newest = this.#slots.newest(decided, newest - 1);
     }
@@ -87,7 +89,7 @@ export class Calendar {
       inTime.unshift(slot);
       slot = this.#slots.newest(decided, slot - 1);
     }
-    // A triggered run is added to the slots of the rule. Neither replaces the other.
+    // A manually triggered run is added to the runs that the cron rule schedules. Neither replaces the other.
     if (triggered !== undefined && triggered !== newest && this.isInTime(triggered, now)) inTime.push(triggered);
     return { newest: Math.max(newest ?? 0, triggered ?? 0), inTime: inTime.sort((a, b) => a - b) };
   }

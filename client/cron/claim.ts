@@ -1,7 +1,7 @@
 /**
- * A claim assigns slots of a schedule to one instance. One transaction advances the `last` key to the newest of them,
- * so later claims for the same or older slots fail. A retry recognizes its claim ID in `last`, so a lost response does
- * not lose the slots.
+ * A claim assigns slots (scheduled times) of a schedule to one instance. One transaction advances the schedule's `last`
+ * key to the newest of them, so later claims for the same or older slots fail. A resent transaction recognizes its
+ * claim ID in `last`, so a lost response does not lose the slots.
  */
 import { cmp, type Condition, del, get, type Op, put } from '../api/txn.js';
 import type { LeaseLike } from '../api/lease-like.js';
@@ -18,15 +18,15 @@ import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 export interface ClaimParts {
   readonly ports: CronPorts;
   readonly keys: ScheduleKeys;
-  /** The slots to claim, in ascending order. */
+  /** The runs to claim for this instance, in ascending order of their scheduled times. */
   readonly attempts: readonly [Attempt, ...Attempt[]];
-  /** The new slot for the `last` key. No slot up to this one can be claimed afterwards, except as a retry. */
+  /** The scheduled time to store in the `last` key. Afterwards, runs up to this time can be claimed only as retries. */
   readonly slot: number;
   /** Additional conditions of the claim transaction. */
   readonly conditions: readonly Condition[];
-  /** For a retry, the exact value that `last` must have. If undefined, `last` may hold any older slot. */
+  /** When retrying a run, the value that the `last` key must still have. If undefined, it may hold any older time. */
   readonly after: string | undefined;
-  /** The following slot, stored only for display. */
+  /** The next scheduled time, stored only for display. */
   readonly next: number | undefined;
 }
 
@@ -47,15 +47,16 @@ export class Claim {
   }
 
   /**
-   * Claims the slots and attaches a `live` key for each pending one to `lease`, retrying through outages. Returns false
-   * if another claim won. After a lost lease, call it again with a new lease to resume the pending slots.
+   * Claims the runs for this instance, retrying through outages, and marks each `pending` one with a `live` key on
+   * `lease`. Returns false if another instance won. After a lost lease, call it again with a new lease to resume.
    */
   async take(pending: readonly Attempt[], lease: LeaseLike, signal: AbortSignal): Promise<boolean> {
     const { keys, after, conditions, attempts } = this.#parts;
     const lives = pending.map(({ slot }) => put(keys.liveAt(slot), this.id, { lease }));
     const records = attempts.map((attempt) => put(keys.runAt(attempt.slot), this.#record(attempt)));
     const last = cmp(keys.last);
-    // Compare `last` with the oldest slot, because another instance may have claimed some of the slots meanwhile.
+    // The `last` key must be older than the first run to claim, because another instance may have claimed some
+    // meanwhile.
     const [{ slot: oldest }] = attempts;
     let lastCondition = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
     for (let isRepaired = false; ; ) {
@@ -65,18 +66,18 @@ export class Claim {
       const current = lastFrom(found?.text() ?? '');
       if (found !== null && current?.claim === this.id) {
         if ((await this.#commit([last.modRevision.equals(found.modRevision)], lives, signal)).ok) return true;
-        // A registration has rewritten `last`, or another instance has taken over the slots. Try again.
+        // The `last` key changed since it was read, by a registration or another instance's takeover. Try again.
       } else if (isRepaired || current !== undefined) {
         return false;
       } else {
-        // `last` is missing or malformed, so the value comparison could fail forever. Overwrite it once.
+        // The `last` key is missing or malformed, so comparing its value could fail forever. Overwrite it once.
         lastCondition = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
         isRepaired = true;
       }
     }
   }
 
-  /** Records the slots as missed and advances `last`, so that no instance runs them. */
+  /** Records the runs as missed and advances the schedule's `last` key past them, so that no instance starts them. */
   async miss(signal: AbortSignal): Promise<void> {
     const { keys, conditions, attempts, slot } = this.#parts;
     const records = attempts.map((attempt) =>
@@ -86,7 +87,7 @@ export class Claim {
     await this.#commit([isNewer, ...conditions], [put(keys.last, this.#last), ...records], signal);
   }
 
-  /** Records the result of a run and deletes expired run records, unless another instance has taken over the slot. */
+  /** Records the result of a run and deletes expired run records, unless another instance has taken over the run. */
   async settle(attempt: Attempt, end: RunEnd, keep: number, signal: AbortSignal): Promise<void> {
     const { ports, keys } = this.#parts;
     const run = keys.runAt(attempt.slot);
@@ -98,7 +99,7 @@ export class Claim {
     await withRetries(ports, { signal, retriesWhenBusy: true }, (options) => txn.commit(options));
   }
 
-  /** Returns the key ranges of the run records that exceed `keep` when the run with the key `settled` ends. */
+  /** Returns the key ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
   async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { ports, keys } = this.#parts;
     const read = ports
@@ -144,8 +145,8 @@ const OTHERS_AFTER_MS = 300;
 const OTHERS_WITHIN_MS = 500;
 
 /**
- * Returns the claim delay for an instance that did not run the previous slot; the instance that did claims at once. The
- * delay keeps hundreds of instances from competing for each slot. If that instance is gone, the run is this late.
+ * Returns how long an instance waits before it competes for a run. The instance that did the previous run does not
+ * wait, so hundreds of instances need not compete each time. If that instance is gone, the run is this late.
  */
 export function claimDelayMs(random: Random): number {
   return OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);

@@ -1,6 +1,6 @@
 /**
- * Coordinates `node-cron` tasks across instances: `node-cron` keeps the timers, and each run first claims its slot in
- * the cluster. The keys are the same as for `client.cron`, so a schedule can move between the two APIs.
+ * Coordinates `node-cron` tasks across instances: `node-cron` keeps the timers, and each run first claims its slot
+ * (scheduled time) in the cluster. `client.cron` uses the same keys, so a schedule can move between the two APIs.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { get } from '../api/txn.js';
@@ -29,7 +29,7 @@ export interface RunCoordinator {
 
 export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'>;
 
-/** Carries the slot from `shouldRun` into the job's async context, so that `close` can detect a call from a job. */
+/** Carries a run's scheduled time into the job's async context, so that `close` can detect a call from a job. */
 const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
 
 const TWO_TASKS = 'two tasks claim the same slot: give each its own name and its own clusterCron';
@@ -44,9 +44,9 @@ export class ClusterCron implements AsyncDisposable {
   readonly timezone: string;
   /** Makes `node-cron` call `runCoordinator`. */
   readonly distributed = true;
-  /** Off because the cluster handles overlap. If on, `node-cron` would skip slots without calling the coordinator. */
+  /** Off because the cluster handles overlap. If on, `node-cron` would skip runs without calling `runCoordinator`. */
   readonly noOverlap = false;
-  /** A run has no time limit. Infinity is lost in the transfer to a file job's process, which reveals such jobs. */
+  /** No time limit for a run. A job given as a file runs in a child process and loses Infinity, which identifies it. */
   readonly distributedLease = Infinity;
   readonly runCoordinator: RunCoordinator = {
     shouldRun: (key, leaseMs) => {
@@ -66,13 +66,13 @@ export class ClusterCron implements AsyncDisposable {
   readonly #jobs: StartedJobs;
   readonly #runs = new Set<Promise<void>>();
   readonly #closing = new AbortController();
-  /** The newest slot that has come due on this instance. */
+  /** The newest scheduled time that has come due on this instance. */
   #slot = -Infinity;
-  /** Aborted when a newer slot comes due, to stop waiting for the previous one. */
+  /** Aborted when a newer run comes due, to stop waiting for the chance to start the previous one. */
   #waiting = new AbortController();
-  /** Resolves when the outcome of this instance's newest claim is known. */
+  /** Resolves once this instance knows whether it won the latest run that it competed for. */
   #decided: Promise<void> = Promise.resolve();
-  /** True if this instance won its latest claim. It then claims the next slot without delay. */
+  /** True if this instance won the latest run that it competed for. It then claims the next run without delay. */
   #isFirst = false;
 
   /** @internal Use `clusterCron`. */
@@ -94,7 +94,7 @@ export class ClusterCron implements AsyncDisposable {
       info: (message, ...more) => logger.info(message, ...more),
       warn: (message, ...more) => logger.warn(message, ...more),
       error: (message: unknown, ...more) => {
-        // A single argument may be a job's error, which is logged later together with its slot.
+        // A single argument may be a job's error, which is logged later together with the run's scheduled time.
         if (more.length > 0 || !this.#jobs.hasThrown(message)) logError(message, ...more);
       },
     };
@@ -112,7 +112,7 @@ export class ClusterCron implements AsyncDisposable {
   }
 
   /**
-   * Stops claiming slots on this instance, and waits up to `timeout` ms (default: Infinity) for its running jobs.
+   * Stops starting runs on this instance, and waits up to `timeout` ms (default: Infinity) for its running jobs.
    * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
@@ -129,8 +129,8 @@ export class ClusterCron implements AsyncDisposable {
 
   async #shouldRun(slot: number, leaseMs: number): Promise<boolean> {
     if (leaseMs !== this.distributedLease) {
-      // A file job's process stops waiting for the coordinator without notice, and its claim would block later runs
-      // forever.
+      // `node-cron` runs a job that is given as a file in a child process, which can stop waiting for this result
+      // without notice. A run claimed for it would never end, and would block later runs forever.
       this.logger.error('cannot run: the job must be a function, not a file, and distributedLease must not be set');
       return false;
     }
@@ -152,7 +152,7 @@ export class ClusterCron implements AsyncDisposable {
     }
   }
 
-  /** Waits until the slot is also due in cluster time. Returns false if that is over five minutes away, or on abort. */
+  /** Waits until a member's clock also reaches `slot`. Returns false if that is over five minutes away, or on abort. */
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
       if (left > SKEW_MS_MAX) return false;
@@ -161,11 +161,11 @@ export class ClusterCron implements AsyncDisposable {
     return !signal.aborted;
   }
 
-  /** Returns whether to claim the slot. The instance that ran last claims at once; others wait, then check `last`. */
+  /** Returns whether to compete for a run. The previous winner does at once; others wait and check that it is free. */
   async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
     const { txn, clock, random } = this.#ports;
-    // Wait for the previous claim instead of canceling it: a canceled claim may still win, and its slot would never
-    // run.
+    // Wait for the transaction that claims the previous run instead of canceling it: it could still succeed, and then
+    // no instance would start that run.
     await orAborted(this.#decided, signal);
     if (this.#isFirst) return true;
     await pause(clock, claimDelayMs(random), signal);
@@ -177,7 +177,9 @@ export class ClusterCron implements AsyncDisposable {
     return last === undefined || last.slot < slot;
   }
 
-  /** Claims the slot. Resolves with true as soon as the job may start, or with false if it must not run here. */
+  /**
+   * Claims the run scheduled at `slot`. Resolves with true once the job may start, or false if it must not run here.
+   */
   #take(slot: number): Promise<boolean> {
     const { startWithin } = this.#policy;
     const decided = createDeferred<void>();
@@ -218,7 +220,7 @@ export class ClusterCron implements AsyncDisposable {
   }
 }
 
-/** Parses the slot at the end of a `node-cron` key by its length, because both name and slot may contain colons. */
+/** Parses the scheduled time that ends a `node-cron` key, by length, because the task name may contain colons too. */
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
   if (slot === undefined) throw invalidArgument(`${key} does not end with a scheduled time`);

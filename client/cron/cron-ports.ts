@@ -13,7 +13,7 @@ export interface CronPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {
   readonly leases: Pick<Leases, 'timeToLive'>;
   /** Returns the mutex that keeps the runs of a schedule from overlapping. */
   readonly lock: (name: string) => Mutex;
-  /** True for Quorate members, and false for etcd, which has neither sessions nor grants. */
+  /** True for Quorate members, and false for etcd, which has neither write deduplication nor native locks. */
   readonly isExactlyOnce: boolean;
   /** Estimates a member's wall clock in epoch milliseconds. Undefined until a member has reported its time. */
   readonly memberTime: () => number | undefined;

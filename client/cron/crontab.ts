@@ -59,7 +59,7 @@ function dayFieldsOf(rule: string): readonly string[] {
   return [fields.at(-3) ?? '*', fields.at(-1) ?? '*'];
 }
 
-/** `?` means `*`, and `5/10` means `5-MAX/10`. A start above `max` stays invalid: node-cron would wrap the range around. */
+/** Rewrites `?` as `*` and `5/10` as `5-MAX/10` for node-cron. A start above `max` stays invalid, or it would wrap. */
 function respell(field: string, max: number): string {
   const withEnd = (item: string, start: string, step: string): string =>
     Number(start) > max ? item : `${start}-${max}/${step}`;

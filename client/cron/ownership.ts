@@ -10,7 +10,7 @@ export const DELETES_MAX = 32;
 
 type Entry = KeyValue | null | undefined;
 
-/** Whether a client has written `spec` or `last`. One valid record is enough: the schedule then repairs the other. */
+/** Whether a schedule's `spec` or `last` key holds a valid record. One is enough: the schedule repairs the other. */
 export function scheduleExists(spec: Entry, last: Entry): boolean {
   return storedSpecFrom(spec?.text() ?? '') !== undefined || (lastFrom(last?.text() ?? '')?.claim ?? '') !== '';
 }

@@ -1,4 +1,4 @@
-/** Executes a claim: takes it, runs the job for each of its slots, and records the results. */
+/** Claims scheduled runs for this instance, runs the job for each of them, and records the results. */
 import { canceled } from '../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
@@ -19,19 +19,19 @@ export interface RunParts extends ClaimParts {
   readonly policy: Pick<Spec, 'overlap' | 'keep'>;
   /** Returns the current time as used for scheduling, in epoch milliseconds. */
   readonly now: () => number;
-  /** Returns whether the slot may still start, or is too late. */
+  /** Returns whether the run may still start, or is too late. */
   readonly isInTime: (attempt: Attempt) => boolean;
   readonly job: CronJob;
-  /** Called with the claim ID if this instance won the claim, or with undefined if it lost. */
+  /** Called with the ID of the claim if this instance won the runs, or with undefined if another instance did. */
   readonly onDecided: (claim: string | undefined) => void;
-  /** Prevents a new claim. Slots that are already claimed get a grace period to run and record their results. */
+  /** Stops this instance from claiming runs. Runs that it has claimed get a grace period to finish and be recorded. */
   readonly signal: AbortSignal;
 }
 
 const TTL_MS = 10_000;
 const ERROR_LENGTH_MAX = 500;
 
-/** Claims and runs the slots, and resolves when they have ended. Rejects with CANCELED or a permanent cluster error. */
+/** Claims and executes the runs, and resolves when they have ended. Rejects with CANCELED or a permanent error. */
 export async function perform(parts: RunParts): Promise<void> {
   const { ports, attempts, signal, onDecided } = parts;
   if (signal.aborted) throw canceled(signal);
@@ -61,8 +61,8 @@ export async function perform(parts: RunParts): Promise<void> {
 }
 
 /**
- * Runs one slot and records its result. Rejects only before the job starts. Returns false if the result could not be
- * recorded. The caller must then stop, because other instances will assume that the next slot has not started.
+ * Executes one scheduled run and records its result. Rejects only before the job starts. Returns false if the result
+ * could not be recorded. The caller must then stop, because other instances assume that the next run has not started.
  */
 async function performOne(
   parts: RunParts,
@@ -104,7 +104,7 @@ async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<
     const end = { state, startedAt, endedAt: now(), token };
     return error === undefined ? end : { ...end, error };
   };
-  // There is no await between this check and the job, so the job starts while the grant is held.
+  // There is no await between this check and the job, so the job starts while the run's lock is held.
   grant.assertHeld();
   try {
     await job(new CronRun(attempt, grant));
@@ -126,8 +126,8 @@ function firstLine(error: unknown): string {
 }
 
 /**
- * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or from now if `closing` already has. This
- * grace period is needed because aborting at once would lose claimed slots.
+ * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or from now if `closing` already has.
+ * Aborting at once would lose runs that this instance has claimed and no other instance will start.
  */
 async function withGrace<Result>(
   { clock, timeoutMs }: CronPorts,

@@ -5,16 +5,16 @@ import type { Calendar } from './calendar.js';
 export type Step =
   /** Do nothing before `until`. Infinity means waiting until the schedule's keys change. */
   | { readonly kind: 'wait'; readonly until: number }
-  /** Claim and run these slots, in order. */
+  /** Claim these scheduled runs for this instance and execute them in order. */
   | { readonly kind: 'run'; readonly attempts: readonly Attempt[] }
-  /** Claim these slots again, because their earlier attempt failed or did not finish. */
+  /** Claim these runs again, because their earlier attempt failed or did not finish. */
   | { readonly kind: 'retry'; readonly attempts: readonly Retry[] }
-  /** Record this slot as missed. */
+  /** Record this run as missed, because it is too late to start. */
   | { readonly kind: 'miss'; readonly attempts: readonly Attempt[] };
 
 export interface Situation {
   readonly calendar: Calendar;
-  /** The newest slot that has been claimed or recorded as missed. */
+  /** The newest scheduled time whose run an instance has claimed or recorded as missed. */
   readonly decided: number;
   readonly retries: readonly Retry[];
   readonly now: number;

@@ -5,12 +5,12 @@
 import { MISSED_MAX, type Spec, specFrom } from './spec.js';
 import { slotIn, slotText } from './schedule-keys.js';
 
-/** The value of a schedule's `last` key: the newest slot that has been claimed or recorded as missed. */
+/** The value of a schedule's `last` key: the newest scheduled time that an instance claimed or recorded as missed. */
 export interface Last {
   readonly slot: number;
-  /** The ID of the claim that wrote this record. Empty if the record has none. */
+  /** A random ID by which the instance that claimed the run recognizes its own write. Empty if the record has none. */
   readonly claim: string;
-  /** The following slot, stored only for display. */
+  /** The next scheduled time, stored only for display. */
   readonly next: number | undefined;
 }
 
@@ -37,9 +37,11 @@ export interface RunRecord {
 }
 
 export interface StoredSpec extends Spec {
-  /** When the rule was registered. Of the slots up to this time, only `carried` can still run. */
+  /** When the cron rule was registered. Scheduled times up to then run only if they are listed in `carried`. */
   readonly since: number;
-  /** Slots that were pending at a rule change and match both rules, in ascending order. Older clients ignore them. */
+  /**
+   * Scheduled times still pending when the rule changed that match both rules, ascending. Older clients ignore them.
+   */
   readonly carried: readonly number[];
 }
 

@@ -18,9 +18,9 @@ const NEVER = revision(0);
 
 export interface Registration {
   readonly spec: Spec;
-  /** The claim ID of this instance. A new schedule stores it in `last`, so this instance runs the first slot. */
+  /** Identifies this instance in the `last` key of a new schedule, so that it gets the first run. */
   readonly claim: string;
-  /** Returns the current time. A new schedule does not catch up on slots before it. */
+  /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */
   readonly now: () => number;
   readonly parse: ParseRule;
 }
@@ -43,7 +43,7 @@ export async function register(
     if (isKnown && last !== undefined) return;
     // Read the time only now, because the member's time arrives with the first response.
     const asOf = now();
-    // If only other options changed, keep `since`, so that the rule's pending slots still run.
+    // If the cron rule is unchanged, keep its registration time (`since`), so that its pending runs still happen.
     const isSameRule =
       stored?.rule === spec.rule && stored.timezone === spec.timezone && stored.dayFields === spec.dayFields;
     const since = isSameRule ? stored.since : asOf;
@@ -80,7 +80,7 @@ function pendingInBoth(
   try {
     return commonSlots(slotsInForce(ruleSlots(old, parse), old), rule, decided, now);
   } catch (error) {
-    // An invalid stored rule has no slots, and must not block its own replacement.
+    // An invalid stored rule has no pending runs, and must not block its own replacement.
     if (isQuorateError(error, 'INVALID_ARGUMENT')) return [];
     throw error;
   }

@@ -1,12 +1,12 @@
-/** Preserves, across a rule change, the pending slots that match both the old and the new rule. */
+/** Preserves, across a change of the cron rule, the pending runs whose times match both the old and the new rule. */
 import type { StoredSpec } from './records.js';
 import type { Slots } from './slots.js';
 import { MISSED_MAX } from './spec.js';
 
-/** Bounds the search: two frequent rules may have no slot in common during a long downtime. */
+/** Bounds the search for scheduled times that two cron rules share: during a long downtime there may be none. */
 const SEARCH_STEPS_MAX = 2_000;
 
-/** The slots of a stored schedule: those carried over from earlier rules, then those of its own rule after `since`. */
+/** Returns a schedule's run times: those `carried` over from earlier rules, then those of `rule` after `since`. */
 export function slotsInForce(rule: Slots, { since, carried }: Pick<StoredSpec, 'since' | 'carried'>): Slots {
   return {
     next: (after) => carried.find((slot) => slot > after) ?? rule.next(Math.max(after, since)),
@@ -15,7 +15,7 @@ export function slotsInForce(rule: Slots, { since, carried }: Pick<StoredSpec, '
   };
 }
 
-/** Returns the newest slots in `(after, until]` that both schedules contain, in ascending order. */
+/** Returns the newest scheduled times in `(after, until]` that both schedules contain, in ascending order. */
 export function commonSlots(a: Slots, b: Slots, after: number, until: number): readonly number[] {
   const common: number[] = [];
   let slot = a.newest(after, until);

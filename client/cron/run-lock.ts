@@ -17,7 +17,7 @@ export interface RunLockParts {
   readonly keys: ScheduleKeys;
   readonly overlap: Spec['overlap'];
   readonly slot: number;
-  /** The newest slot of the claim that `slot` belongs to. */
+  /** The newest scheduled time among the runs that this instance claimed together with this one. */
   readonly newestSlot: number;
   readonly use: LeaseUse;
   readonly signal: AbortSignal;
@@ -46,7 +46,7 @@ export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null>
   return grant === null ? null : unlessPassed(parts, grant);
 }
 
-/** Returns the grant, or releases it and returns null if a newer slot ran between the claim and the grant. */
+/** Returns the run's lock, or releases it and returns null if a newer run started before the lock was acquired. */
 async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | null> {
   let isPassed = true;
   try {
@@ -58,8 +58,8 @@ async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | 
 }
 
 /**
- * Returns whether a newer slot has started. A claimed slot with a live instance does not count, because it still needs
- * the caller's lock. On a slow cluster there is always such a slot, and no run would start if each yielded to the next.
+ * Returns whether a newer run has started. One that a live instance has only claimed does not count, as it still needs
+ * the caller's lock. A slow cluster always has such a run, and none would start if each yielded to the next.
  */
 async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): Promise<boolean> {
   const read = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
@@ -75,7 +75,7 @@ async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): P
   });
 }
 
-/** Runs `work`, but cancels it and returns null once a newer slot is claimed, which then waits for the lock instead. */
+/** Runs `work`, but cancels it and returns null once a newer run is claimed, which then waits for the lock instead. */
 async function whileNewest(
   { ports, keys, newestSlot, signal }: RunLockParts,
   work: (signal: AbortSignal) => Promise<Grant | null>,

@@ -84,7 +84,7 @@ export function exactSlot(text: string): number | undefined {
   return text.length === SLOT_LENGTH ? slotIn(text) : undefined;
 }
 
-/** Parses the slot of a key `PREFIX/SLOT`. Returns undefined for any other key, such as an application key. */
+/** Parses the scheduled time in a key `PREFIX/TIME`. Returns undefined for other keys, such as the application's. */
 export function slotOfKey(prefix: string, key: string): number | undefined {
   return key.startsWith(prefix) ? exactSlot(key.slice(prefix.length)) : undefined;
 }

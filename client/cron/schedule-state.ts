@@ -17,7 +17,7 @@ export interface Retry extends Attempt {
   readonly recordRevision: Revision;
 }
 
-/** The stored spec with its `modRevision`. A claim succeeds only while this revision is current. */
+/** The schedule's stored options with their `modRevision`. A run can be claimed only while that revision is current. */
 export interface CurrentSpec extends StoredSpec {
   readonly revision: Revision;
 }
@@ -26,9 +26,9 @@ export interface ScheduleState {
   /** Undefined if the schedule is not registered or its stored spec is unreadable. */
   readonly spec: CurrentSpec | undefined;
   readonly last: (Last & { readonly text: string }) | undefined;
-  /** The slot of the latest manually triggered run, or undefined if there has been none. */
+  /** The scheduled time of the latest manually triggered run, or undefined if there has been none. */
   readonly triggered: number | undefined;
-  /** The slots of the newest claim that need a retry or never started, in ascending order. */
+  /** The most recently claimed runs that need a retry or never started, in ascending order. */
   readonly retries: readonly Retry[];
 }
 
@@ -47,9 +47,9 @@ export function scheduleStateOf(keys: ReadonlyMap<string, KeyValue>, names: Sche
 }
 
 /**
- * Returns the retries for the newest claim that was not skipped as overlapping. Older claims get no retries, because
- * runs must start in order. A claim runs each slot only after recording the end of the previous one, so only its first
- * unfinished slot can have started.
+ * Returns the runs to retry from the newest claim (the runs that one instance took together) that was not skipped as
+ * overlapping. Older claims get no retries, because runs must start in order. An instance starts each run only after
+ * recording the end of the previous one, so only the first unfinished run of a claim can have started.
  */
 function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, retriesMax: number): readonly Retry[] {
   const open: Retry[] = [];

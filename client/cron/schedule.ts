@@ -1,4 +1,4 @@
-/** The scheduler loop of one instance: watches a schedule's keys, sleeps until a slot is due, and claims it. */
+/** The scheduler loop of one instance: watches a schedule's keys, sleeps until a run is due, and competes for it. */
 import { cmp, type Condition } from '../api/txn.js';
 import { CallContext } from '../api/call-context.js';
 import { pause, withTimeout } from '../calls/waiting.js';
@@ -32,12 +32,12 @@ export interface ScheduleParts {
   readonly onClosed: () => void;
 }
 
-/** The state of the schedule on which a claim is based. */
+/** The state of the schedule from which this instance decided to claim a run. */
 interface ClaimBasis {
   readonly spec: CurrentSpec;
   readonly calendar: Calendar;
   readonly last: string;
-  /** The newest slot that has been claimed or recorded as missed. */
+  /** The newest scheduled time whose run an instance has claimed or recorded as missed. */
   readonly decided: number;
 }
 
@@ -64,7 +64,9 @@ export class Schedule implements AsyncDisposable {
   readonly #registration = createDeferred<void>();
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
   #isRegistered = false;
-  /** The ID of this instance's newest successful claim. */
+  /**
+   * The ID under which this instance last won a run. While the `last` key has it, the instance claims without delay.
+   */
   #claim: string;
   #claimDelay = { what: '', at: 0 };
 
@@ -152,7 +154,7 @@ export class Schedule implements AsyncDisposable {
     }
   }
 
-  /** Registers the schedule or claims its due slots. Returns the milliseconds to sleep before the next step. */
+  /** Registers the schedule or claims its due runs. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
     const { ports, spec: own } = this.#parts;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
@@ -192,7 +194,7 @@ export class Schedule implements AsyncDisposable {
     return calendar;
   }
 
-  /** Returns how much longer to delay the claim for these attempts, so that the instance that ran last can go first. */
+  /** Returns how much longer to wait before claiming these runs, so that the instance that ran last can go first. */
   #claimDelayMs(attempts: readonly Attempt[]): number {
     const { clock, random } = this.#parts.ports;
     const what = JSON.stringify(attempts);
@@ -202,13 +204,15 @@ export class Schedule implements AsyncDisposable {
     return this.#claimDelay.at - clock.now();
   }
 
-  /** Claims the slots of a step. Resolves when the claim is won or lost; the jobs continue in the background. */
+  /**
+   * Claims the runs of a step for this instance. Resolves once they are won or lost; jobs continue in the background.
+   */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
     const { ports, name } = this.#parts;
     const job: CronJob = (run) => running.run(this, () => this.#parts.job(run));
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
-    // `last` must not decrease on a retry: newer slots may have been skipped for overlapping with the failed run.
+    // The time in the `last` key must not decrease on a retry: newer runs may have been skipped as overlapping.
     const slot = Math.max(decided, (others.at(-1) ?? first).slot);
     const claim: ClaimParts = {
       ports,
@@ -241,7 +245,9 @@ export class Schedule implements AsyncDisposable {
     });
   }
 
-  /** Returns the conditions for a retry: no instance is running the slots, and their run records are unchanged. */
+  /**
+   * Returns the transaction conditions for retrying runs: no instance executes them, and their records are unchanged.
+   */
   #retryConditions(step: Step): readonly Condition[] {
     if (step.kind !== 'retry') return [];
     return step.attempts.flatMap(({ slot, recordRevision }) => [

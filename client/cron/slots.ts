@@ -12,16 +12,16 @@ import { checkTimezone, WINDOW_MS, type Zone, zoneOf } from './zone.js';
 
 /** The scheduled times of a rule, as epoch milliseconds in whole seconds, through the year 9999. */
 export interface Slots {
-  /** Returns the first slot later than `after`, or undefined if there is none through the year 9999. */
+  /** Returns the first scheduled time later than `after`, or undefined if there is none through the year 9999. */
   next(after: number): number | undefined;
-  /** Returns the newest slot in `(after, until]`, or undefined if there is none. */
+  /** Returns the newest scheduled time in `(after, until]`, or undefined if there is none. */
   newest(after: number, until: number): number | undefined;
 }
 
-/** The last supported slot. Later years have more digits, so their keys would not sort correctly. */
+/** The last supported scheduled time. Later years have more digits, so their keys would not sort correctly. */
 const LAST_SLOT = Date.UTC(9999, 11, 31, 23, 59, 59);
 
-/** Returns the nearest slot in the direction, including `instant` itself. */
+/** Returns the nearest scheduled time in the direction, including `instant` itself. */
 type Search = (instant: number, direction: Direction) => number | undefined;
 
 export function slotsOf(fields: RuleFields, timezone: string): Slots {
@@ -46,7 +46,7 @@ function wholeSecond(instant: number): number {
   return Math.floor(instant / SECOND_MS) * SECOND_MS;
 }
 
-/** Returns the search for a rule with fixed hours. Slots are monotonic in local time, so one lookup suffices. */
+/** Finds the run times of a rule with fixed hours. They are in the order of local time, so one lookup suffices. */
 function oncePerTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     const local =
@@ -57,7 +57,7 @@ function oncePerTime(times: LocalTimes, zone: Zone): Search {
   };
 }
 
-/** Returns the search for a rule that matches all hours. It assumes a fixed UTC offset, and restarts at any change. */
+/** Finds the run times of a rule that matches all hours. The search restarts at each change of the UTC offset. */
 function inRealTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     let start = instant;
@@ -71,8 +71,8 @@ function inRealTime(times: LocalTimes, zone: Zone): Search {
       const change = zone.changeWithin(Math.min(start, end), Math.max(start, end));
       if (change !== undefined) start = direction === 1 ? change : change - SECOND_MS;
       else if (isNear) return slot;
-      // Jump to one window before the candidate slot: nothing matches earlier, and offsets differ by less than a
-      // window.
+      // The match is far away, so skip to WINDOW_MS before it. No earlier local time matches, and a change of the UTC
+      // offset moves the match by less than WINDOW_MS.
       else start = direction * Math.max(direction * end, direction * (slot - direction * WINDOW_MS));
     }
   };

@@ -16,9 +16,13 @@ export interface TaskContext {
 interface Started {
   readonly run: CronRun;
   readonly ended: Deferred<void>;
-  /** The `execution` of the job's context. Undefined until the job calls `runOf`. */
+  /**
+   * The object on which `node-cron` records this job's error. Undefined until the job passes its context to `runOf`.
+   */
   execution: object | undefined;
-  /** An error that was logged while `execution` was unknown, and is presumed to come from this job. */
+  /**
+   * An error that `node-cron` logged without naming a job, presumed to be this job's because its context is unknown.
+   */
   thrown: { readonly error: unknown } | undefined;
 }
 

@@ -43,7 +43,9 @@ export class Zone {
     return high;
   }
 
-  /** Returns the highest local time reached up to `instant`. It is ahead of the clock just after that is set back. */
+  /**
+   * Returns the highest local time reached up to `instant`. Just after clocks are set back, it exceeds the local time.
+   */
   latestShown(instant: number): number {
     const shown = instant + this.offsetAt(instant);
     const change = this.changeWithin(instant - WINDOW_MS, instant);

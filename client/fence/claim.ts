@@ -1,10 +1,10 @@
 /** Defines and validates the claim that a lock holder presents to an external resource. */
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 
-/** The part of a grant that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
+/** The part of a held lock that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
 export interface FencingGrant {
   readonly token: number;
-  /** Throws unless the grant is certainly held now. */
+  /** Throws unless the lock is certainly held now. */
   assertHeld(): void;
 }
 

@@ -27,7 +27,7 @@ export function claimOf(headers: IncomingHttpHeaders, name: string): Claim {
   const value = headers[HEADER.toLowerCase()];
   const [, encoded = '', digits = ''] =
     /^([^;,\s]+);([1-9]\d{0,15})$/.exec(typeof value === 'string' ? value : '') ?? [];
-  // The sender has checked that it holds the grant. The receiving service can only compare tokens.
+  // The sender has checked that it holds the lock. The receiving service can only compare fencing tokens.
   const claim: Claim = { name, grant: { token: Number(digits), assertHeld: () => undefined } };
   if (decoded(encoded) !== name) {
     throw invalidArgument(`the request needs ${HEADER}: NAME;TOKEN for ${name}`);

@@ -25,8 +25,8 @@ const CREATE =
   'CREATE TABLE IF NOT EXISTS fences (name VARBINARY(255) PRIMARY KEY, token BIGINT NOT NULL) ENGINE = InnoDB';
 
 /**
- * Locks the fence's row, and sets its token to 0 unless the stored token is higher. `RAISE` then replaces the 0. This
- * must precede any plain SELECT, because the first SELECT fixes the transaction's snapshot.
+ * Locks the resource's row in `fences`, and sets its token to 0 unless the stored token is higher. The `RAISE`
+ * statement then stores the new token. This must precede any plain SELECT, which fixes the transaction's snapshot.
  *
  * Going through 0 changes the row even if the token stays the same. Galera Cluster and Group Replication lock rows on
  * one node only, and reject one of two concurrent commits only if both changed the row.

@@ -27,13 +27,15 @@ const CREATE = `
   SELECT pg_advisory_xact_lock(hashtext('quorate fences'));
   CREATE TABLE IF NOT EXISTS fences (name text PRIMARY KEY, token bigint NOT NULL)`;
 
-/** Stores the token, or returns no row if the stored one is higher. Waits for a concurrent claim before comparing. */
+/**
+ * Stores the fencing token, or returns no row if the stored one is higher. Waits for a concurrent writer of the row.
+ */
 const CLAIM = `
   INSERT INTO fences AS mark (name, token) VALUES ($1, $2)
   ON CONFLICT (name) DO UPDATE SET token = excluded.token WHERE mark.token <= excluded.token
   RETURNING token`;
 
-/** BEGIN and COMMIT each take one round trip. The savepoint ends with the transaction, revealing an early COMMIT. */
+/** Sets a savepoint in the same round trip as BEGIN. If it is gone later, the callback ended the transaction early. */
 const BEGIN = 'BEGIN; SAVEPOINT quorate_fence';
 const COMMIT = 'RELEASE SAVEPOINT quorate_fence; COMMIT';
 

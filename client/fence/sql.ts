@@ -6,7 +6,7 @@ import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransacti
 import { createPgFences, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
 import type { SqlTransaction } from './sql-transaction.js';
 
-/** The maximum number of retries of a claim after serialization conflicts. */
+/** The maximum number of retries for storing the fencing token after serialization conflicts. */
 const CONFLICTS_MAX = 1_000;
 
 /** The timeout of a ROLLBACK, which would wait forever behind a cursor that the callback left open. */
@@ -95,12 +95,12 @@ async function run<Result>(transaction: SqlTransaction, claim: Claim, body: () =
 }
 
 /**
- * Begins the transaction and stores the token. Above READ COMMITTED, a claim that waited for another one fails with a
- * serialization conflict. Nothing has been read at that point, so it is safe to retry.
+ * Begins the transaction and stores the fencing token. Above READ COMMITTED, waiting for another transaction's token
+ * ends in a serialization conflict. Nothing has been read at that point, so it is safe to retry.
  */
 async function begin(transaction: SqlTransaction, claim: Claim): Promise<void> {
   for (let conflicts = 0; ; conflicts += 1) {
-    // Check the grant again, because waiting for the connection or for another claim may have taken long.
+    // Check the lock again, because waiting for the connection or for another transaction may have taken long.
     claim.grant.assertHeld();
     await transaction.begin();
     try {

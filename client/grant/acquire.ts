@@ -1,6 +1,7 @@
 /**
- * Acquires a grant. The client picks the attempt ID before it sends anything, so retries are idempotent. A failed
- * attempt is released. If that release fails too, its lease is retired, and the attempt ends with the lease.
+ * Acquires a grant: a lock, semaphore permits or leadership. The client picks the request's ID, so retries are
+ * idempotent. A failed request is released. If that fails too, its lease gets no new users, and takes the request with
+ * it when it ends.
  */
 import type { Lease } from '../api/lease.js';
 import type { Caller } from '../calls/caller.js';
@@ -34,23 +35,23 @@ export interface GrantPorts {
   /** The running callbacks of `Mutex.run`, each under a unique key object. */
   readonly bodies: Map<object, Promise<unknown>>;
   readonly terms: ActiveTerms;
-  /** Returns the name under which the cluster stores a grant: the namespace, then `KIND/NAME`. */
+  /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
   readonly nameOf: (kind: GrantKind, name: string) => Buffer;
 }
 
 /** Options for acquiring a lock or semaphore permits. */
 export interface AcquireOptions {
-  /** The TTL of the grant's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
+  /** The TTL of the lock's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
   readonly ttl?: number;
-  /** Attaches the grant to this lease instead of one that the client manages. `ttl` then has no effect. */
+  /** Attaches the lock to this lease instead of one that the client manages. `ttl` then has no effect. */
   readonly lease?: Lease;
-  /** How long to wait for the grant, in milliseconds, before rejecting with DEADLINE_EXCEEDED. Default: Infinity. */
+  /** How long to wait for the lock, in milliseconds, before rejecting with DEADLINE_EXCEEDED. Default: Infinity. */
   readonly timeout?: number;
-  /** Cancels the wait with CANCELED. It does not release a grant that was already acquired. */
+  /** Cancels the wait with CANCELED. It does not release a lock that was already acquired. */
   readonly signal?: AbortSignal;
   /** Waiters with a higher priority go first, equal ones in arrival order. -1,000,000 to 1,000,000. Default: 0. */
   readonly priority?: number;
-  /** If the grant is lost rather than released, blocks the next holder for this many ms, up to an hour. Default: 0. */
+  /** If the lock is lost rather than released, blocks the next holder for this many ms, up to an hour. Default: 0. */
   readonly lockDelay?: number;
   /** A description of the holder that operators see when they inspect the lock. At most 4,096 bytes. */
   readonly metadata?: Bytes;
@@ -58,11 +59,11 @@ export interface AcquireOptions {
 
 export interface GrantSpec extends Pick<AcquireFields, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
   readonly target: GrantKind;
-  /** Called on release of an exclusive grant. Returns true if it cached the grant, which stays held in the cluster. */
+  /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
   readonly keep?: (grant: GrantParts, options: AcquireOptions) => boolean;
 }
 
-/** The fencing tokens reserved for a cacheable grant, one per use. This is the cluster's maximum. */
+/** How many fencing tokens a cached lock (`keepFor`) reserves, one per reuse. This is the cluster's maximum. */
 export const TOKENS_KEPT = 256;
 
 /** The accepted option names. `value` and `stopTimeout` apply only to elections. */
@@ -81,7 +82,7 @@ const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; reado
 const TTL_MS = 10_000;
 const ATTEMPT_WORDS = 4;
 
-/** Acquires a grant, waiting in the queue if necessary. */
+/** Acquires a lock, permits or leadership, waiting in the queue if necessary. */
 export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant> {
   const grant = await attempted(ports, spec, true, options);
   if (grant === null)
@@ -89,7 +90,7 @@ export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: 
   return grant;
 }
 
-/** Acquires a grant without waiting. Returns null if it is held or has waiters. */
+/** Acquires a lock or permits without waiting. Returns null if they are held or have waiters. */
 export function tryGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant | null> {
   return attempted(ports, spec, false, options);
 }
@@ -162,8 +163,8 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
     lease.assertAlive();
     const { token, slots, change, hasWaited } = granted;
     const { names, keep } = spec;
-    // A grant that had to wait is not cached, because other waiters are likely. Nor is it cached after a write with an
-    // unknown outcome: only a release in the log guarantees that this write cannot apply after the next grant.
+    // Do not cache (`keepFor`) a lock that had to wait, as other waiters are likely. Nor cache it after a write with an
+    // unknown outcome: only a release in the Raft log ensures that the write cannot apply after the next acquire.
     const mayBeKept = keep !== undefined && !hasWaited;
     return new Grant({
       ports,
@@ -181,7 +182,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
       void releaseAbandoned(ports, id, use);
       throw error;
     }
-    // The lease ended in the cluster before the client noticed. Retire it, so that no other grant uses it.
+    // The lease ended in the cluster before the client noticed. Remove it from the pool, so no other lock uses it.
     use.end(false);
     throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended`, cause: error });
   }
@@ -191,7 +192,7 @@ interface Granted extends Omit<AcquireResponse, 'place' | 'holder'> {
   readonly hasWaited: boolean;
 }
 
-/** Sends the acquire request and waits for the grant. Returns undefined if it is taken and waiting is not allowed. */
+/** Sends the acquire request and waits for the lock. Returns undefined if it is held and waiting is not allowed. */
 async function queued(
   ports: GrantPorts,
   attempt: Attempt,

@@ -1,19 +1,19 @@
 /**
- * Publishes the lifecycle of grants on the diagnostics channel `quorate:grant`, without names, metadata or values. A
- * grant is traced only if the channel had a subscriber when the grant was requested.
+ * Publishes the lifecycle of grants (locks, permits, leadership) on the diagnostics channel `quorate:grant`, without
+ * names, metadata or values. A grant is traced only if the channel had a subscriber when it was requested.
  */
 import { channel } from 'node:diagnostics_channel';
 import { checkedTraceparent, traceparentOf } from '../core/trace-context.js';
 import type { Request } from '../wire/request.js';
 
-/** The type of a grant. Each type has its own names: a mutex and a semaphore with the same name are unrelated. */
+/** The type of a lock. Each type has its own names: a mutex and a semaphore with the same name are unrelated. */
 export type GrantKind = 'mutex' | 'rwLock' | 'semaphore' | 'election' | 'cron';
 
 /** The trace data of one acquire call and of the resulting grant. */
 export interface GrantTrace {
   readonly target: GrantKind;
   readonly mode: 'exclusive' | 'shared';
-  /** The number of names acquired together. */
+  /** The number of locks that the call acquires atomically. */
   readonly names: number;
   /**
    * The W3C `traceparent` of the acquire call. A subscriber sets it on the `requested` event; a malformed value is
@@ -61,7 +61,7 @@ export class GrantTracer {
     return this.#trace.traceparent;
   }
 
-  /** Records that the call is waiting for the holder with this attempt ID. */
+  /** Records that the call is waiting for a holder. `attempt` is the ID of that holder's acquire request. */
   waitsFor(attempt: string): void {
     const holder = traceparentOf(attempt);
     if (holder === undefined || this.#waitedFor.includes(holder)) return;

@@ -24,27 +24,27 @@ export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 export interface GrantParts {
   readonly ports: ReleasePorts;
   readonly use: LeaseUse;
-  /** The names as the cluster stores them, including namespace and kind. */
+  /** The names of the held locks as the cluster stores them, including namespace and kind. */
   readonly names: readonly Buffer[];
   readonly attempt: string;
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
   readonly tracer: GrantTracer | undefined;
-  /** Called on release. Returns true if it cached the grant (`keepFor`), and false to release it in the cluster. */
+  /** Called on release. Returns true if it cached the lock (`keepFor`), and false to release it in the cluster. */
   readonly keep: ((grant: GrantParts) => boolean) | undefined;
 }
 
-/** The delay before a grant starts polling for its loss. Most grants are released sooner and so never poll. */
+/** The delay before a holder starts polling for a forced release. Most locks are released sooner and never poll. */
 const WATCH_AFTER_MS = 100;
-/** A grant is in jeopardy when less than this fraction of its lease's TTL remains. */
+/** A held lock has the state `jeopardy` when less than this fraction of its lease's TTL remains. */
 const JEOPARDY_SHARE = 1 / 3;
 
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
-  /** The fencing token: higher than all earlier tokens of this name and, without `keepFor`, of any name. */
+  /** The fencing token: higher than all earlier tokens of this lock and, without `keepFor`, of any other lock. */
   readonly token: number;
-  /** The indexes of the semaphore permits held, ascending; empty for a lock. Tokens increase for each index. */
+  /** The indexes of the semaphore permits held, ascending; empty for a lock. Fencing tokens increase per permit. */
   readonly slots: readonly number[];
   readonly #parts: GrantParts;
   readonly #watchTimer: Timer;
@@ -152,7 +152,7 @@ export class Grant implements AsyncDisposable {
   }
 
   /**
-   * @internal Releases the grant to the waiter `to`. GRANT_NOT_FOUND: `to` is not waiting, and the grant stays held.
+   * @internal Releases to the waiter whose acquire ID is `to`. If there is none: GRANT_NOT_FOUND, and nothing changes.
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
     checkOptions('term.resign', options, { to: true, ...CALL_OPTIONS });
@@ -255,7 +255,7 @@ export class Grant implements AsyncDisposable {
       } catch (error) {
         if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
         if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
-        // Our own release probably removed the grant. If that release is rejected, the loop resumes polling.
+        // This client's own release probably removed the lock. If that release is rejected, polling for a loss resumes.
         await this.#releasing?.catch(() => undefined);
       }
     }

@@ -1,6 +1,6 @@
 /**
- * Shares leases between the grants of a client, so that acquiring a lock does not also cost a lease request. There is
- * one lease per TTL and 900 grants. A lease that stays unused for its TTL is revoked.
+ * Shares leases between the locks of a client, so that acquiring a lock does not also cost a lease request. Up to 900
+ * locks with the same TTL share one lease. A lease that stays unused for its TTL is revoked.
  */
 import type { Lease, Leases } from '../api/lease.js';
 import { withTimeout } from '../calls/waiting.js';
@@ -8,7 +8,7 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { type RetryPorts, withRetries } from './retry.js';
 
-/** The maximum number of grants per shared lease. It stays below the cluster's limit of 1,000. */
+/** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
 const USERS_MAX = 900;
 /** The maximum number of calls per client that may wait for a lease, for example during an outage. */
 const WAITING_MAX = 65_536;
@@ -17,17 +17,17 @@ interface Shared {
   readonly granted: Promise<Lease>;
   lease: Lease | undefined;
   users: number;
-  /** True if an orphaned grant or key may be attached. The lease gets no new users and is revoked after the last. */
+  /** True if a failed cleanup may have left a lock or key on the lease. It gets no new users and ends with the last. */
   isRetired: boolean;
   idle: Timer | undefined;
 }
 
-/** A reference to a shared lease, held by one grant, barrier participant or cron run. */
+/** A reference to a shared lease, held by one lock holder, barrier participant or cron run. */
 export interface LeaseUse {
   readonly lease: Lease;
-  /** True if an orphaned grant or key may be attached to the lease, which should therefore end soon. */
+  /** True if a failed cleanup may have left a lock or key on the lease, which should therefore end soon. */
   readonly isRetired: boolean;
-  /** Drops the reference. `isClean` false means a grant or key may remain, and retires the lease. Idempotent. */
+  /** Drops the reference. Pass false if a lock or key may remain: the lease then gets no new users. Idempotent. */
   end(isClean: boolean): void;
 }
 
@@ -95,7 +95,7 @@ export class LeasePool {
         shared.lease = lease;
       },
       () => {
-        // The grant request failed, so there is no lease to revoke and no idle timer is needed.
+        // The LeaseGrant request failed, so there is no lease to revoke and no idle timer is needed.
         shared.isRetired = true;
         this.#forget(ttl, shared);
       },
@@ -138,7 +138,7 @@ export class LeasePool {
       this.#forget(ttl, shared);
     }
     if (shared.users > 0 || this.#isClosed) return;
-    // A lease that was retired, lost or full gets no new users, so revoke it without an idle period.
+    // A lease that the pool no longer hands out cannot be reused, so revoke it without an idle period.
     if (this.#byTtl.get(ttl) !== shared) this.#revoke(ttl, shared);
     else shared.idle = this.#ports.clock.setTimer(() => this.#revoke(ttl, shared), ttl);
   }

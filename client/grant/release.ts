@@ -1,4 +1,4 @@
-/** Releases acquire attempts, whether they hold a grant or wait for one. */
+/** Releases acquire requests, whether they hold a lock or still wait for it. */
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { grantRelease } from '../wire/grant-wire.js';
@@ -11,8 +11,8 @@ export interface ReleasePorts extends RetryPorts {
 }
 
 /**
- * Releases an attempt, retrying until the cluster responds. Returns false if the attempt no longer existed. Rejects
- * with LEASE_LOST if the lease ends first. `to` names a waiting attempt that gets the grant next.
+ * Releases the acquire request with the ID `attempt`, retrying until the cluster responds. Returns false if it no
+ * longer existed. Rejects with LEASE_LOST if the lease ends first. `to` is the ID of a waiter that gets the lock next.
  */
 export function release(
   ports: ReleasePorts,
@@ -24,16 +24,16 @@ export function release(
   return underLease(lease, options.signal, (signal) =>
     withRetries(ports, { ...options, signal, retriesWhenBusy: true }, async (callOptions, isInDoubt) => {
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
-      // If an earlier try had an unknown outcome, assume that it was the one that removed the attempt.
+      // If an earlier release had an unknown outcome, assume that it succeeded and that nothing was left to release.
       return (await ports.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
     }),
   );
 }
 
 /**
- * Releases an abandoned attempt, and retires its lease if that fails. Never rejects. Waiting for the lease to expire is
- * not enough, because other grants of this client may keep it alive forever. Session order guarantees that the acquire
- * request cannot be applied after this release.
+ * Releases an abandoned acquire request. If that fails, its lease gets no new users and is revoked after the last.
+ * Never rejects. Waiting for the lease to expire is not enough, because other locks of this client may keep it alive
+ * forever. A session applies writes in order, so the acquire request cannot be applied after this release.
  */
 export async function releaseAbandoned(ports: ReleasePorts, attempt: string, use: LeaseUse): Promise<void> {
   const isGone = await release(ports, attempt, use).then(

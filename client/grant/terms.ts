@@ -1,4 +1,4 @@
-/** Tracks the election terms of a client, so that `close` stops their callbacks before it gives up the leadership. */
+/** Tracks a client's periods of leadership (terms), so that `close` stops their callbacks before it resigns. */
 import { CallContext } from '../api/call-context.js';
 import { withTimeout } from '../calls/waiting.js';
 import { QuorateError } from '../core/quorate-error.js';

@@ -9,7 +9,7 @@ import { type Instruments, subscribe } from './instruments.js';
 
 interface Phase {
   readonly span: Span;
-  /** When the current phase began: the request while waiting, or the grant while holding. */
+  /** When the lock was requested (while waiting for it), or when it was acquired (while holding it). */
   readonly since: number;
 }
 

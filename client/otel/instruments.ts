@@ -14,7 +14,7 @@ export interface Instruments {
 /** Takes a factory for a metric instrument, and returns a getter that creates the instrument on first use. */
 export type LazyMetric = <Instrument>(make: (meter: Meter) => Instrument) => () => Instrument;
 
-/** Recreates instruments when the meter provider changes. Unlike global tracers, meters miss an SDK started later. */
+/** Recreates instruments when the meter provider changes, as a meter obtained before the SDK starts records nothing. */
 export function lazyMetrics(provider: () => MeterProvider, name: string): LazyMetric {
   return <Instrument>(make: (meter: Meter) => Instrument) => {
     let known: { readonly by: MeterProvider; readonly instrument: Instrument } | undefined;

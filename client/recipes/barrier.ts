@@ -125,7 +125,7 @@ export class Barrier {
       () => true,
       () => false,
     );
-    // If the delete failed, this retires the lease, and the key is deleted when the lease ends.
+    // If the delete failed, the shared lease gets no new users, and the key is deleted when the lease ends.
     use.end(isGone);
   }
 
@@ -135,8 +135,8 @@ export class Barrier {
     const first = await this.#commit(begun, deadlineAt, signal);
     if (first.ok) return;
     checkMarker(first.results[0]);
-    // The barrier is open, but this participant may belong to the group: this can be a retry after a lost response or
-    // lease.
+    // The barrier has already opened. If this participant's key exists, it belongs to that group and is only retrying
+    // after a lost response or a lost lease.
     const again = this.#ports.txn().if(cmp(own).exists()).then(present);
     if (!(await this.#commit(again, deadlineAt, signal)).ok) throw full();
   }
@@ -181,11 +181,11 @@ export class Barrier {
       await this.#commit(this.#ports.txn().then(del(own)), deadlineAt, signal);
       use.end(true);
     } catch (error) {
-      // The key may still exist. Retire the lease, so that the key is deleted when the lease ends.
+      // The key may still exist. Stop reusing its lease, so that the lease ends and deletes the key.
       use.end(false);
       throw error;
     }
-    // Ignore keys created after `ready`, which belong to the next group.
+    // Ignore participants that entered after the barrier opened, because they belong to the next group.
     const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
       this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision) || undefined;
     await this.#until({ prefix: this.#members }, deadlineAt, signal, isOver);
@@ -225,7 +225,7 @@ export class Barrier {
   }
 }
 
-/** Throws if the `ready` key belongs to the application. The barrier's own marker is empty. */
+/** Throws if the key that marks the barrier as open holds application data. The barrier's own marker is empty. */
 function checkMarker(ready: KeyValue | null | undefined): void {
   if (!ready || ready.value.length === 0) return;
   throw invalidArgument(`the key ${JSON.stringify(ready.key)} is not a barrier record: move it, or rename the barrier`);

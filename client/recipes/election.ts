@@ -69,9 +69,8 @@ export class Term {
     return this.#grant.proclaim(bufferFrom(value), options);
   }
   /**
-   * Gives up the leadership, and resolves with false if it was already lost. `to` is the attempt ID of a waiting
-   * candidate that should lead next; if it is not waiting, the call rejects with GRANT_NOT_FOUND and the term
-   * continues.
+   * Gives up the leadership, and resolves with false if it was already lost. `to` is the candidacy ID (`attempt`) of
+   * the candidate to lead next; if it is not waiting, the call rejects with GRANT_NOT_FOUND and the term continues.
    */
   resign({ to = '', ...options }: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
     return to === '' ? this.#grant.release(options) : this.#grant.handOver(to, options);
@@ -91,9 +90,7 @@ export class Term {
   get isStopped(): boolean {
     return this.#isStopped;
   }
-  /**
-   * @internal Aborts only when the term is lost. Unlike `signal`, it ignores `close`, so `stopTimeout` does not start.
-   */
+  /** @internal Aborts only when the leadership is lost. Unlike `signal`, it does not abort when the client closes. */
   get loss(): AbortSignal {
     return this.#grant.signal;
   }
@@ -121,7 +118,7 @@ export class Election {
   readonly #ports: GrantPorts;
   readonly #name: Buffer;
   readonly #openStream: () => ObserveStream;
-  /** The callback of a lost term that outlived `stopTimeout`. `lead` is refused until it settles. */
+  /** A callback that still runs `stopTimeout` after its leadership was lost. `lead` rejects until it settles. */
   #overrun: Promise<unknown> | undefined;
   #isLeading = false;
 

@@ -18,21 +18,21 @@ import { traceGrant } from '../grant/grant-trace.js';
 const KEPT_MAX = 100;
 /** The timeout of one long poll that detects a waiter for the cached lock. */
 const WAITER_POLL_MS = 30_000;
-/** Back-to-back cached uses would starve the event loop, so they yield to it at this interval. */
+/** Reusing a cached lock needs no I/O and could starve the event loop, so acquires yield to it at this interval. */
 const BUSY_MS = 10;
-/** How long an acquire waits for the writes that were in flight when the previous use ended. */
+/** How long reusing a cached lock waits for the writes that were in flight when its previous use ended. */
 const SETTLE_MS = 50;
 
-/** The state of one grant, from when it is first cached until it is released in the cluster. */
+/** The state of one held lock, from when it is first cached until it is released in the cluster. */
 interface CacheEntry {
   readonly attempt: string;
   readonly acquireOptions: AcquireOptions;
   readonly lastToken: number;
-  /** Aborted when the grant must no longer be cached. */
+  /** Aborted when the lock must no longer be cached. */
   readonly ended: AbortController;
-  /** The grant with its next token while it is idle; undefined while it is in use. */
+  /** The cached lock with its next fencing token while it is idle; undefined while it is in use. */
   idle: GrantParts | undefined;
-  /** Resolves when the writes in flight at the last release have ended. `unknownOutcomes` is the count at that release. */
+  /** Resolves when the client's writes that were in flight at the end of the lock's last use have ended. */
   settled: Promise<void> | undefined;
   unknownOutcomes: number;
 }
@@ -50,7 +50,7 @@ export class KeptLock {
     this.#idleMs = idleMs;
   }
 
-  /** Returns the cached grant if it is usable and was acquired with the same options, else undefined. Never rejects. */
+  /** Returns the cached lock if it is usable and was acquired with the same options, else undefined. Never rejects. */
   async take(options: AcquireOptions): Promise<Grant | undefined> {
     const { timeout = Infinity } = options;
     const isAborted = (): boolean => options.signal?.aborted === true;
@@ -59,7 +59,7 @@ export class KeptLock {
     const isSettled = await this.#isSettled(this.#entry, timeout);
     await this.#yieldIfBusy();
     const entry = this.#entry;
-    // During the awaits above, a waiter may have appeared or the caller may have aborted.
+    // While this call waited, another client may have requested the lock or the caller may have aborted.
     if (entry.idle === undefined || isAborted()) return undefined;
     const { use } = entry.idle;
     const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
@@ -74,7 +74,7 @@ export class KeptLock {
     return grant;
   }
 
-  /** Caches a grant that its user has released. Returns false if the grant must be released in the cluster instead. */
+  /** Caches a lock that its user has released. Returns false if the lock must be released in the cluster instead. */
   keep(grant: GrantParts, options: AcquireOptions): boolean {
     const entry = this.#entry?.attempt === grant.attempt ? this.#entry : this.#begin(grant, options);
     if (entry === undefined) return false;
@@ -95,7 +95,7 @@ export class KeptLock {
     const [name] = names;
     if (kept.count >= KEPT_MAX || name === undefined) return undefined;
     kept.count += 1;
-    // The grant has just arrived over the network, so the event loop ran recently.
+    // The lock has just been acquired over the network, which counts as a yield to the event loop.
     this.#yieldedAt = clock.now();
     const ended = new AbortController();
     const lastToken = token + TOKENS_KEPT - 1;
@@ -130,7 +130,7 @@ export class KeptLock {
         const { isWanted } = await this.#ports.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
         if (isWanted) break;
       } catch (error) {
-        // The grant is gone or the cluster is unreachable. Either way, the cached grant is no longer reliable.
+        // The lock is gone or the cluster is unreachable. Either way, the cached lock is no longer reliable.
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
       }
     }
@@ -138,8 +138,8 @@ export class KeptLock {
   }
 
   /**
-   * Waits briefly for the previous use's writes. On false, the caller falls back to a release, which follows them in
-   * the log.
+   * Waits briefly for the writes of the lock's previous use, and returns whether they have ended. If not, the caller
+   * releases the lock and acquires it again, which orders the next use after those writes in the Raft log.
    */
   #isSettled({ settled }: CacheEntry, timeout: number): boolean | Promise<boolean> {
     if (settled === undefined) return true;
@@ -156,7 +156,7 @@ export class KeptLock {
     this.#yieldedAt = clock.now();
   }
 
-  /** Stops caching the grant. An idle grant is released now, and one in use when its user releases it. */
+  /** Stops caching the lock. An idle lock is released now, and one in use when its user releases it. */
   #end(entry: CacheEntry): void {
     const { idle, attempt, ended } = entry;
     ended.abort();

@@ -121,7 +121,7 @@ export class Latch {
       if (root !== null) throw invalidArgument('the latch exists with different participants');
       const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
       seen = (await this.#withRetries(deadlineAt, signal, (options) => read.commit(options))).results;
-      // An empty key is a marker that an earlier latch left behind.
+      // An empty value is a participant key that an earlier latch left behind. Any other value is application data.
       const foreign = seen.find((kv) => kv !== null && kv.value.length > 0);
       if (foreign) throw occupied(foreign);
     }

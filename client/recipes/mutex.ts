@@ -13,7 +13,7 @@ import { OwnQueue } from './own-queue.js';
 /** The lock names, in hex, held by the enclosing `run` calls. Acquiring one of them again would deadlock. */
 const held = new CallContext<readonly string[]>();
 
-/** Returns the `run` calls that enclose the current code, as keys of `GrantPorts.bodies`. */
+/** Identifies the `Mutex.run` callbacks that enclose the current code, so that `close` does not wait for its caller. */
 export function enclosingRuns(): readonly object[] {
   return held.active;
 }
@@ -94,7 +94,7 @@ export class Mutex {
   async run<Result>(body: (grant: Grant) => Promise<Result> | Result, options: AcquireOptions = {}): Promise<Result> {
     const grant = await this.acquire(options);
     const { bodies, timeoutMs } = this.#ports;
-    // Remove the entry as soon as the callback ends, because `close` loops until `bodies` is empty.
+    // Stop tracking the callback as soon as it ends, because `client.close` loops until no callback is tracked.
     const keys = this.#keys;
     const work = held.run(keys, () => body(grant)).finally(() => bodies.delete(keys));
     bodies.set(keys, work);

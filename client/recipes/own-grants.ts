@@ -1,6 +1,6 @@
 /**
- * Counts the grants that one lock object holds or awaits, to reject an acquire that would deadlock with them. The check
- * is local because the cluster may still have an orphaned attempt from a failed call, which must not count.
+ * Counts the locks that one lock object holds or awaits, to reject an acquire that would deadlock with them. The check
+ * is local because the cluster may still have the acquire request of a failed call, which must not count.
  */
 import { QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';

@@ -25,7 +25,7 @@ export class OwnQueue {
     return this.#calls > 0;
   }
 
-  /** Calls `acquire` once the previous call's grant has ended. The timeout covers both the queue and `acquire`. */
+  /** Calls `acquire` once the previous call's lock is released or lost. The timeout covers the queue and `acquire`. */
   take<Result extends Grant | null>(
     acquire: (options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,

@@ -20,7 +20,7 @@ import { ObservedCredentials } from './observed-credentials.js';
 import { openTunnel } from './proxy-tunnel.js';
 import type { CallStatus } from './transport.js';
 
-/** The system resolver waits 5 s for each of up to three name servers, and a lookup cannot be canceled. */
+/** The timeout for DNS resolution. The system waits 5 s for each of up to three servers, and cannot cancel a lookup. */
 export const RESOLVE_TIMEOUT_MS = 20_000;
 /** The timeout for opening the TCP connection, including the tunnel through a proxy. */
 export const DIAL_TIMEOUT_MS = 3_000;
@@ -30,7 +30,7 @@ const HANDSHAKE_TIMEOUT_STEP_MS = 1_000;
 export const HANDSHAKE_TIMEOUT_MS_MAX = 10_000;
 /** How long an established connection may take to send its last frames after `close`. */
 const LINGER_MS = 1_000;
-/** The abort signal of a channel can keep its closed sockets in memory, so a channel is replaced after this many. */
+/** The limit of connection attempts per channel. Its abort signal can keep their closed sockets in memory. */
 export const DIALS_MAX = 16;
 const PROXY_FAILED = 'the proxy did not connect to it';
 
@@ -125,7 +125,8 @@ export class GrpcChannel {
     this.client.getChannel().watchConnectivityState(state, Infinity, () => this.#followState());
   }
 
-  // grpc-js retries failed addresses and tries several in parallel. Neither restarts a phase, or the deadline would never pass.
+  // Only the first dial starts the TCP connect timeout. grpc-js dials repeatedly, so a restarted one would never
+  // expire.
 
   #onDial(): void {
     this.#dials += 1;
@@ -135,7 +136,7 @@ export class GrpcChannel {
 
   async #onSocket(socket: Socket): Promise<void> {
     const { address, proxy } = this.#settings;
-    // Between the handshakes the socket has no other listener, and aborting it emits an error.
+    // Before the TLS or HTTP/2 handshake the socket has no error listener, and aborting it emits an error.
     socket.on('error', () => undefined);
     if (proxy !== undefined) {
       await openTunnel(socket, proxy, address).catch((error: Error) => {

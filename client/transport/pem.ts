@@ -24,7 +24,7 @@ export interface PemKey {
   readonly key: KeyObject;
 }
 
-/** Returns the blocks whose label matches. Throws an Error, whose message follows the file name, if one cannot be used. */
+/** Returns the PEM blocks whose label matches. For an unusable block, throws an Error to print after the file name. */
 export function pemBlocks(bytes: Uint8Array, labels: RegExp): readonly PemBlock[] {
   // Comments between the blocks may be in any encoding.
   const [, ...parts] = decodeSavedText(bytes, 'replace').split('-----BEGIN ');
@@ -92,7 +92,7 @@ function parsed<T>(name: string, parse: () => T): T {
 function formatHint(bytes: Uint8Array): string {
   const labels = new Set(decodeSavedText(bytes, 'replace').match(/(?<=-----BEGIN )[A-Z\d ]{1,40}(?=-----)/g));
   if (labels.size > 0) return `, only ${[...labels].join(', ')}`;
-  // The tag of an ASN.1 SEQUENCE, and a length of more than one byte.
+  // DER starts with the tag of an ASN.1 SEQUENCE, followed by a length of more than one byte.
   const isDer = bytes[0] === 0x30 && (bytes[1] ?? 0) >= 0x80;
   return isDer ? ': it is in DER or PKCS #12, which `openssl` can convert' : '';
 }

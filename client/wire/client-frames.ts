@@ -50,7 +50,9 @@ export function openFrame(sessionId: bigint, clientName: string): Buffer {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** Returns the frame that closes a session: a no-op that settles all sequence numbers, so no later write can apply. */
+/**
+ * Returns the frame that closes a session: a no-op that marks every sequence number as used, so no write can follow.
+ */
 export function closeSessionFrame(number: number): Buffer {
   const write = {
     number,

@@ -38,7 +38,9 @@ export interface AcquireResponse {
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
-  /** The attempt ID of the current or last holder that this request waited for. Empty if none, or not disclosed. */
+  /**
+   * The acquire request ID of the current or last holder that this request waited for. Empty if none or undisclosed.
+   */
   readonly holder: string;
 }
 
@@ -73,11 +75,11 @@ export function grantAcquire(fields: AcquireFields): Request<AcquireResponse> {
 }
 
 export interface AwaitResponse extends Omit<AcquireResponse, 'place'> {
-  /** True if this client holds the grant and another acquire request is waiting for it. */
+  /** True if this client holds the lock and another acquire request is waiting for it. */
   readonly isWanted: boolean;
 }
 
-/** Returns a long poll that waits for the `until` condition. On timeout, the member returns the current state. */
+/** Returns a long poll that waits until a lock is granted, wanted by a waiter, or lost. A timeout returns its state. */
 export function grantAwait(
   attempt: string,
   name: Buffer,
@@ -95,14 +97,15 @@ export function grantAwait(
     decode(reader) {
       const response = decoded(GrantAwaitResponse, restOf(reader));
       const { header, token, slots, change: at, wanted: isWanted, holder } = response;
-      // This revision covers the previous holder's writes, which the new holder's session reads must see.
+      // Record the revision, so that the new holder's reads with `session` consistency see the previous holder's
+      // writes.
       reader.revision = Number(header?.revision ?? 0n) as Revision;
       return { token: Number(token), slots, change: Number(at), isWanted, holder };
     },
   };
 }
 
-/** Returns a release request. Its result is false if the attempt no longer existed. */
+/** Returns a request that releases the acquire request `attempt`. Its result is false if that no longer existed. */
 export function grantRelease(attempt: string, to = ''): Request<boolean> {
   return {
     kind: 'grantRelease',

@@ -11,10 +11,10 @@ export interface Holder {
 }
 
 export interface Observed {
-  /** The cluster-wide counter of grant changes at this observation. A higher value means a newer state. */
+  /** The cluster-wide counter of changes to locks and elections. A higher value means a newer state. */
   readonly change: number;
   readonly revision: number;
-  /** The holders, ordered by fencing token. Excludes lost grants that only block others during their lock-delay. */
+  /** The holders, ordered by fencing token. Excludes former holders whose `lockDelay` still blocks the waiters. */
   readonly holders: readonly Holder[];
 }
 

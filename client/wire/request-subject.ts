@@ -26,7 +26,7 @@ export interface RequestSubject {
   readonly operations: number;
 }
 
-/** The subjects of the request kinds that can be described without decoding the request body. */
+/** The traced operation and target of each request kind that can be described without decoding the request. */
 const subjects: Readonly<Record<Exclude<RequestKind, 'range' | 'deleteRange' | 'txn'>, RequestSubject>> = {
   put: { operation: 'put', target: 'key', operations: 1 },
   compact: { operation: 'compact', target: 'history', operations: 1 },

@@ -65,7 +65,8 @@ export function serverFrame(bytes: Uint8Array): ServerFrame {
       return { kind: 'leadership', leadership: leadershipOf(frame.value) };
     case 'goodbye':
       return { kind: 'goodbye', refusal: failureOf(frame.value.failure) };
-    // Frames with replies were recognized by their first byte above. Any other frame is ignored.
+    // A frame with replies is recognized by its first byte before decoding. Ignore any that gets here, and unknown
+    // ones.
     case 'replies':
     case undefined:
       return { kind: 'other' };

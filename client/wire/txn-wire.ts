@@ -59,7 +59,7 @@ export function writeTxnRequest(
   for (const op of failure) writeOp(writer, 3, namespace, op);
 }
 
-/** Encodes an outer transaction that checks all guards and, if they hold, runs the one that `writeGuarded` encodes. */
+/** Encodes an outer transaction that checks that the locks in `guards` are held, and then runs the nested one. */
 export function writeGuardedTxn(writer: ByteWriter, guards: readonly Guard[], writeGuarded: () => void): void {
   for (const { name, token } of guards) {
     const begun = writer.begin(1);
@@ -196,7 +196,7 @@ export function readTxn(reader: ResponseReader, success: readonly TxnOp[], failu
   return { succeeded, revision, results };
 }
 
-/** Decodes the response to `writeGuardedTxn`. Returns undefined if a guarding grant was no longer held. */
+/** Decodes the response to a transaction that required locks. Returns undefined if one was no longer held. */
 export function readGuardedTxn(
   reader: ResponseReader,
   success: readonly TxnOp[],

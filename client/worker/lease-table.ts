@@ -1,7 +1,7 @@
 /**
- * Shared memory between the main thread and the renewer thread: each lease's last renewal, and when the main event loop
- * last ran. Reads never block. After a slot's first write, only the renewer writes it. Each slot is a seqlock: its
- * version is odd during a write, so a reader can detect a torn read.
+ * Shared memory between the main thread and the lease renewer thread: each lease's last renewal, and when the main
+ * event loop last ran. Each lease has a slot, which only the renewer writes after the first write. A slot is a seqlock:
+ * its version is odd during a write, so a reader can detect a torn read without blocking.
  */
 import type { Moment } from '../core/lease-deadline.js';
 

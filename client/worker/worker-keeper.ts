@@ -47,7 +47,7 @@ export class WorkerLease implements HeldLease {
     this.#deadline = new LeaseDeadline(granted, ttlMs);
   }
 
-  /** Defers the first check, so that `onLost` cannot fire before the caller has the lease, which may have expired. */
+  /** Defers the first expiry check, so that `onLost` cannot fire before the caller has received the lease. */
   checkSoon(): void {
     this.#timer = sharedClock.setTimer(() => this.check(), 0);
   }
@@ -101,13 +101,13 @@ export class WorkerLease implements HeldLease {
 export class WorkerKeeper implements Keeper<WorkerLease> {
   readonly #data: Omit<RenewerData, 'memory'>;
   readonly #discovered: Pick<DiscoveredMembers, 'fallbackMember'>;
-  /** The fallback member that was last sent to the renewer thread. */
+  /** The advertised member in use while no configured endpoint is reachable, as last sent to the renewer thread. */
   #fallbackMember: string | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #table = new LeaseTable();
   readonly #leases = new Map<number, WorkerLease>();
-  /** The slots that the renewer has confirmed as released, so that it cannot write an old lease's renewal to them. */
+  /** Reusable slots of the shared lease table. The renewer thread has confirmed that it no longer writes to them. */
   readonly #freeSlots: number[] = [];
   readonly #starting = createDeferred<void>();
   #hasStarted = false;

@@ -60,7 +60,7 @@ export function checkCommandLine(line: CommandLine, commands: readonly CommandSp
     if (option === undefined) throw unknownOption(name, command, taken, commands);
     checkValue(option, value);
   }
-  // The other program checks the words that are passed on.
+  // This command passes its words to another program, which validates them.
   if (command.passesOn === true) return;
   if (command.refusesProgram === true && line.hasSplitArgs) {
     throw usageError(
@@ -77,7 +77,7 @@ export function checkCommandLine(line: CommandLine, commands: readonly CommandSp
   const most = wanted.some((word) => word.includes('...')) ? Infinity : wanted.length;
   if (args.length < least) throw usageError(`${wanted[args.length]} is missing: ${usage}`);
   if (args.length > most && command.args === 'USER') {
-    // The extra word is probably a password.
+    // The extra word is probably a password, so the error does not quote it.
     throw usageError(`too many arguments: ${usage}`, 'passwords are read from the terminal or from stdin');
   }
   if (args.length > most) {
@@ -88,7 +88,10 @@ export function checkCommandLine(line: CommandLine, commands: readonly CommandSp
     throw usageError(`a command is missing after --: ${usage}`);
 }
 
-/** Throws Failure for an unknown option or a missing value. The next word may be a password, and must not be reported as an unknown command. */
+/**
+ * Throws Failure for an unknown option or a missing value. Call it before reporting an unknown command, because the
+ * word after a misspelled option may be a password.
+ */
 export function checkOptionNames({ values }: CommandLine, commands: readonly CommandSpec[]): void {
   const known = optionsOf(commands);
   for (const [name, value] of values) {
@@ -163,7 +166,7 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
     const value =
       token.value === undefined || (!token.inlineValue && isOption(token.value, options)) ? true : token.value;
     const earlier = values.get(option?.name ?? token.name);
-    // A later occurrence must not hide that a value is missing.
+    // An option that was given without its value stays an error, even if it is repeated with a value.
     if (!isSwitch && earlier === true) continue;
     if (token.name === 'endpoints' && typeof earlier === 'string' && typeof value === 'string') {
       values.set(token.name, `${earlier},${value}`);
@@ -178,7 +181,9 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
   return values;
 }
 
-/** Detects the option in `--endpoints $UNSET --user=root:secret`, which must not become a value that an error quotes. */
+/**
+ * Whether a value is really the next option, as in `--endpoints $UNSET --user=root:secret`. Errors must not quote it.
+ */
 function isOption(word: string, options: readonly OptionSpec[]): boolean {
   const name = /^--([^=]+)/.exec(word)?.[1];
   return name !== undefined && (name.endsWith('password') || options.some((option) => option.name === name));

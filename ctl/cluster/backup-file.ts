@@ -13,9 +13,9 @@ import type { Host } from '../core/host.js';
 import { type BackupInfo, BackupVerifier } from './backup-format.js';
 
 const READER_POLL_MS = 50;
-/** A backup holds every key and the password hashes. */
+/** Only the owner may read a backup, because it holds every key and the password hashes. */
 const FILE_MODE = 0o600;
-/** Links to open files, which a rename must not replace. */
+/** Matches paths of open file descriptors, such as /dev/fd/3. They are written directly, not replaced by a rename. */
 const DESCRIPTOR_PATH = /^\/dev\/(stderr|fd\/\d+)$|^\/proc\/[^/]+\/fd\/\d+$/;
 
 interface Io {
@@ -30,7 +30,7 @@ export function isStandardStream(path: string, descriptor: 0 | 1): boolean {
   return named !== undefined && named.ino !== 0 && named.ino === opened.ino && named.dev === opened.dev;
 }
 
-/** A regular file gets its name only when the backup is complete. A name that ends in `.gz` selects gzip. */
+/** Saves a backup, with gzip if `path` ends in `.gz`. A regular file gets its name only once it is complete. */
 export async function saveBackup(
   backup: Backup,
   path: string,
@@ -57,7 +57,7 @@ export async function saveBackup(
   }
 }
 
-/** Returns undefined for a regular file, or one that does not exist yet. */
+/** Opens stdout, a pipe or a device for writing. Returns undefined if `path` is a regular file or does not exist. */
 async function openStream(path: string, { host, signal }: Io): Promise<Writable | undefined> {
   if (isStandardStream(path, 1)) {
     if (host.isTerminal) throw usageError('a backup is binary data, and stdout is a terminal', 'redirect or pipe it');
@@ -67,7 +67,7 @@ async function openStream(path: string, { host, signal }: Io): Promise<Writable 
   if (stats === undefined || (stats.isFile() && !DESCRIPTOR_PATH.test(path))) return undefined;
   if (stats.isBlockDevice()) throw new Failure('failed', `cannot write the backup: ${path} is a block device`);
   if (!stats.isFIFO()) return createWriteStream(path);
-  // A blocking open would wait for the reader too, but no signal could interrupt it.
+  // Poll until the named pipe has a reader. A blocking open would wait too, but no signal could interrupt it.
   for (;;) {
     try {
       return new Socket({ fd: openSync(path, constants.O_WRONLY | constants.O_NONBLOCK), readable: false });
@@ -78,7 +78,7 @@ async function openStream(path: string, { host, signal }: Io): Promise<Writable 
   }
 }
 
-/** quoratectl exits with 0 when the reader closes stdout, as `head` does. For a backup that is a failure. */
+/** Writes part of a backup to stdout. If the reader closes the pipe, quoratectl fails instead of exiting with 0. */
 async function printChunk(host: Host, chunk: Buffer): Promise<void> {
   const fail = (code: number): void => {
     if (code !== exitCodes.done) return;
@@ -123,7 +123,7 @@ function rejectOnAbort(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason), { once: true }));
 }
 
-/** A blocking read of a pipe would keep the process from exiting. */
+/** Opens a file or named pipe without blocking, because a blocked read would keep the process from exiting. */
 function openSource(path: string): AsyncIterable<Buffer> {
   const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
@@ -137,7 +137,7 @@ async function* decompressed(source: AsyncIterable<Buffer>): AsyncGenerator<Buff
     yield first.value;
     yield* { [Symbol.asyncIterator]: () => chunks };
   }
-  // The first chunk of a pipe can be a single byte. A bbolt file starts with 0.
+  // Detect gzip by one byte, as a pipe's first chunk may have no more. An uncompressed backup starts with 0.
   const isGzip = first.value[0] === 0x1f;
   yield* isGzip ? chain(all(), createGunzip(), () => undefined) : all();
 }
@@ -150,7 +150,7 @@ function statOf(path: string): Stats | undefined {
   try {
     return statSync(path);
   } catch {
-    // Opening the path reports the cause.
+    // The caller opens the path next, which reports the error.
     return undefined;
   }
 }

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { Failure } from '../core/failure.js';
 
 const HASH_BYTES = 32;
-/** Enough for bbolt's meta page and for every signature. */
+/** How many leading bytes identify a file's format: enough for bbolt's meta page and all archive magic bytes. */
 const HEAD_BYTES = 512;
 /** Offsets in bbolt's first page. */
 const META = { magic: 16, pageBytes: 24, pages: 56, end: 64 } as const;

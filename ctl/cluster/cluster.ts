@@ -1,4 +1,6 @@
-/** A command's access to the cluster: the admin client for sessionless calls, full clients for writes and watches. */
+/**
+ * A command's access to the cluster: an admin client, which needs no leader, and full clients for writes and watches.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import { failureOf } from '../core/failure.js';

@@ -105,7 +105,7 @@ export function describeClient({ metadata, owner, lease }: QueueEntry): string {
   return label === '' ? `lease ${lease}` : label;
 }
 
-/** The resolution of cluster time, the replicated clock from which ages are computed. */
+/** The resolution of the ages of holders and waiters, which come from a coarse clock that the cluster replicates. */
 const STEP_MS = 10_000;
 
 export function ageText({ ageMs }: QueueEntry): string {

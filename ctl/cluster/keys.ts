@@ -1,4 +1,4 @@
-/** Reads keys with sessionless Range calls. */
+/** Reads keys with plain Range RPCs through the admin client. */
 import type { Admin } from '@quorate/client';
 import { KVDefinition, type RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
@@ -63,7 +63,7 @@ export async function readRange(admin: Admin, keys: WireRange, options: ReadOpti
   for (;;) {
     const left = limit === 0 ? Infinity : limit - entries.length;
     const pageLimit = isPaged ? Math.min(PAGE, left) : limit;
-    // The header has the current revision, even in the response to a read of an older one.
+    // Read every page at the requested revision, or else at the current one that the first response reported.
     const revision = wanted > 0n ? wanted : (first?.response.header?.revision ?? 0n);
     const page = { ...options, ...range, key, revision, limit: BigInt(pageLimit) };
     const answer = await admin.rpc.read(KVDefinition, 'range', page);

@@ -34,7 +34,9 @@ export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
   return { schedules, gap: scan.gap };
 }
 
-/** Returns a client for the schedule that `text` names. A schedule of the selected namespace wins over a full name. */
+/**
+ * Finds a schedule and connects to its namespace. `text` is tried as a plain name, then as `NAMESPACE` + `cron/NAME`.
+ */
 export async function openSchedule(cluster: Cluster, text: string): Promise<{ client: Client; name: string }> {
   const exists = async (namespace: string, name: string): Promise<boolean> =>
     (await schedulesIn(cluster, namespace).catch(ifDenied))?.some((info) => info.name === name) === true;
@@ -79,8 +81,8 @@ export async function scanNamespaces(
 }
 
 /**
- * Splits the rest of a range after the page from `first` to `last`. If one prefix fills the page, its `cron/` keys and
- * the keys after the prefix are queued as separate ranges, so that a large prefix does not use up the scan.
+ * Returns the ranges left to scan for schedules after a page of keys from `first` to `last`. If one prefix fills the
+ * page, its `cron/` keys and the keys after it become separate ranges, so that it does not use up the page limit.
  */
 function remainingRanges(first: Buffer, last: Buffer, rangeEnd: Buffer): readonly WireRange[] {
   const common = last.subarray(

@@ -55,7 +55,7 @@ export const userPasswd: Command = async (call) => {
   const [name = ''] = call.args;
   const { admin } = await call.cluster();
   if (name.includes(':')) {
-    // The colon is part of the name, as in etcdctl. An unknown name may be NAME:PASSWORD, so it is never printed.
+    // As in etcdctl, a colon is part of the user name. An unknown name may be NAME:PASSWORD, so never print it.
     await admin.users.roles(name).catch((error: unknown) => {
       const { code } = failureOf(error);
       if (code !== 'USER_NOT_FOUND') throw error;

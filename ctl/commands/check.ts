@@ -50,7 +50,7 @@ export const load: Command = async ({ opts, output, cluster, signal }) => {
   // A first write reports errors such as missing permissions at once, instead of after the whole test.
   await write(0);
   const result = await applyLoad(asked, write, signal);
-  // Collected before the keys are deleted, because the deletion would distort the members' latencies.
+  // Diagnose the members before the test keys are deleted, because the deletion would distort their latencies.
   const findings = loadFindings(await collectClusterView(target));
   const isFastEnough = result.perSecond >= SHARE_MIN * asked.perSecond && result.maxMs <= LONGEST_MS;
   const passed = isFastEnough && result.failed === 0;

@@ -162,7 +162,7 @@ export const force: Command = async (call) => {
   return forceRelease(call, name, queues, token);
 };
 
-/** Forcibly releases the grant with this fencing token. A newer holder has a different token and is not affected. */
+/** Forcibly releases the lock holder with this fencing token. A newer holder has another token and is not affected. */
 export async function forceRelease(call: Call, name: string, queues: readonly Queue[], token: number): Promise<'done'> {
   const { opts, output, cluster } = call;
   const queue = queues.find(({ granted }) => granted.some((holder) => holder.token === token));

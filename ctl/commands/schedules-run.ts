@@ -25,7 +25,7 @@ export const run: Command = async (call) => {
   const running = new Set<SupervisedRun>();
   const stop = new AbortController();
   const ended = once(stop.signal, 'abort');
-  // Before connecting: under nohup, HUP must not end the wait for the cluster either.
+  // Handle signals before connecting, so that under nohup SIGHUP does not end the wait for the cluster.
   onForwardedSignal(
     call,
     (signal) => {

@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** Relative to this file: in the package that contains both commands, and in a checkout. */
+/** Paths of the server script relative to this file: in the published `quorate` package, and in a checkout. */
 const SIBLING_SCRIPTS = ['../../server/quorate.cjs', '../../../server/dist/quorate.cjs'];
-/** Relative to the folder of npm's `quorate.cmd`: in a global installation, and in a project's `node_modules/.bin`. */
+/** Paths of the server script relative to npm's `quorate.cmd`: in a global installation, and in a project. */
 const SHIM_SCRIPTS = ['node_modules/quorate/dist/server/quorate.cjs', '../quorate/dist/server/quorate.cjs'];
 
 /**

@@ -56,7 +56,7 @@ export function parseRequest(line: string): Op<unknown> {
   if (unknown !== undefined)
     throw usageError(`${name} does not take --${unknown}`, `it takes --${request.flags.join(', --')}`);
   if (args.length > 2) throw usageError('too many arguments', 'quote a key or value that contains spaces');
-  // `del -p a` would delete the range from "-p" to "a".
+  // Reject a mistyped flag: `del -p a` would otherwise delete the range from "-p" to "a".
   if (name !== 'put' && args.length === 2 && plain.some((word) => /^-+[a-z]/i.test(word.toString()))) {
     throw usageError('a bound of the range looks like a flag', 'write -- before keys that begin with a dash');
   }
@@ -66,7 +66,7 @@ export function parseRequest(line: string): Op<unknown> {
   );
   const conflict = exclusiveFlags.find((pair) => pair.every((flag) => opts.has(flag)));
   if (conflict !== undefined) throw usageError(`--${conflict.join(' and --')} are mutually exclusive`);
-  // Where an argument would be missing without it, `--` is that argument.
+  // Treat `--` as a key or value, and not as the end of the flags, if an argument would otherwise be missing.
   const isLiteral = terminator !== -1 && args.length < (name === 'put' && !opts.has('ignore-value') ? 2 : 1);
   return request.build(isLiteral ? separateFlags(words).plain.slice(1) : args, opts);
 }
@@ -122,7 +122,7 @@ const sortTargets = {
 
 function buildGet(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
   const range = parseRange(args, opts);
-  // The transaction is linearizable, which satisfies both values.
+  // `--consistency` is only validated: a transaction is always linearizable, which also satisfies `s`.
   opts.oneOf('consistency', ['l', 's']);
   const by = opts.oneOf('sort-by', ['key', 'version', 'create', 'modify', 'value']);
   const order = opts.oneOf('order', ['ascend', 'descend']);
@@ -134,12 +134,12 @@ function buildGet(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
     countOnly: opts.has('count-only'),
     ...((by ?? order) !== undefined && { sort }),
   };
-  // For this combination etcd applies the limit before it sorts. The client always sends an order, so its result would differ.
+  // Without `--order`, etcd applies the limit before it sorts. The SDK always sends an order, so results would differ.
   if (options.limit > 0 && order === undefined && sort.by !== 'key')
     throw usageError('--sort-by with --limit needs --order');
   if (!(range instanceof Uint8Array)) return get(range, options);
   if (options.revision === 0 && !options.keysOnly && !options.countOnly) return get(range);
-  // The client takes options only with a range, so this range holds the single key.
+  // The SDK's `get` takes options only with a range, so use a range that holds just this key.
   return get({ start: range, end: Buffer.concat([range, ZERO_BYTE]) }, options);
 }
 

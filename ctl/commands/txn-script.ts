@@ -23,7 +23,7 @@ interface Line {
 /** An error message quotes at most this many characters of a line. */
 const QUOTED_LINE_MAX = 200;
 
-/** The white space that Go trims. `String.trim` differs in U+0085 and U+FEFF. */
+/** Matches the outer white space that etcdctl (Go) trims from a line. `String.trim` differs in U+0085 and U+FEFF. */
 const OUTER_SPACE = /^\p{White_Space}+|(?<!\p{White_Space})\p{White_Space}+$/gu;
 
 /** Parses a script in UTF-8 or UTF-16. Throws a usage Failure that names the invalid line. */
@@ -41,7 +41,7 @@ export function parseTxn(input: Uint8Array): TxnScript {
     success: parseLines(success, parseRequest),
     failure: parseLines(failure, parseRequest),
   };
-  // Without requests, the input may have been cut off, unless an empty line ends each of the three parts.
+  // A script without requests may have been cut off. Accept it only if an empty line ends each of its three parts.
   if (success.length + failure.length === 0 && others.length < 2) {
     throw usageError('the transaction does nothing', 'empty lines separate its parts: conditions, then, else');
   }
@@ -79,7 +79,7 @@ function lineFailure({ number, text }: Line, reason: string, hint?: string): Fai
 
 const QUOTED = `${DOUBLE_QUOTED}|\`[^\`]*\``;
 const CONDITION = new RegExp(String.raw`^(\w+)\s*\(\s*(${QUOTED}|[^\s")]+)\s*\)\s*([=!<>]+)\s*(.*)$`, 's');
-/** One quoted string, or unquoted text that does not begin with the rest of an operator, as in `> = 1`. */
+/** Matches a condition's operand: one quoted string, or unquoted text that is not a split operator as in `> = 1`. */
 const OPERAND = new RegExp(String.raw`^(?:${QUOTED}|'(?:[^']|'(?=\S))*'|(?!["'\x60]|[=!<>]+[\s"]).+)$`, 's');
 
 function conditionFrom(line: string): Condition {

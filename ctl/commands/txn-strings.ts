@@ -24,7 +24,7 @@ export function unquote(text: string): Buffer {
   );
 }
 
-/** The first alternative is a surrogate pair. Surrogate pairs and `\/` come from JSON, so that any JSON string is valid. */
+/** Matches one escape of a Go string. It also accepts JSON's surrogate pairs and `\/`, so any JSON string is valid. */
 const ESCAPE =
   /\\(u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|u[\da-fA-F]{4}|U[\da-fA-F]{8}|x[\da-fA-F]{2}|[0-3][0-7]{2}|.)/s;
 
@@ -41,7 +41,7 @@ const characters: Readonly<Record<string, string>> = {
   '/': '/',
 };
 
-/** `sequence` is an escape without its leading backslash. */
+/** Returns the bytes of an escape sequence, which is given without its leading backslash. */
 function decodeEscape(sequence: string): Buffer {
   const character = characters[sequence];
   if (character !== undefined) return Buffer.from(character);

@@ -27,7 +27,9 @@ export function loadFindings({ members, collectedAt }: ClusterView): readonly Fi
   ];
 }
 
-/** With fewer samples, a single outlier decides the p99, so the median is used instead. */
+/**
+ * The minimum number of samples for judging latency by its p99. Below it, one outlier decides, so the median is used.
+ */
 const P99_SAMPLES_MIN = 200;
 
 function isSlow(timings: Timings | undefined, limitMs: number): timings is Timings {
@@ -41,7 +43,7 @@ const LOOP_DELAY_FACTOR = 4;
 function slowDisk({ name, report }: MemberView): readonly Finding[] {
   if (!isSlow(report?.syncs, SYNC_MS)) return [];
   const loopDelayMs = report.loopDelays?.p99Ms ?? 0;
-  // CPU is blamed only if the event loop delay explains both the median and the p99 of the syncs.
+  // Blame slow disk syncs on a lack of CPU only if the event loop delay explains both their median and their p99.
   const isShortOfCpu =
     loopDelayMs > SYNC_MS && loopDelayMs > report.syncs.p50Ms && loopDelayMs * LOOP_DELAY_FACTOR > report.syncs.p99Ms;
   const disk = `a dedicated disk with a sync latency below ${SYNC_MS} ms, or stop other writers on that disk`;

@@ -16,8 +16,8 @@ export interface CommandSpec {
   /** Alternative names, mostly etcdctl's. */
   readonly aliases?: readonly string[];
   /**
-   * The synopsis, such as `KEY [VALUE]`. Placeholders select what completion offers. `--` starts another program's
-   * words.
+   * The synopsis of the arguments, such as `KEY [VALUE]`. Shell completion picks its candidates by these placeholders.
+   * The words after `--` are the command line of another program.
    */
   readonly args: string;
   readonly summary: string;

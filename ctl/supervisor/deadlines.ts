@@ -36,7 +36,7 @@ const KILL_MS_MIN = 500;
 /** The fraction of the TTL that remains at SIGTERM, if no keepalive has succeeded. */
 const TERM_SHARE = 0.4;
 
-/** Computes the deadlines. Read `begin` before `remainingMs`, so that a pause in between only makes them earlier. */
+/** Computes when to send SIGTERM and SIGKILL. Read `begin` before `remainingMs`, so a pause only makes them earlier. */
 export function deadlinesOf(begin: Instant, remainingMs: number, ttlMs: number): Deadlines {
   const killLeft = Math.max(KILL_MS_MIN, ttlMs * KILL_SHARE);
   const termLeft = Math.max(1.5 * KILL_MS_MIN, ttlMs * TERM_SHARE);

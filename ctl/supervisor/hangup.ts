@@ -16,7 +16,10 @@ export function onForwardedSignal(
   });
 }
 
-/** nohup leaves no terminal on stdio. Service managers, which send HUP to reload, use a socket or a pipe without a terminal. */
+/**
+ * Infers nohup from stdio without a terminal. Service managers, which send SIGHUP to reload, are told apart by stdout:
+ * a socket, or a pipe without a controlling terminal.
+ */
 function isUnderNohup(): boolean {
   if ([0, 1, 2].some((fd) => isatty(fd))) return false;
   const stdout = fstatSync(1);

@@ -4,7 +4,7 @@
  */
 type Receiver = 'holder' | 'watchdog';
 
-/** How long a signal waits for its duplicate. The holder's copy arrives by IPC, so the watchdog's copy waits longer. */
+/** How long a signal is held to see if both lock holder and watchdog got it. The holder's copy needs time for IPC. */
 export const DUPLICATE_WAIT_MS = { holder: 250, watchdog: 1_000 } as const;
 
 export class SignalRelay {

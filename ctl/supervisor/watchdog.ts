@@ -31,7 +31,7 @@ class Watchdog {
   }
 
   start({ command, args, environment }: Extract<ToWatchdog, { kind: 'start' }>): void {
-    // The holder may have been paused after it computed the deadlines.
+    // Do not start the command after its SIGTERM deadline, which passes if the lock holder was paused meanwhile.
     if (isPast(this.#deadlines.term))
       return this.#finish({ kind: 'ended', code: null, signal: null, at: instant(), wasTerminated: true });
     const env = { ...process.env, ...environment };
@@ -99,7 +99,7 @@ class Watchdog {
   async #ended(pid: number, code: number | null, signal: NodeJS.Signals | null): Promise<void> {
     const leftBehindUntil = later(instant(), LEFT_BEHIND_MS);
     if (isAlive(pid)) {
-      // Waits first: if a TERM to every process ended the command, the remaining processes have received it too.
+      // Delay SIGTERM to leftover processes: if a SIGTERM to every process ended the command, they already got one.
       const term = setTimeout(() => {
         if (!this.#wasTerminated && isPast(this.#termCountsUntil)) signalSession(pid, 'SIGTERM');
         signalSession(pid, 'SIGCONT');
@@ -120,7 +120,7 @@ class Watchdog {
   }
 }
 
-// A signal by name to `node` or `quoratectl` must miss the watchdog, or it would look like a signal to every process.
+// Keeps `pkill node` from hitting the watchdog too, which would look like a signal that the command already got.
 process.title = 'lock-watchdog';
 
 let watchdog: Watchdog | undefined;

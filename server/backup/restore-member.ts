@@ -92,8 +92,8 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });
-  // These records sort before the keys. Written into one table file with them, they would make the engine compact all
-  // tables at the first start.
+  // The metadata and member records sort before the key history, so they are written separately. In one table file with
+  // the history, they would make the engine compact all tables at the first start.
   const ops = head.map((write) => stateOp(FIRST_GENERATION, write));
   await engine.write([...firstRecords(identity, applied), ...ops], { sync: true });
   return restored;

@@ -48,7 +48,7 @@ async function run({ engine, location, generation }: BackupSource, port: Message
 
 assert(parentPort !== null, 'this module must run as a worker thread');
 run(workerData as BackupSource, parentPort).catch((error: unknown) => {
-  // An uncaught exception ends the thread and reaches the parent, however the process handles unhandled rejections.
+  // Rethrow as an uncaught exception: unlike an unhandled rejection, it always ends the thread and reaches the parent.
   setImmediate(() => {
     throw error;
   });

@@ -55,7 +55,9 @@ async function obstacleTo({ loaded, findLivePeer }: Options): Promise<string | u
   return other === undefined ? undefined : `${other} is running and may have writes that this member lacks. ${HOW}`;
 }
 
-/** Returns whether the member has no data yet. Forcing it would create a second, empty cluster. */
+/**
+ * Returns whether the member has no data yet, in which case `--force-new-cluster` would create a second, empty cluster.
+ */
 function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boolean {
   return hardState.term === 0 && entries.length === 0 && applied.index === logStart.index;
 }

@@ -75,8 +75,8 @@ async function pollUntilAdded(
         if (description.members.length === 0) throw new Error('has no data yet');
         if (config.joinsByItself) {
           await requestAdmission({ url, certificates }, { name: config.name, peerUrls: [...own] });
-          // Fetch again: only after the request is the peer sure to know whether this address has started before, and
-          // may have voted.
+          // Fetch the member list again: only after the join request is the peer sure to know whether a member at this
+          // address has started before, and so may have voted.
           description = await described(url);
         }
         const joined = joinedAs(own, description);
@@ -88,7 +88,7 @@ async function pollUntilAdded(
         reasons.push(`${url}: ${error instanceof Error ? error.message : String(error)}`);
       }
     }
-    // A single-member cluster keeps waiting: returning would let it bootstrap again without checking with any peer.
+    // A cluster's only initial member keeps waiting, or it would bootstrap again without checking with any peer.
     const isAlone = others.length + descriptions.length === 0;
     if (config.initialClusterState === 'new' && !isAlone && noPeerHasData(descriptions)) return undefined;
     const advice = podAdvice(config.joinsByItself && descriptions.length === 0, reasons);

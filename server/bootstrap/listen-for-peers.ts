@@ -18,7 +18,7 @@ const LISTEN_MS = 800;
 /** Returns the peer URLs of members that dialed this member as part of their cluster, or undefined if none did. */
 export async function listenForPeers(parts: ListenParts): Promise<readonly string[] | undefined> {
   const { clusterId, memberId, listenPeerUrls } = parts.config;
-  // No peer can know a port that the operating system has yet to assign.
+  // Port 0 is assigned by the operating system, so no former peer can be dialing this member.
   if (listenPeerUrls.every(({ port }) => port === 0)) return undefined;
   const callers: string[] = [];
   let isCalled = false;

@@ -18,7 +18,7 @@ export interface MemberState {
   readonly founders: BootstrapDisks;
 }
 
-/** The stored ids take precedence over those derived from the flags, which matter only at the first start. */
+/** Loads the member's log and state. Stored member and cluster ids override those derived from the bootstrap flags. */
 export async function loadMember(
   { store, identityFile }: OpenedStore,
   config: ServerConfig,
@@ -28,7 +28,7 @@ export async function loadMember(
   const { clusterId, memberId, boot, hardState, applied } = found;
   const machine = await rebuildState(store, page);
   const point = { term: hardState.term, applied: applied.index, revision: machine.revision };
-  // After quorum loss, operators compare these to pick a member: its log may hold acknowledged, unapplied writes.
+  // Log the last entry's term and index: after quorum loss, operators compare them to find the most recent member.
   const { term: lastTerm, index: lastIndex } = found.entries.at(-1) ?? found.logStart;
   logger.info('state loaded', { clusterId, memberId, boot, ...point, lastTerm, lastIndex });
   if (clusterId !== config.clusterId || memberId !== config.memberId) {

@@ -43,7 +43,7 @@ const RETRY_MS = 100;
 const OTHER_CLUSTER = 'belongs to another cluster';
 const NOT_POLLED: LaterResponses = { descriptions: [], reasons: [] };
 
-/** Evaluates one round of responses. A pure function, so the simulator can run it. */
+/** Decides from the initial members' responses whether to bootstrap. A pure function, so the simulator can run it. */
 export function verdictOf(question: Question, answers: Responses): Verdict {
   const { clusterId, memberId, disk, others } = question;
   const founders = new Map([[memberId, disk]]);
@@ -58,7 +58,7 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
     const theirs = answer.founders.get(other.id);
     if (answer.members.length > 0) {
       if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) bootstrapped = answer.founders;
-      // One peer that does not know this disk overrides any peer that does.
+      // If any peer lists this member without its current disk id, the data was lost, whatever the other peers report.
       else if (knows(answer, question)) return { kind: 'lost' };
       else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
     } else if (answer.clusterId !== clusterId || theirs === undefined) {
@@ -93,7 +93,7 @@ export class BootstrapRounds {
     this.#founders = this.#own;
   }
 
-  /** The member disks that this member would bootstrap with, as of the last round. It is served to the peers. */
+  /** The initial members' disk ids that this member would bootstrap with, as of the last poll. Peers fetch them. */
   get founders(): BootstrapDisks {
     return this.#founders;
   }
@@ -115,9 +115,9 @@ export class BootstrapRounds {
   }
 
   /**
-   * Returns the peers with timestamped disk ids that report a different set of disks. The first revision is derived
-   * from those timestamps, so these peers must agree. None can then bootstrap with another set, which would need this
-   * member's agreement.
+   * Returns the peers with timestamped disk ids that report a different set of disk ids than `founders`. The cluster's
+   * first revision derives from those timestamps, so all must agree on the set. Once they do, none can bootstrap with
+   * another set, because that would need this member's agreement.
    */
   #disagreeingPeers(founders: BootstrapDisks, answers: Responses): readonly string[] {
     const apart = this.#question.others.filter(({ id, name }) => {
@@ -136,7 +136,10 @@ export interface BootstrapParts extends WaitOptions {
   readonly certificates: Certificates | undefined;
 }
 
-/** `lost`: the cluster exists without this disk. `callers` then lists peers that dialed in but that no flag names. */
+/**
+ * The outcome of bootstrapping. `lost`: the cluster exists, but this member has lost its data. `callers` then lists the
+ * URLs of peers that connected to this member but are not in its configuration.
+ */
 export type Agreement =
   | { readonly kind: 'bootstrapped'; readonly founders: BootstrapDisks }
   | { readonly kind: 'lost'; readonly callers: readonly string[] };
@@ -149,7 +152,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   const { clusterId, memberId, name, initialCluster, initialAdvertisePeerUrls, joinsByItself } = config;
   const others = initialCluster.filter(({ id }) => id !== memberId);
   const stored = await readIdentity(identityFile);
-  // An earlier start reached agreement but stopped before it created the store.
+  // An earlier start agreed with all initial members to bootstrap, but stopped before it created the store.
   if (stored !== undefined && initialCluster.every(({ id }) => stored.founders.has(id)))
     return { kind: 'bootstrapped', founders: stored.founders };
   if (others.length === 0) {
@@ -186,7 +189,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   });
 }
 
-/** Returns a log hint for an operator who meant this member to join the other cluster but has not added it. */
+/** Returns a log hint if a peer belongs to another cluster: the operator may have forgotten `member add` there. */
 function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
   return reasons.some((reason) => reason.endsWith(OTHER_CLUSTER))
     ? { advice: 'if this member is to join that cluster, add it: `etcdctl member add`' }
@@ -194,8 +197,9 @@ function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
 }
 
 /**
- * Returns a random disk id. Members that rejoin automatically can bootstrap again unnoticed after losing all disks, so
- * their id includes the time, which keeps revisions and fencing tokens rising.
+ * Returns a random id for this data directory. Members that rejoin automatically can bootstrap again unnoticed after
+ * losing all disks, so their id includes the time, from which the new cluster derives higher revisions and fencing
+ * tokens.
  */
 function newDiskId(comesBackByItself: boolean): string {
   const name = randomBytes(8).toString('hex');

@@ -7,7 +7,7 @@ import type { Logger } from '../lib/logger.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
 import { openDataDirectory } from '../storage/data-dir/data-directory.js';
 import { type IdentityFile, MemoryIdentityFile, readIdentity } from '../storage/data-dir/identity.js';
-import { DiskCalls } from '../storage/disk-calls.js';
+import type { DiskCalls } from '../storage/disk-calls.js';
 import type { Engine } from '../storage/engine/engine.js';
 import { MemoryDisk } from '../storage/engine/memory-disk.js';
 import { MemoryEngine } from '../storage/engine/memory-engine.js';
@@ -48,7 +48,9 @@ export async function openStore(config: ServerConfig, context: StartContext): Pr
   return { store, engine: disk.engine.name, identityFile: disk.identityFile, corruption: corruption.promise };
 }
 
-/** Each write yields to the event loop first. Otherwise a client that writes in a loop would starve timers and I/O. */
+/**
+ * Creates in-memory storage. Each write yields to the event loop, or a client's write loop would starve timers and I/O.
+ */
 function memoryDisk(clock: Clock): OpenedDisk {
   return {
     engine: new MemoryEngine(new MemoryDisk({ beforeWrite: () => new Promise((resolve) => clock.defer(resolve)) })),

@@ -14,7 +14,7 @@ type ReplacementConfig = Pick<
   'name' | 'dataDir' | 'memberId' | 'initialCluster' | 'initialAdvertisePeerUrls' | 'joinsByItself' | 'laterPeerUrls'
 >;
 
-/** The errors that a failing disk can cause. The other codes result from wrong flags. */
+/** The data directory errors that a failing disk can cause. The other error codes result from wrong flags. */
 const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_MISSING', 'IDENTITY_UNREADABLE'];
 
 /**

@@ -13,7 +13,7 @@ import { FirstElection } from '../membership/first-election.js';
 import { LearnerPromotion } from '../membership/learner-promotion.js';
 import { Peers } from '../membership/peers.js';
 import { ScaleDown } from '../membership/scale-down.js';
-import { MetricsPage } from '../metrics/metrics-page.js';
+import type { MetricsPage } from '../metrics/metrics-page.js';
 import { rebuildState } from '../node/apply/rebuild.js';
 import { LIMITS } from '../node/limits.js';
 import type { NodeParts } from '../node/node-parts.js';
@@ -72,18 +72,9 @@ export async function startServices(
   peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
   const space = spaceAlarmOf({ node, store, member: member.admin, clock, logger }, config, page);
-  const known = {
-    config,
-    node,
-    member,
-    space,
-    links: transport,
-    transport: transportTap,
-    stats,
-    clock,
-    clusterId,
-  };
-  const diagnosis = diagnosisOf({ ...opened, ...context, ...known, diskCallMs: () => context.diskCalls.longestMs });
+  const diskCallMs = (): number => context.diskCalls.longestMs;
+  const sources = { config, node, member, space, links: transport, transport: transportTap, clusterId, diskCallMs };
+  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
   page.attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;

@@ -58,11 +58,11 @@ export function supervise(
   const corrupted = Promise.race([scrubber.corruption, corruption]).then(
     (error): Fatal => ({ cause: 'storage', error }),
   );
-  // Only the first fatal error is reported: one corruption can cause both.
+  // Report only the first fatal error: one corruption can be detected by a read and also stop the Raft node.
   void Promise.race([corrupted, node.fatal]).then(fail);
   scrubber.start();
   void removed.then(() => {
-    // A member that is already stopping has removed itself on scale-down.
+    // If the member is already stopping, it removed itself for a StatefulSet scale-down, which is not an error.
     if (stopping !== undefined) return undefined;
     logger.error('this member was removed from its cluster: its data directory cannot be used again');
     return end('removed');

@@ -23,7 +23,7 @@ const FREE_FILES_MIN = 32;
 const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
 /** Space checks (2 s apart) before a snapshot is rejected. The sender gives up after 30 s without progress. */
 const STATE_TRIES = 10;
-/** How long a snapshot that did not fit keeps further attempts from starting with the same free space. */
+/** After a snapshot did not fit on the disk, new transfers need more free space than it had, for this long. */
 const TOO_LITTLE_MS = 600_000;
 
 interface Space {
@@ -110,8 +110,8 @@ export class DiskSpace {
   }
 
   /**
-   * The free space that was too little for the last snapshot. It expires, because other programs may have been using
-   * the disk.
+   * The free bytes that were too few for the last snapshot transfer, or 0 after TOO_LITTLE_MS, because other programs
+   * may have been using the disk.
    */
   get #missed(): number {
     const { bytes, at } = this.#tooLittle;

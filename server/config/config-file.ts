@@ -19,7 +19,7 @@ export interface FileEntry {
 
 /** Config files are small, so a larger file means that the path is wrong. */
 const FILE_BYTES_MAX = 1024 * 1024;
-/** Counts keys after alias expansion, so that recursive or nested aliases cannot expand without bound. */
+/** The most keys in a config file, counted after YAML alias expansion, so that aliases cannot expand without bound. */
 const KEYS_MAX = 1_000;
 
 /** Returns the file's entries. Throws an Error whose message names the file and, if known, the line. */

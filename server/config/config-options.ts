@@ -274,7 +274,7 @@ function durationMs(value: unknown): number | undefined {
   return Number(total.toFixed(6));
 }
 
-/** `count` is in hours or revisions, depending on `--auto-compaction-mode`. */
+/** A parsed `--auto-compaction-retention`. `count` is in hours or revisions, depending on `--auto-compaction-mode`. */
 type Retention = { readonly count: number } | { readonly ms: number };
 
 function retention() {

@@ -84,7 +84,7 @@ export interface ServerConfig {
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
   readonly authToken: TokenKind;
-  /** Time after which an unused simple token expires. */
+  /** Time after which an unused auth token of the `simple` (non-JWT) kind expires. */
   readonly authTokenTtlMs: number;
   readonly keptHistory: Retention;
   /** 0 means no quota. */
@@ -101,7 +101,7 @@ export interface ServerConfig {
 export interface InitialMember {
   readonly id: bigint;
   readonly name: string;
-  /** In canonical form, sorted. */
+  /** The member's peer URLs, in canonical form and sorted. */
   readonly peerUrls: readonly string[];
 }
 

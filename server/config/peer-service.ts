@@ -16,7 +16,7 @@ export function parsePodName(name: string): { readonly base: string; readonly nu
   return match === null ? undefined : { base: match[1] ?? '', number: Number(match[2]) };
 }
 
-/** The largest cluster size assumed when looking for later pods. Larger clusters are slow. */
+/** The largest cluster size assumed when checking for pods beyond the initial members. Larger clusters are slow. */
 const MEMBERS_MAX = 9;
 
 function initialOrdinals(values: OptionValues): readonly number[] {

@@ -40,7 +40,7 @@ export function stderrOutput(isTerminal: boolean): LogOutput {
         setTimeout(resolve, flushTimeoutMs);
         stream.flush(() => resolve());
       });
-      // Otherwise pino retries forever at exit and the process hangs.
+      // Destroy the stream, or pino would retry a blocked write forever at exit and the process would hang.
       stream.destroy();
     },
   };

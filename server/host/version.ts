@@ -18,6 +18,6 @@ function versionIn(url: URL): string | undefined {
     if (typeof content !== 'object' || content === null || !('version' in content)) return undefined;
     return 'name' in content && names.includes(content.name) ? String(content.version) : undefined;
   } catch {
-    return undefined; // The caller tries the next location.
+    return undefined; // No readable package.json here: the caller tries the parent directory.
   }
 }

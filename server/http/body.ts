@@ -5,7 +5,7 @@ import type { Clock } from '../lib/clock.js';
 
 /** The time allowed for the whole body to arrive. */
 const BODY_MS = 300_000;
-/** The longest wait for an HTTP/2 client to acknowledge the PING that follows a body of unknown length. */
+/** Longest wait for the PING round trip that checks that an HTTP/2 body without content-length was not canceled. */
 const ROUND_TRIP_MS_MAX = 1_000;
 
 /** The request body was too large (413), or too slow or aborted (408). */
@@ -43,13 +43,13 @@ export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<C
     request.on('end', () => {
       if (!(request instanceof Http2ServerRequest) || bytes === 0 || 'content-length' in request.headers)
         return complete();
-      // A Node.js client that cancels with close() sends END_STREAM and only then RST_STREAM. Without a content-length,
-      // only a round trip distinguishes such a truncated body from a complete one.
+      // A Node.js client that cancels sends END_STREAM and only then RST_STREAM, so a truncated body without a
+      // content-length looks complete. Wait one PING round trip to see whether a RST_STREAM follows.
       const { stream } = request;
       if (stream.session?.destroyed !== false) return;
       const decide = (): void => {
         unacknowledged.cancel();
-        // Deferred because the RST_STREAM may follow the acknowledgment in the same read.
+        // Deferred because a canceling client's RST_STREAM may follow the PING ack in the same socket read.
         setImmediate(() => stream.closed || complete());
       };
       const unacknowledged = clock.setTimer(decide, ROUND_TRIP_MS_MAX);

@@ -67,7 +67,7 @@ export class ClientHttp {
     this.#closeLog = new CloseLog(parts.clock, parts.logger);
     this.#server = createServer({
       ...LIMITS,
-      // No overall timeout, because streaming requests last indefinitely. `bodyOf` limits the other requests.
+      // No overall timeout, because streams last indefinitely. `bodyOf` times out non-streaming bodies.
       requestTimeout: 0,
       connectionsCheckingInterval: CHECK_MS,
     });
@@ -144,7 +144,7 @@ export class ClientHttp {
   #refusalOf({ headers, socket, url = '' }: IncomingMessage): Answer | undefined {
     const { originCheck, routes } = this.#parts;
     const refusal = originCheck.checkOrigin(headers);
-    // With TLS, the client has verified the host name, so DNS rebinding is impossible.
+    // Skip the Host check (against DNS rebinding) for probe routes, and for TLS, which verifies the host name.
     if (refusal !== undefined || routes.has(url) || socket instanceof TLSSocket) return refusal;
     return originCheck.checkHost(headers);
   }

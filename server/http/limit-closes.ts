@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { CloseLog } from '../rpc/listener/close-log.js';
 
-/** The options of Node's HTTP/1.1 server that close a connection. */
+/** The size limit and timeouts at which Node's HTTP/1.1 server closes a connection. */
 interface Limits {
   readonly maxHeaderSize: number;
   readonly headersTimeout: number;

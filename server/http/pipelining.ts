@@ -7,7 +7,8 @@ import type { Exchange } from './reply.js';
 import { type Answer, text } from './routes.js';
 
 /**
- * Maximum queued requests per connection. More are rejected at once, since only responses make Node.js stop reading.
+ * Maximum pipelined requests queued per connection. More get a 503 at once: Node.js stops reading a socket only when
+ * responses pile up, so the queue would otherwise grow without bound.
  */
 const WAITING_MAX = 1_024;
 

@@ -99,7 +99,7 @@ export class ProbeServer {
       ...serverOptions,
       handshakeTimeout: REQUEST_MS,
       requestCert: certificates?.settings.requiresCallerCert === true,
-      // We check the certificate for each request instead, so that we can send a rejected client the reason.
+      // The client certificate is checked per request instead, so that a rejected client gets the reason.
       rejectUnauthorized: false,
     });
     if (certificates !== undefined) useCertificates(server, certificates);

@@ -8,7 +8,7 @@ export function isWebSocketUpgrade({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'websocket';
 }
 
-/** Returns an exchange for sending a normal response instead of upgrading. The connection closes after the response. */
+/** Returns a request/response pair for answering without an upgrade. The connection closes after the response. */
 export function exchangeOn(request: IncomingMessage, socket: Socket): Exchange {
   const response = new ServerResponse(request);
   response.shouldKeepAlive = false;

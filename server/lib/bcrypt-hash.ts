@@ -2,7 +2,7 @@
 
 /** The lowest cost that bcrypt defines. */
 export const BCRYPT_COST_MIN = 4;
-/** etcd's default is 10. Each step doubles the CPU time of a login, which is several seconds at this cost. */
+/** The highest accepted bcrypt cost, at which a login takes seconds of CPU time. Each step doubles it; etcd uses 10. */
 export const BCRYPT_COST_MAX = 16;
 
 export function isBcrypt(hash: string): boolean {

@@ -1,4 +1,6 @@
-/** A member's source of time and timers. Raft and the state machine use no clock: they get ticks or cluster time. */
+/**
+ * A member's source of time and timers. Raft counts ticks instead, and the state machine takes its time from the log.
+ */
 export interface Clock {
   /** Returns monotonic milliseconds since an arbitrary origin. Changes of the wall clock do not affect it. */
   now(): number;

@@ -38,8 +38,8 @@ export function crcWith(tables: CrcTables, state: number, byte: number): number 
 export function crcOver(tables: CrcTables, before: number, bytes: Uint8Array, start: number, end: number): number {
   let state = before;
   let at = start;
-  // The remainder goes first: V8 optimizes the main loop while it runs, and would deoptimize at unexecuted code after
-  // it.
+  // Process the bytes that do not fill an 8-byte step first. V8 optimizes the main loop while it runs, and would
+  // deoptimize on reaching code after it that has never run.
   for (const steps = start + ((end - start) % STEP); at < steps; at += 1)
     state = crcWith(tables, state, byteAt(bytes, at));
   for (; at < end; at += STEP) {

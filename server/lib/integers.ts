@@ -1,6 +1,6 @@
 /** Converts 64-bit protobuf integers to JavaScript numbers. */
 
-/** Converts exactly or throws RangeError. For values that members wrote, where a larger one means corruption. */
+/** Converts exactly or throws RangeError. For values that members wrote, where an unsafe integer means corruption. */
 export function safeInteger(value: bigint): number {
   const number = Number(value);
   if (!Number.isSafeInteger(number)) throw new RangeError(`${value} is not a safe integer`);

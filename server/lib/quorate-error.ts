@@ -20,7 +20,7 @@ export type ErrorCode =
   | 'INVALID_LEASE'
   | 'INVALID_SESSION'
   | 'INVALID_GRANT'
-  // A session write has no sequence number, or another kind of request has one.
+  // A write on a client session has no sequence number, or a request that is not a write has one.
   | 'INVALID_SEQUENCE'
   // A stream received an unexpected frame, or a protocol version that this member does not support.
   | 'INVALID_FRAME'
@@ -44,15 +44,15 @@ export type ErrorCode =
   | 'NOT_LEADER'
   | 'BAD_TRANSFEREE'
   | 'TRANSFER_TIMEOUT'
-  // The waiter lost its place in the queue, because its lease ended or another client removed it.
+  // A lock waiter or election candidate lost its place in the queue: its lease ended or another client removed it.
   | 'TURN_LOST'
   // The request names an election leader that no longer leads.
   | 'NOT_ELECTED'
   // The election has no leader.
   | 'NO_ELECTED'
-  // The owner already holds or awaits this grant, and would deadlock on itself.
+  // The same owner already holds or awaits this lock, and would deadlock on itself.
   | 'GRANT_OWNED'
-  // The grant does not exist or has ended.
+  // The acquire request for a lock, semaphore or election does not exist, or was released or lost.
   | 'GRANT_NOT_FOUND'
   | 'TOO_MANY_GRANTS'
   // A newer fencing token has already been used.
@@ -71,7 +71,7 @@ export type ErrorCode =
   | 'TOO_MANY_LEASES'
   // An earlier write of the session is missing. This write was not applied; the client resends both in order.
   | 'SEQUENCE_GAP'
-  // The client has already settled this sequence number, so it cannot be used again.
+  // The client has already acknowledged or abandoned the write with this sequence number, so it cannot be reused.
   | 'SEQUENCE_SETTLED'
   | 'SESSION_WINDOW_FULL'
   // The write was applied, but its response is gone: it was too large to keep, or its revision has been compacted.

@@ -23,7 +23,7 @@ import {
 } from './member.js';
 import { cursorOf, type Requests, resultOf } from './requests.js';
 
-/** Timeout of a hash whose caller sets no deadline. It is long because a hash reads the whole history. */
+/** Default timeout of a Hash or HashKV request. It is long because the request reads the whole history. */
 const HASH_MS_MAX = 3_600_000;
 const PUBLISH_RETRY_MS = 500;
 
@@ -45,7 +45,7 @@ export class AdminMember implements Admin {
     this.#removed = removed;
   }
 
-  /** The number of hashes in progress. */
+  /** The number of Hash and HashKV requests in progress. */
   get openHashes(): number {
     return this.#hashing;
   }
@@ -73,7 +73,7 @@ export class AdminMember implements Admin {
     const { member, type } = change.alarm;
     if (change.change === 'clear') {
       const found = await this.#requests.read(command, LINEARIZABLE, options, () => this.#alarms());
-      // Skip the proposal if there is nothing to clear. It would raise the feature level for no reason.
+      // Do not propose clearing an absent alarm: the command would needlessly lock out older releases.
       if (!found.alarms.some((one) => one.member === member && one.type === type)) return { ...found, alarms: [] };
     }
     return this.#requests.propose(command, options, (applied) => ({
@@ -164,7 +164,7 @@ export class AdminMember implements Admin {
   }
 
   async openBackup(): Promise<Backup> {
-    // The backup would silently contain an empty cluster.
+    // A member without a Raft configuration has no data yet, so its backup would silently be empty.
     if (this.#node.core.conf.voters.length === 0) throw new QuorateError('NO_LEADER', 'this member has no data yet');
     // Flush first, so that the backup includes every write that this member has acknowledged.
     await this.#node.written();

@@ -1,7 +1,7 @@
 /**
- * Serves requests about grants (ownership of locks, semaphore permits and elections). The guarantees in member.ts
- * apply. A waiter learns of its grant from this member's local state, which may lag: the grant was really given, but
- * only a transaction that compares its token can prove that it is still held.
+ * Serves requests about grants (ownership of locks, semaphore permits and elections), with the error guarantees of
+ * member.ts. A waiter learns of its grant from this member's local state, which may lag: the grant was really given,
+ * but only a transaction that compares its fencing token can prove that it is still held.
  */
 import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
@@ -25,22 +25,22 @@ import { Requests, resultOf } from './requests.js';
 
 export interface GrantReply {
   readonly header: Header;
-  /** The fencing token, or 0 if the attempt has not been granted. */
+  /** The fencing token, or 0 if the lock has not been granted. */
   readonly token: number;
   readonly slots: readonly number[];
-  /** The change counter of the grant table, which versions all grants. */
+  /** The version of the cluster's lock state: a counter of the commands that changed any holder or waiter. */
   readonly change: number;
-  /** The id of an attempt that holds, or last held, what this one waits for. Absent if the caller may see none. */
+  /** The acquire request ID of the awaited lock's current or last holder. Absent if the caller may see none. */
   readonly holder?: string;
 }
 
 export interface AwaitReply extends GrantReply {
-  /** True if the attempt holds the name and another attempt waits for it. */
+  /** True if the acquire request holds the lock and another request is waiting for that lock. */
   readonly isWanted: boolean;
 }
 
 export interface AcquireReply extends GrantReply {
-  /** The attempt's place in the queue order, or 0 if the name was not free and the request chose not to wait. */
+  /** The request's arrival number in the lock queue, or 0 if it was a try-lock and the lock was not free. */
   readonly place: number;
 }
 
@@ -59,7 +59,7 @@ export interface QueuesReply {
   readonly header: Header;
   readonly queues: readonly QueueReply[];
   readonly more: boolean;
-  /** The current cluster time. */
+  /** The current time on the cluster's replicated clock, in milliseconds. */
   readonly timeMs: number;
 }
 
@@ -71,13 +71,13 @@ export interface RankedReply extends QueuesReply {
 export interface AwaitRequest {
   readonly attempt: string;
   readonly name: ByteString;
-  /** The grant table's change counter that this member must reach before its state is valid for the attempt. */
+  /** The lock state version from the acquire response. A member below it may not know the request yet. */
   readonly change: number;
-  /** The awaited event. `granted`: the grant. `wanted`: a waiter for the held name. `lost`: the attempt's end. */
+  /** What to wait for: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
   readonly until: 'granted' | 'wanted' | 'lost';
 }
 
-/** Enough for all holders of a semaphore with the largest finite capacity. */
+/** Maximum holders listed per lock. It covers all holders of a semaphore with the largest finite capacity. */
 export const LISTED_HOLDERS_MAX = GRANT_CAPACITY_MAX;
 export const LISTED_WAITERS_MAX = 100;
 export const DESCRIBE_NAMES_MAX = 1_000;
@@ -87,29 +87,29 @@ export const FORCE_REASON_MAX = 4_096;
 export interface GrantMember {
   /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED or TOO_MANY_GRANTS. */
   acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply>;
-  /** Rejects with GRANT_NOT_FOUND if the command names a successor that is not waiting. */
+  /** Releases a lock or cancels a wait. Rejects with GRANT_NOT_FOUND if the named successor is not waiting. */
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }>;
-  /** Updates the value of a held grant. Rejects with GRANT_NOT_FOUND if it is not held. */
+  /** Updates the value that a lock holder publishes. Rejects with GRANT_NOT_FOUND if the lock is not held. */
   proclaim(command: GrantProclaimCommand, options?: RequestOptions): Promise<{ header: Header }>;
-  /** Forcibly releases a grant. Rejects with GRANT_NOT_FOUND if it is not held. */
+  /** Forcibly releases a lock. Rejects with GRANT_NOT_FOUND if it is not held. */
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }>;
   /**
-   * Long poll: resolves when the `until` condition holds, or at the deadline with the attempt's current state. Rejects
-   * with GRANT_NOT_FOUND if the attempt was lost or released.
+   * Long poll on an acquire request: resolves when its `until` condition holds, or at the deadline with its current
+   * state. Rejects with GRANT_NOT_FOUND if the request was lost or released.
    */
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply>;
-  /** Returns the id of an attempt that blocks `attempt`, from local state. Returns '' if the caller may see none. */
+  /** Returns the request ID of a holder that blocks the acquire request `attempt`, or ''. Reads local state. */
   blockingHolder(attempt: string, options?: RequestOptions): string;
-  /** Lists the queues in `range` (default: all names), up to DESCRIBE_NAMES_MAX. Linearizable by default. */
+  /** Lists holders and waiters of up to DESCRIBE_NAMES_MAX locks in `range` (or all). Linearizable by default. */
   describe(
     range: KeyRange | undefined,
     limit: number,
     options?: RequestOptions,
     consistency?: Consistency,
   ): Promise<QueuesReply>;
-  /** Like `describe`, but sorted by `ranking` and paginated. Queues can change, and so move, between pages. */
+  /** Lists one page of locks with their holders and waiters, sorted by `ranking`. Locks can move between pages. */
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedReply>;
-  /** Resolves with the queue of `name` once the change counter exceeds `change`. Rejects if the signal aborts. */
+  /** Resolves with a lock's holders and waiters once the lock state version exceeds `change`. Rejects on abort. */
   next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply>;
   readonly timeMs: number;
   header(): Header;
@@ -236,12 +236,12 @@ export class NodeGrantMember implements GrantMember {
     return this.#until({ name, action, options, check });
   }
 
-  /** Whether local state has reached `change`. False while a snapshot is replacing the state. */
+  /** Whether the local lock state has reached version `change`. False while a snapshot is replacing the state. */
   #isFresh(change: number): boolean {
     return this.#node.isServing && this.#node.machine.grants.clock.changes >= change;
   }
 
-  /** Runs `check` now and on each change to `name` until it returns a value. Rejects if permission is revoked. */
+  /** Runs `check` now and on each change to the lock until it returns a value. Rejects if permission is revoked. */
   #until<T>({ name, action, options, check, end }: GrantWait<T>): Promise<T> {
     const signal = options?.signal;
     const allowed = (): T | undefined => {
@@ -297,7 +297,7 @@ export class NodeGrantMember implements GrantMember {
     };
   }
 
-  /** Removes the names that the caller may not read from an attempt that spans several names. */
+  /** Removes the lock names that the caller may not read from an acquire request for several locks. */
   #redact(entry: GrantEntry, options: RequestOptions | undefined): GrantEntry {
     if (entry.names.length === 1) return entry;
     return { ...entry, names: entry.names.filter((name) => this.#maySee(name, options)) };

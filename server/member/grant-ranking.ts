@@ -1,4 +1,4 @@
-/** Sorts grant names by hold time or number of waiters. That needs a full scan, so it yields between slices. */
+/** Sorts locks by hold time or number of waiters. That scans all locks, so it yields to the event loop regularly. */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
 import type { GrantView } from '../state/grant/grant-table.js';
@@ -8,7 +8,7 @@ import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 /** `oldest`: longest held first. `mostAwaited`: most waiters first. */
 export type GrantOrder = 'oldest' | 'mostAwaited';
 
-/** A name with its sort key. Lower ranks come first, and ties are broken by name. */
+/** A lock name with its sort key. Lower ranks come first, and ties are broken by name. */
 export interface RankedName {
   readonly rank: number;
   readonly name: ByteString;
@@ -23,7 +23,7 @@ export interface Ranking {
 
 type Queue = NonNullable<ReturnType<GrantView['queue']>>;
 
-/** The rank function of each order. It returns undefined to exclude a queue from the result. */
+/** Computes a lock's sort key for each sort order. Undefined excludes the lock from the result. */
 const RANKS: Readonly<Record<GrantOrder, (queue: Queue) => number | undefined>> = {
   oldest: ({ heldSinceMs }) => heldSinceMs,
   mostAwaited: ({ waiting }) => (waiting.length === 0 ? undefined : -waiting.length),
@@ -31,7 +31,7 @@ const RANKS: Readonly<Record<GrantOrder, (queue: Queue) => number | undefined>> 
 
 const SLICE_NAMES = 2_000;
 
-/** Returns the first `max` names in the requested order. */
+/** Returns the first `max` lock names in the requested order. */
 export async function rankedNames(
   grants: () => GrantView,
   { order, range, after }: Ranking,

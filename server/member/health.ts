@@ -24,7 +24,7 @@ export interface Health {
 /** etcd's names for the alarm types. */
 export const alarmNames = { noSpace: 'NOSPACE', corrupt: 'CORRUPT' } as const;
 
-/** How recent the last confirmed read must be. Longer than an election takes with the default timeouts. */
+/** Readiness needs a quorum-confirmed read this recent. It is longer than an election with default timeouts. */
 const FRESH_MS = 5_000;
 /** If no client read has confirmed the quorum for this long, the member issues a read itself. */
 const PROBE_AFTER_MS = 2_000;
@@ -110,7 +110,7 @@ export class MemberHealth implements Health {
   #check(): void {
     this.#timer = this.#clock.setTimer(() => this.#check(), CHECK_INTERVAL_MS);
     const { freshness, leader } = this.#node;
-    // Without a leader the read would only wait, and would delay a shutdown.
+    // Do not probe the quorum without a leader: the probe's read would only wait, and would delay a shutdown.
     if (this.#isProbing || leader === 0n || this.#clock.now() - freshness.freshAt < PROBE_AFTER_MS) return;
     this.#isProbing = true;
     void this.#read(PROBE_AFTER_MS).then(() => (this.#isProbing = false));

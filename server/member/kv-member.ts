@@ -52,7 +52,7 @@ export interface KvMemberOptions {
 export class KvMember implements Member, WatchSource {
   readonly admin: AdminMember;
   readonly #node: RaftNode;
-  /** Shared with session reads, so that the memory limits apply to all reads together. */
+  /** Runs range reads. The session API shares it, so that the memory limits apply to all reads together. */
   readonly ranges: RangeReader;
   readonly #hotPrefixes: HotPrefixes;
   readonly #replies: Replies;

@@ -1,4 +1,4 @@
-/** Serves the lease API, with TTLs in whole seconds. The guarantees in member.ts apply. */
+/** Serves the lease API, with TTLs in whole seconds and the error guarantees of member.ts. */
 import type { Clock } from '../lib/clock.js';
 import { type ByteString, compareBigints } from '../lib/bytes.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
@@ -22,7 +22,7 @@ export interface LeaseGrantReply {
 }
 
 export interface LeaseKeepAliveReply {
-  /** The header as of just before the renewal. */
+  /** The response header, taken just before the lease was renewed. */
   readonly header: Header;
   readonly id: bigint;
   /** The granted TTL, or 0n if the lease does not exist. */
@@ -65,13 +65,13 @@ export interface LeaseMember {
 }
 
 /**
- * Maximum number of leases; each uses memory on every member. A member checks the limit before it proposes, so a log
- * entry means the same to every release. Requests in flight can exceed the limit.
+ * Maximum number of leases; each uses memory on every member. It is checked before proposing, not during apply, so that
+ * all releases apply the log alike. Requests in flight can exceed the limit.
  */
 export const LEASES_MAX = 1_000_000;
 
 const ANY_USER = { kind: 'anyUser' } as const;
-/** Tries for a lease with a random id. One collision is bad luck; repeated ones mean a broken random source. */
+/** How many random ids a lease grant tries. One collision is bad luck; more mean a broken random source. */
 const GRANT_ATTEMPTS = 3;
 const SECOND_MS = 1000;
 const TTL_MAX = BigInt(LEASE_TTL_MS_MAX / SECOND_MS);
@@ -110,7 +110,7 @@ export class NodeLeaseMember implements LeaseMember {
     }
   }
 
-  /** Builds the command that `grant` proposes. Throws LEASE_TTL_TOO_LARGE or TOO_MANY_LEASES. */
+  /** Builds the log command that grants a lease. Throws LEASE_TTL_TOO_LARGE or TOO_MANY_LEASES. */
   grantCommand({ id, ttl }: { id: bigint; ttl: bigint }): LeaseGrantCommand {
     if (ttl > TTL_MAX) throw new QuorateError('LEASE_TTL_TOO_LARGE', `${ttl} s, at most ${TTL_MAX}`);
     this.#assertRoom();
@@ -154,7 +154,7 @@ export class NodeLeaseMember implements LeaseMember {
       if (ttlMs === 0) return this.#requests.read(ANY_USER, LINEARIZABLE, within, () => this.#noLease(id));
       const time = { id, ttl: seconds(leftMs), grantedTtl: seconds(ttlMs) };
       if (!keys) return { header: this.#headerNow(), ...time, keys: [] };
-      // The keys come from local state. Retry if the id was reused for another lease since the leader responded.
+      // The TTL came from the leader, but the keys are read locally. Retry if the lease id was reused meanwhile.
       const reply = await this.#requests.read({ kind: 'readLease', id }, LINEARIZABLE, within, () => {
         const grant = this.#grantOf(id);
         if (grant === undefined) return this.#noLease(id);

@@ -31,7 +31,7 @@ export interface Header {
 }
 
 export interface RequestOptions {
-  /** In monotonic milliseconds on the member's Clock. The member's own request timeout also applies. */
+  /** The request's deadline, in milliseconds on the member's monotonic clock. The server timeout also applies. */
   readonly deadline?: number;
   readonly signal?: AbortSignal;
   /** The authenticated caller. Default: anonymous, which suffices while authentication is disabled. */
@@ -85,7 +85,7 @@ export interface MemberStatus {
   readonly allocatedBytes: number;
   readonly liveBytes: number;
   readonly alarms: readonly Alarm[];
-  /** The cluster's feature level. Releases that do not support it cannot be members. */
+  /** The cluster's feature level, like etcd's cluster version. Releases that lack it cannot be members. */
   readonly featureLevel: number;
 }
 

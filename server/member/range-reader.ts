@@ -12,7 +12,7 @@ import type { MemberStore, StoredRevision } from '../storage/member-store.js';
 import { LIMITS } from '../node/limits.js';
 import type { RaftNode } from '../node/raft-node.js';
 
-/** Reads may select one key per this many heap bytes. A key costs about 30, so reads get a quarter of the heap. */
+/** Concurrent reads may select one key per this many heap bytes. A key costs about 30, so they get a quarter. */
 const HEAP_BYTES_PER_KEY = 128;
 /** The heap limit assumed before the first measurement: the Node.js default on a large machine. */
 const HEAP_BYTES_USUAL = 4 * 1024 ** 3;
@@ -43,8 +43,8 @@ export class RangeReader {
   }
 
   /**
-   * Returns a small result synchronously. Rejects with RESPONSE_TOO_LARGE, or TOO_MANY_REQUESTS if concurrent reads use
-   * too much memory.
+   * Runs a range read, and returns a small result synchronously. Rejects with RESPONSE_TOO_LARGE, or with
+   * TOO_MANY_REQUESTS if concurrent reads use too much memory.
    */
   read(cursor: RangeCursor): RangeResult | Promise<RangeResult> {
     return cursor.progress === 'done' ? cursor.result() : this.#finish(cursor, this.#node.machine);
@@ -80,7 +80,7 @@ export class RangeReader {
     }
   }
 
-  /** Loads the old versions that the cursor needs. `count` gets each chunk's size and throws above a limit. */
+  /** Loads the old key versions that the cursor needs. `count` gets each chunk's bytes and throws above a limit. */
   async #supply(cursor: RangeCursor, machine: StateMachine, count: (bytes: number) => void): Promise<void> {
     await this.#node.written();
     const revisions = cursor.missing();
@@ -96,7 +96,7 @@ export class RangeReader {
     cursor.supply(records);
   }
 
-  /** Enforces the key limits. A read that runs alone never fails with TOO_MANY_REQUESTS, so retries can succeed. */
+  /** Limits the keys that reads select. A lone read never gets TOO_MANY_REQUESTS, so a retry can succeed. */
   #checkKeys(selected: number): void {
     if (selected > RANGE_KEYS_MAX) {
       const detail = `the read selects at least ${selected} keys, at most ${RANGE_KEYS_MAX}: use a smaller range`;

@@ -24,7 +24,7 @@ export type Maybe<T> = T | Promise<T>;
 
 export interface Write {
   readonly command: Command;
-  /** Set for session writes: identifies the write for deduplication. */
+  /** The session ID and sequence number that deduplicate retries. Set only for writes sent through a session. */
   readonly stamp?: Stamp;
   readonly options: RequestOptions | undefined;
 }
@@ -65,7 +65,7 @@ export class Requests {
     return pending.answer;
   }
 
-  /** Like `propose`, but ignores `options.signal`: the caller cancels with `abandon`, which is much cheaper. */
+  /** Proposes a write, ignoring `options.signal`: the caller cancels with `abandon`, which is much cheaper. */
   submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const { command, options } = write;
     if (!this.#needsFreshState(command, options)) return this.#propose(write, answer);
@@ -95,7 +95,7 @@ export class Requests {
     }
   }
 
-  /** Throws TOO_MANY_OPS if the compares would block the event loop too long (for a write, on all members). */
+  /** Throws TOO_MANY_OPS if a txn's compares would block the event loop too long (for a write, on all members). */
   assertCompareCost(txn: TxnCommand): void {
     const keys = Math.round(this.#node.machine.comparedKeys(txn));
     if (keys <= LIMITS.comparedKeysMax) return;
@@ -129,7 +129,7 @@ export class Requests {
     return machine.authorize(caller, action) ?? authorizeAtEntry(machine, caller, action);
   }
 
-  /** Whether this member must catch up with the leader before it decides on the action. */
+  /** Whether this member must catch up with the leader before it can allow or deny the action. */
   #needsFreshState(action: Action, options: RequestOptions | undefined): boolean {
     if (this.#refusalOf(action, options) !== undefined) return true;
     return usesUnknownLease(this.#node.machine, options?.caller ?? NOBODY, action);
@@ -182,7 +182,7 @@ export class Requests {
       const wait = Math.max(0, deadline - this.#clock.now());
       const timer = this.#clock.setTimer(() => refuse('the response was not ready in time'), wait);
       const failed = (error: unknown): void => {
-        // This is neither a request error nor a store closed by shutdown. Pass the bug or disk failure through.
+        // A non-QuorateError while the node is serving is a bug or a disk failure, so pass it on unchanged.
         if (!(error instanceof QuorateError) && this.#node.isServing) reject(error);
         else if (late === 'OUTCOME_UNKNOWN')
           refuse('the write was applied, but its response could not be built', error);
@@ -282,13 +282,13 @@ export function cursorOf<Cursor>(opened: Opened<Cursor>): Cursor {
 }
 
 /**
- * Maximum holders, waiters and lock-delays of all names together, so that the grant table's Maps stay below V8's limit.
- * A member checks it before it proposes, so a log entry means the same to every release. Requests in flight can exceed
- * it; a Map is safe up to 2^23 entries.
+ * Maximum holders and waiters of all locks, including lost holders that still block a lock. It keeps the Maps below the
+ * V8 limit (safe up to 2^23 entries). It is checked before proposing, so that all releases apply the log alike.
+ * Requests in flight can exceed it.
  */
 export const GRANT_ENTRIES_MAX = 4_000_000;
 
-/** Throws NO_SPACE if the command would add an entry beyond the limit. A retry of a known attempt adds none. */
+/** Throws NO_SPACE if a new holder or waiter would exceed GRANT_ENTRIES_MAX. A retried request adds none. */
 function assertGrantRoom(grants: Pick<GrantView, 'size' | 'find'>, { attempt }: GrantAcquireCommand): void {
   if (grants.size < GRANT_ENTRIES_MAX || grants.find(attempt) !== undefined) return;
   throw new QuorateError('NO_SPACE', `locks have ${grants.size} holders and waiters, at most ${GRANT_ENTRIES_MAX}`);

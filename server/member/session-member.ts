@@ -1,6 +1,6 @@
 /**
  * Serves client sessions, which make writes exactly-once: a retried write gets the response of its first execution. The
- * guarantees in member.ts apply.
+ * error guarantees of member.ts apply.
  */
 import { assert } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
@@ -38,7 +38,7 @@ export type { PendingWrite } from './requests.js';
 export type { Leadership } from '../node/status-notifier.js';
 export type { SessionWrite } from '../state/model/command-kinds.js';
 
-/** The result stored for a write's sequence number. If a client reuses a number, it gets the earlier write's result. */
+/** The stored result of a session write. A client that reuses a sequence number gets the earlier write's result. */
 export type WriteReply =
   | { readonly kind: 'put'; readonly answer: PutReply }
   | { readonly kind: 'deleteRange'; readonly answer: DeleteRangeReply }

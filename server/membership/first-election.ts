@@ -18,7 +18,10 @@ export interface FirstElectionParts {
 }
 
 const POLLS_PER_HEARTBEAT = 4;
-/** A member waits a random number of polls up to this (three heartbeats) before it campaigns, to avoid split votes. */
+/**
+ * Before it campaigns, a member waits up to this many polling intervals (three heartbeats) at random, against split
+ * votes.
+ */
 const POLLS_RANGE = 12;
 
 export class FirstElection {
@@ -33,7 +36,7 @@ export class FirstElection {
 
   start(): void {
     const { clock, electionMs } = this.#parts;
-    // After that, the normal election timeout takes over.
+    // Campaign early only during the first election timeout. After that, Raft's normal election timer takes over.
     this.#endMs = clock.now() + electionMs;
     this.#wait();
   }

@@ -40,8 +40,8 @@ export function isSurplus(name: string, { firstNumber, replicas, isDeleted }: Sc
 }
 
 /**
- * Leaves the cluster if this pod is surplus, and resolves with whether it left. Never rejects. The member votes until
- * its removal is committed.
+ * Leaves the cluster if a scale-down is removing this pod, and resolves with whether it left. Never rejects. The member
+ * votes until its removal is committed.
  */
 export async function leaveIfSurplus(parts: LeavingParts): Promise<boolean> {
   const { name, node, member, clock, logger } = parts;
@@ -62,7 +62,7 @@ export async function leaveIfSurplus(parts: LeavingParts): Promise<boolean> {
       await member.changeMember({ change: 'remove', id: node.id, peerUrls: [] }, AS_MEMBER);
       return true;
     } catch (error) {
-      // An earlier attempt succeeded, but its response was lost.
+      // An earlier removal request succeeded, but its response was lost.
       if (error instanceof QuorateError && error.code === 'MEMBER_NOT_FOUND') return true;
       if (String(error) !== reason) logger.info('waiting to leave the cluster', { reason: String(error) });
       reason = String(error);

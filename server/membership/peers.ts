@@ -1,4 +1,4 @@
-/** Where the other members are: the links to them follow the membership, and a member that has left it is told so. */
+/** Keeps the peer connections in step with the cluster membership, and detects this member's own removal. */
 import type { InitialMember, ServerConfig } from '../config/config.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
@@ -62,12 +62,12 @@ export class Peers {
     });
   }
 
-  /** Settles when this member has none any more, because it was removed. */
+  /** Resolves when this member learns that it was removed from the cluster. */
   get removed(): Promise<void> {
     return this.#removed.promise;
   }
 
-  /** To be called before the node starts. */
+  /** Updates the peer connections on each change of leader or membership. Call it before the Raft node starts. */
   follow(node: RaftNode, member: Admin): void {
     this.#admit = (applicant) => admit(member, applicant, newMemberId());
     const { identity, config, clock } = this.#parts;
@@ -76,15 +76,15 @@ export class Peers {
     node.onLeadershipChange(({ leader, members }) => {
       const { removedMembers } = node.machine;
       this.transport.update(this.#urls(members), removedMembers);
-      // The others hear of it from this member first, if it leads.
+      // Delay the shutdown: if this removed member is the leader, the others must first learn of the removal from it.
       if (removedMembers.has(identity.memberId)) clock.setTimer(this.#removed.resolve, config.electionTimeoutMs);
       if (leader !== 0n) this.#announceMove(member, members);
     });
   }
 
   /**
-   * The service that names this member may have another name than before. No flag of the members that have joined tells them of each
-   * other, so all must find the new address in the data.
+   * Updates this member's peer URLs in the replicated member list if they changed, as after renaming the Kubernetes
+   * Service. Members that joined after the bootstrap are in no peer's flags, so peers find them only in that list.
    */
   #announceMove(member: Admin, members: readonly MemberInfo[]): void {
     const { identity, config, logger } = this.#parts;
@@ -92,15 +92,15 @@ export class Peers {
     const known = members.find((one) => one.id === id)?.peerUrls;
     const peerUrls = config.initialAdvertisePeerUrls.map(({ url }) => url);
     if (!config.joinsByItself || known === undefined || known.join() === peerUrls.join()) return;
-    // The next change of the leader or the members is another chance.
+    // A failed update of the peer URLs is retried at the next change of leader or membership.
     member
       .changeMember({ change: 'update', id, peerUrls }, AS_MEMBER)
-      .catch((error: unknown) => logger.warn('cannot tell the members a new address', { peerUrls, error }));
+      .catch((error: unknown) => logger.warn('cannot update the peer URLs of this member', { peerUrls, error }));
   }
 
   /**
-   * The data say which members there are. A member that has moved is found where the flags name it, and one that is still to move where
-   * the data do.
+   * Returns the URLs to dial for each other member in the replicated member list. Both its configured and its stored
+   * URLs are included, because a member may or may not have moved to a new address yet.
    */
   #urls(members: readonly MemberInfo[]): PeerUrls {
     const { identity, config } = this.#parts;
@@ -109,7 +109,7 @@ export class Peers {
   }
 }
 
-/** Where a member may be: where the flags name it, and where the data do. */
+/** Returns a member's possible peer URLs: those in `--initial-cluster`, then those in the replicated member list. */
 export function urlsOf({ name, peerUrls }: MemberInfo, listed: readonly InitialMember[]): readonly string[] {
   return [...new Set([...(listed.find((member) => member.name === name)?.peerUrls ?? []), ...peerUrls])];
 }

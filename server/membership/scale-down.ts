@@ -46,7 +46,7 @@ export class ScaleDown {
     });
   }
 
-  /** Leaves the cluster if this pod is surplus, and resolves with whether it left. Never rejects. */
+  /** Leaves the cluster if a scale-down is removing this pod, and resolves with whether it left. Never rejects. */
   async leave(): Promise<boolean> {
     const { config } = this.#parts;
     return config.leavesOnScaleDown && (await leaveIfSurplus({ ...this.#parts, name: config.name }));

@@ -31,13 +31,13 @@ export interface AppliedOp {
 }
 
 export class ClusterStats implements NodeObserver {
-  /** Counted on every member: this field and the three below. */
+  /** Applied commands by operation. Every member counts these, `slowApplies`, `events` and `leases`. */
   readonly ops = new Map<string, AppliedOp>();
   slowApplies = 0;
   events = 0;
   readonly leases = { granted: 0, revoked: 0, expired: 0, renewed: 0 };
 
-  /** Counted only on the leader: this field and the five below. */
+  /** Ended leases by cause. Only the leader counts these and the other public fields up to `promotions`. */
   readonly leaseEnds = { expired: 0, revoked: 0 };
   readonly leaseMargins = new Histogram(SHARES);
   readonly fenceRefusals = { guard: 0, proclaim: 0, write: 0 };
@@ -107,7 +107,7 @@ export class ClusterStats implements NodeObserver {
     this.leaseEnds.expired += expired;
   }
 
-  /** Counts operations that fencing rejected, because their sender no longer held its grant. */
+  /** Counts operations that fencing rejected, because their sender no longer held its lock or leadership. */
   #countRefusal(command: Command, { outcome }: Applied): void {
     if (command.kind === 'txn') {
       if (!outcome.ok) {

@@ -1,4 +1,4 @@
-/** Exports request latency under etcd's request type names. Equivalent session requests count toward the same type. */
+/** Exports request latency under etcd's request type names, for both gRPC calls and requests on the session stream. */
 import { type MethodStats, type CallStats, ETCD_SECONDS } from '../stats/call-stats.js';
 import { Histogram } from '../stats/histogram.js';
 import type { MetricSet } from './metric-set.js';

@@ -1,6 +1,7 @@
 /**
- * Measures how long clients wait for and hold grants. It uses the local clock, because cluster time advances in steps
- * of seconds. Every member tracks the times, because any may become leader. Lock names are not recorded.
+ * Measures how long clients wait for and hold locks, semaphores and leaderships. It uses the local clock, because the
+ * replicated one advances in steps of seconds. Every member measures, as any may become leader. Lock names are not
+ * recorded.
  */
 import type { Clock } from '../lib/clock.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
@@ -9,10 +10,10 @@ import type { GrantEntry } from '../state/model/grant-entry.js';
 import type { StateWrite } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 
-/** The `kind` label of grant metrics. Elections are separate, because a candidate may normally wait forever. */
+/** The `kind` label of the lock metrics. Elections are separate, because a candidate may normally wait forever. */
 export type GrantKind = 'mutex' | 'rw_lock' | 'semaphore' | 'election';
 
-/** Maps the prefix that the Quorate client puts before a name (after any namespace) to the grant kind. */
+/** Maps the prefix that the client puts before a lock's name, such as `mutex/`, to the `kind` label of the metrics. */
 const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
   mutex: 'mutex',
   cron: 'mutex',
@@ -22,18 +23,18 @@ const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
 };
 const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
 /**
- * Matches a kind that follows a separator. It is tried first, because a namespace may end like a kind, as in
- * `leader-election/mutex/a`. NAMED_KIND is the fallback for a namespace without a trailing separator.
+ * Matches a prefix such as `mutex/` at the start of a lock's name or after a separator. It is tried before NAMED_KIND,
+ * which would take `leader-election/mutex/a` for an election, but handles a namespace without a trailing separator.
  */
 const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
 
 type GrantEndCause = 'released' | 'expired' | 'forced' | 'gave_up';
 
-/** The current holders and waiters of one grant kind. */
+/** The current holders and waiters of one kind of lock: mutex, read-write lock, semaphore or election. */
 export interface GrantLoad {
   held: number;
   waiting: number;
-  /** 0 if there is no holder; likewise below if there is no waiter. */
+  /** How long the oldest holder has held its lock, or 0 if there is no holder. */
   oldestHoldMs: number;
   oldestWaitMs: number;
 }
@@ -50,7 +51,7 @@ export class GrantStats {
   readonly holds = distributions();
   readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, gave_up: 0 };
   readonly #clock: Pick<Clock, 'now'>;
-  /** Keyed by the request's queue position (`place`), oldest first. */
+  /** The waiting acquire requests by arrival number (`place`), oldest first. */
   readonly #waiting = new Map<number, Times>();
   readonly #held = new Map<number, Times>();
 
@@ -76,13 +77,15 @@ export class GrantStats {
     }
   }
 
-  /** Tracks the grant changes of one command. Only the leader passes `isCounted`, so each event is counted once. */
+  /**
+   * Tracks the locks that one command acquired or released. `isCounted` is true only on the leader, to count each once.
+   */
   applied(command: Command, writes: readonly StateWrite[], now: number, isCounted: boolean): void {
     for (const write of writes) {
       if (write.kind === 'deleteGrant') this.#ended(write.place, command, now, isCounted);
       else if (write.kind === 'putGrant') {
         const { place, token, barsUntilMs } = write.entry;
-        // The grant is lost. Its entry remains only to enforce the lock-delay.
+        // The holder has lost the lock. Its entry remains only to block other requests until the lock-delay ends.
         if (barsUntilMs > 0) this.#ended(place, command, now, isCounted);
         else if (token === 0) this.#enqueued(write.entry, now);
         else if (!this.#held.has(place)) this.#granted(write.entry, now, isCounted);

@@ -51,7 +51,9 @@ interface HttpResponse {
 
 export class MetricsPage {
   readonly #ofProcess = new MetricSet();
-  /** Replaced on each attempt to start the member. */
+  /**
+   * The metrics that need a running member, unlike the process metrics. Replaced on each attempt to start the member.
+   */
   #ofMember = new MetricSet();
   readonly #gc = new GcStats();
   readonly #parts: MetricsPageParts;

@@ -1,6 +1,6 @@
 /**
- * Metrics that etcd lacks: grants, fences and sessions. Lock, key, lease and user names are never labels, because their
- * number is unbounded and they may be confidential. Only the leader reports cluster-wide values.
+ * Metrics that etcd lacks: locks, fencing and client sessions. Lock, key, lease and user names are never labels,
+ * because their number is unbounded and they may be confidential. Only the leader reports cluster-wide values.
  */
 import type { RaftNode } from '../node/raft-node.js';
 import type { ClusterStats } from './cluster-stats.js';

@@ -44,8 +44,8 @@ export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): v
   });
   const files = new CachedValue(() => store.allocatedBytes());
   metrics.gauge('quorate_data_files_bytes', 'Disk space used by the data files.', () => files.value());
-  // These report the logical size, because etcd's alerts compare them with the quota. The file size includes the Raft
-  // log and is compressed, so alerts on it would fire falsely or never.
+  // etcd's database size metrics report the logical size here, because etcd's alerts compare them with the quota. The
+  // file size includes the Raft log and is compressed, so alerts on it would fire falsely or never.
   for (const name of [
     'etcd_mvcc_db_total_size_in_bytes',
     'etcd_debugging_mvcc_db_total_size_in_bytes',
@@ -53,7 +53,7 @@ export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): v
   ]) {
     metrics.gauge(name, 'Size of keys, values and history, which the quota limits.', () => node.machine.bytes);
   }
-  // Omitted without a quota: a value of 0 would make etcd's alerts fire permanently.
+  // Export the quota metric only if a quota is set: a value of 0 would make etcd's alerts fire permanently.
   if (quotaBytes > 0) {
     metrics.gauge('etcd_server_quota_backend_bytes', 'Quota for keys, values and history.', () => quotaBytes);
   }

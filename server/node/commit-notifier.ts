@@ -1,7 +1,7 @@
 /**
  * Decides when the leader sends a new commit index to its followers. A separate message and its response cost as much
  * as a write, and under load the next append carries the index anyway. So the update waits briefly for an append and is
- * sent alone only if none comes. The core notifies a follower that waits for an entry without delay.
+ * sent alone only if none comes. A follower on which a request awaits the commit gets the index without delay.
  */
 import type { Clock, Timer } from '../lib/clock.js';
 import type { Raft } from '../raft/raft.js';
@@ -11,7 +11,7 @@ import { LIMITS } from './limits.js';
 export interface CommitNotifierParts {
   readonly raft: Pick<Raft, 'commitIndex' | 'hasCommitUpdates'>;
   readonly clock: Pick<Clock, 'setTimer'>;
-  /** Schedules a loop iteration. */
+  /** Schedules an iteration of the node's loop, which sends the pending Raft messages. */
   readonly schedule: () => void;
 }
 
@@ -25,12 +25,12 @@ export class CommitNotifier {
     this.#parts = parts;
   }
 
-  /** Whether the core may still defer sending the commit index. */
+  /** Whether the Raft core may still defer sending a new commit index to the followers. */
   get mayWait(): boolean {
     return !this.#isDue;
   }
 
-  /** Starts or restarts the delay timer. Called at the end of each loop iteration. */
+  /** Starts the timer that limits how long a new commit index stays unsent. Called after each loop iteration. */
   update(): void {
     const { raft, clock, schedule } = this.#parts;
     this.#isDue = false;

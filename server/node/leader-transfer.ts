@@ -16,7 +16,7 @@ export async function handOver(
   { transfer, until }: HandOverSteps,
 ): Promise<void> {
   if (raft.role !== 'leader' || raft.conf.voters.length === 1) return;
-  // The leader clears its peers' `recentActive` flags once per election timeout. Wait for a heartbeat response.
+  // All peers look inactive right after a CheckQuorum, so wait for a heartbeat response to pick a successor.
   await until(() => successorOf(raft) !== undefined, 2 * options.heartbeatMs);
   const to = successorOf(raft);
   if (to === undefined) return;

@@ -15,9 +15,9 @@ export const LIMITS = {
   leasesPerCheckpoint: 1_000,
   /** Leases that the leader processes in one loop iteration. */
   leaseSlice: 2_000,
-  /** How many recent attempt numbers the leader remembers to detect duplicate forwards. Older attempts are ignored. */
+  /** Recent forwarded proposals per follower that the leader remembers to detect duplicates. It ignores older ones. */
   forwardWindow: 4 * 16_384,
-  /** Proposal bytes at which a forward message is full. The last proposal may exceed the limit. */
+  /** Bytes at which a follower's message of forwarded proposals is full. The last proposal may exceed the limit. */
   forwardBytesMax: 1024 * 1024,
   /** Total bytes of the commands that are batched into one log entry. */
   batchBytesMax: 16 * 1024,
@@ -26,10 +26,10 @@ export const LIMITS = {
   pendingWriteBytesMax: 64 * 1024 * 1024,
   /** Compaction deletes per disk batch. A batch is encoded synchronously, and client writes wait behind it. */
   pendingRemovalsMax: 4_000,
-  /** The slowest disk throughput that a leader tolerates. It determines the extra time allowed for a large batch. */
+  /** Slowest disk write rate that a leader tolerates. It sets the extra time before a large batch counts as stalled. */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,
-  /** How long applied state may wait to share a disk batch with a write that is needed anyway. */
+  /** How long applied state may stay unwritten, in the hope of sharing a disk batch with an urgent write. */
   lazyWriteMs: 50,
   /** How long the leader waits for an append to carry a new commit index before it sends the index separately. */
   commitNotifyMs: 1,
@@ -46,7 +46,7 @@ export const LIMITS = {
   /** Records read per slice while the in-memory state is rebuilt from disk. */
   rebuildSliceRecords: 2_000,
   compactionSliceKeys: 1_000,
-  /** A deletion of more keys than this is prepared in slices of this size. */
+  /** A deletion of more keys than this collects them before it is applied, this many per loop iteration. */
   deletionSliceKeys: 2_000,
   /** Keys that the compares of one transaction may examine in total: about 0.2 s of work. */
   comparedKeysMax: 10_000_000,

@@ -60,9 +60,9 @@ export class Scheduler {
   }
 
   /**
-   * Schedules an iteration after the I/O that is already queued, so that it can batch more input. `isFramed` marks
-   * input from a peer or a session, which its sender has already batched. The iteration then runs at once, unless a
-   * sync is in progress: it would have to wait for the disk anyway.
+   * Schedules an iteration of the node's loop after the I/O that is already queued, so that it can batch more input.
+   * `isFramed` marks input that a peer or a client session has already batched. The iteration then runs at once, unless
+   * a disk sync is in progress, which it would have to wait for anyway.
    */
   schedule(isFramed = false): void {
     if (this.#isDue) return;

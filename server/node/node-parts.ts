@@ -12,7 +12,7 @@ import type { PeerTransport } from './ports.js';
 export interface NodeParts {
   readonly store: MemberStore;
   readonly loaded: LoadedMember;
-  /** The state machine at the applied point `loaded.applied`. */
+  /** The state machine as loaded from disk, at the log position `loaded.applied`. */
   readonly machine: StateMachine;
   /** Rebuilds the state machine from the store after a snapshot was installed. */
   readonly rebuild: () => Promise<StateMachine>;
@@ -28,7 +28,7 @@ export interface NodeParts {
 export interface NodeObserver {
   /** Called before a command is applied. */
   applying(): void;
-  /** Called after a command was applied. `stamp` is set for session writes. */
+  /** Called after a command was applied. `stamp` (session ID and sequence number) is set for session writes. */
   applied(command: Command, applied: Applied, stamp: Stamp | undefined): void;
   /** Called on the leader when a lease is renewed. `leftMs` is the time that the lease had left. */
   renewed(leftMs: number, ttlMs: number): void;

@@ -62,7 +62,7 @@ export function raftConfig(options: NodeOptions, id: NodeId, boot: number): Raft
   };
 }
 
-/** The feature levels of a release. Tests substitute other values to imitate other releases. */
+/** A release's feature levels, which version the log commands. Tests substitute others to imitate other releases. */
 export interface Features {
   readonly known: number;
   /** Returns the feature level that the cluster must reach before `command` may be appended to the log. */

@@ -50,9 +50,9 @@ export type PeerMessage =
 export interface Forward {
   readonly kind: 'forward';
   readonly term: Term;
-  /** The sender's boot count. Together with `attempt` it uniquely identifies one attempt to forward a proposal. */
+  /** How often the sender has started. With `attempt`, it uniquely identifies one forwarding of a proposal. */
   readonly boot: number;
-  /** The feature level that the proposals require. */
+  /** The feature level that the cluster must reach before these proposals may be appended. */
   readonly level: number;
   readonly proposals: readonly ForwardedProposal[];
 }
@@ -62,7 +62,7 @@ export interface ForwardedProposal {
   readonly data: Uint8Array;
 }
 
-/** The leader's response to a Forward: a log index per proposal, or a rejection if it was certainly not appended. */
+/** The leader's response to forwarded proposals: for each, a log index, or a rejection if certainly not appended. */
 export interface ForwardResult {
   readonly kind: 'forwardResult';
   readonly term: Term;
@@ -116,8 +116,8 @@ export interface LeaseAnswer {
 }
 
 /**
- * A message of the state hash check at `index`. For `ask` and `answer`, `sum` is the sender's hash. For `refute`, it is
- * the receiver's hash, which was found to have diverged.
+ * A message that compares state hashes at log index `index`. In the leader's `ask` and a peer's `answer`, `sum` is the
+ * sender's hash. In `refute`, it is the receiver's hash, which the leader found to have diverged.
  */
 export interface StateCheck {
   readonly kind: 'stateCheck';

@@ -235,7 +235,7 @@ export class RaftNode implements PeerReceiver {
     return this.#diskWaits.written();
   }
 
-  /** Trims the log without keeping a tail for inactive members, which will then need a snapshot. */
+  /** Trims the log without keeping entries for inactive members, which will then need a snapshot. */
   trimTail(): void {
     this.#callCore(() => this.#housekeeping.trimTail(), undefined);
   }
@@ -296,7 +296,7 @@ export class RaftNode implements PeerReceiver {
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
       if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
-      // Snapshots arrive as streams. As a plain message, one would make the core accept data that is not on disk.
+      // Drop a snapshot message that is not a stream: the Raft core would accept data that is not on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
       if (message.kind === 'raft') this.#raft.step(message.message);
       else if (message.kind === 'forward') this.#router.take(from, message);
@@ -318,7 +318,7 @@ export class RaftNode implements PeerReceiver {
     });
     if (!this.#isReloading && !this.#isStopped) {
       await writer.abort();
-      // Fail instead of returning an index, or a deposed leader would immediately send another snapshot.
+      // Reject a deposed leader's snapshot with an error: given an index, it would immediately send another.
       if (term < this.#raft.term) throw new QuorateError('LEADER_CHANGED', `term ${this.#raft.term}`);
       return this.#raft.commitIndex;
     }
@@ -343,7 +343,7 @@ export class RaftNode implements PeerReceiver {
       if (ready === undefined) break;
       this.#execute(ready);
       hasAppended ||= this.#raft.role === 'leader' && ready.entries.length > 0 && ready.messages.length > 0;
-      // Start a round for reads that arrived during the last one. Otherwise they would wait for the next tick.
+      // Start a ReadIndex round for reads that arrived during the last one, or they would wait for the next tick.
       if (ready.reads.length > 0) this.#reads.startRound(startedAt);
       if (!this.#raft.hasReady) break;
       if (clock.now() - startedAt >= (options.iterationBudgetMs ?? LIMITS.iterationBudgetMs)) {
@@ -355,7 +355,7 @@ export class RaftNode implements PeerReceiver {
     if (this.#leases.wantsIteration) this.#scheduler.schedule();
     this.#leases.flush();
     this.#commitNotifier.update();
-    // Send the appends before the leader's own write competes for CPU: the followers' path is the longer one.
+    // Defer the leader's disk write until its appends are sent, because replication takes longer than that write.
     if (hasAppended) clock.defer(() => this.#guard(() => this.#saveQueue.flush(clock.now())));
     else this.#saveQueue.flush(clock.now());
     this.#statusNotifier.update(this.isReady, this.machine.members());

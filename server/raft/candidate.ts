@@ -37,8 +37,8 @@ export function tickElection(core: Core): void {
   core.electionElapsed += 1;
   if (core.electionElapsed < core.electionTimeout) return;
   if (core.mayLead) campaign(core);
-  // A member that may not lead still forgets its leader. It may receive a vote request, for example as a learner that
-  // does not yet know of its promotion, and must not refuse the vote to protect a dead leader.
+  // A member that may not campaign still forgets a silent leader. It may receive a vote request, for example as a
+  // learner that does not yet know of its promotion, and must not refuse the vote to protect a dead leader.
   else core.becomeFollower(core.term, NO_NODE);
 }
 
@@ -46,7 +46,7 @@ export function handleVoteResponse(core: Core, message: VoteResponse): void {
   const isMine =
     (core.role === 'preCandidate' && message.pre && message.term === core.term + 1) ||
     (core.role === 'candidate' && !message.pre && message.term === core.term);
-  // A rejected pre-vote carries the voter's own term, which equals ours at this point.
+  // A pre-vote rejection carries the voter's term, not the requested one. Here that equals this member's term.
   const isRefusal = core.role === 'preCandidate' && message.pre && !message.granted;
   if (isMine || isRefusal) countVote(core, message.from, message.granted);
 }

@@ -4,7 +4,7 @@ import type { NodeId } from './types.js';
 
 export interface RaftConfig {
   readonly id: NodeId;
-  /** The number of times this member has started. It keeps read tokens unique across restarts. */
+  /** The number of times this member has started. It keeps ReadIndex request IDs unique across restarts. */
   readonly boot: number;
   /** Ticks without a message from a leader before a member may start an election. At least twice `heartbeatTicks`. */
   readonly electionTicks: number;

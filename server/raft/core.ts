@@ -39,7 +39,7 @@ export class Core {
   role: Role = 'follower';
   leader: NodeId = NO_NODE;
 
-  /** Ticks since the leader's last message (follower), the election's start (candidate) or CheckQuorum (leader). */
+  /** Ticks since the leader's last message (follower), election start (candidate) or last CheckQuorum (leader). */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   /** In ticks, randomized again for every election, so that split votes do not repeat forever (Raft §5.2). */
@@ -50,12 +50,12 @@ export class Core {
   /** Leader only: the replication progress of every member of the configuration, including this one. */
   progress = new Map<NodeId, Progress>();
   readonly rounds = new ReadRounds();
-  /** Leader only: the target of a leadership transfer; below, the ticks since the transfer began. */
+  /** Leader only: the target of a leadership transfer. `transferElapsed` counts the ticks since it began. */
   transferee: NodeId = NO_NODE;
   transferElapsed = 0;
   /** Leader only: bytes of the entries appended in this term that are not committed yet. */
   uncommittedBytes = 0;
-  /** Follower only: tokens of the reads forwarded to the current leader that have no response yet. */
+  /** Follower only: IDs of the ReadIndex requests forwarded to the current leader that have no response yet. */
   readonly forwardedReads = new Set<number>();
 
   readonly messages: Message[] = [];
@@ -137,8 +137,9 @@ export class Core {
   }
 
   resetElectionTimeout(): void {
-    // The range is narrower than the thesis's [T, 2T). That shortens the outage, and pre-votes make the additional
-    // split votes cheap. It excludes T itself, at which other members may still consider the leader alive.
+    // The random range is narrower than the Raft thesis's [T, 2T), where T is `electionTicks`. That shortens outages,
+    // and pre-votes make the extra split votes cheap. It excludes T, at which peers may still consider the leader
+    // alive.
     const { electionTicks } = this.config;
     const few = Math.min(Math.ceil(electionTicks / 2), DISTINCT_TIMEOUTS_MIN);
     this.electionTimeout = electionTicks + 1 + this.random.below(Math.max(Math.ceil(electionTicks / 4), few));

@@ -103,7 +103,7 @@ export function broadcastHeartbeat(core: Core): void {
       from: core.id,
       to,
       term: core.term,
-      // Capped at the peer's match index, because its log may still conflict beyond that.
+      // Cap the commit index at the peer's match index, because the peer's log may still conflict beyond that.
       commit: Math.min(progress.match, core.log.commitIndex),
       readToken: core.rounds.newest,
     });
@@ -112,8 +112,8 @@ export function broadcastHeartbeat(core: Core): void {
 
 /**
  * Sends each peer the entries that it lacks, as far as its inflight window allows, and the new commit index. Called
- * once per Ready. With `deferCommitUpdates`, an append that only carries the commit index goes only to peers that await
- * it. The other peers learn the index from the next append.
+ * once per Ready. With `deferCommitUpdates`, an append that only carries the commit index goes only to peers on which a
+ * request awaits that commit. The other peers learn the index from the next append.
  */
 export function replicate(core: Core, deferCommitUpdates = false): void {
   const { commitIndex } = core.log;
@@ -215,9 +215,9 @@ export function handleHeartbeatResponse(core: Core, message: HeartbeatResponse):
 
 /**
  * Sends an empty append to detect lost appends. A loss goes unnoticed if no append follows: when the log is idle, when
- * the lost appends fill the window, or when the probe was lost. If the peer accepts, replication continues; if it
- * rejects, probing starts. The append is empty because a slow peer also responds to heartbeats, and must not receive
- * the same megabyte each time.
+ * the lost appends fill the inflight window, or when the probe was lost. If the peer accepts, replication continues; if
+ * it rejects, probing starts. The append is empty because it follows heartbeat responses, and a peer that is merely
+ * slow must not receive the same entries each time.
  */
 function sendEmptyAppend(core: Core, to: NodeId, progress: Progress): void {
   if (progress.isPaused || progress.next > core.log.lastIndex) sendAppend(core, to, progress, true);

@@ -200,7 +200,7 @@ export class RaftLog {
   }
 
   appliedTo(index: LogIndex): void {
-    // A snapshot was accepted while these entries were being applied, and it already covers them.
+    // A snapshot that was accepted while the entries up to `index` were being applied already covers them.
     if (index <= this.#start.index) return;
     assert(index >= this.#appliedIndex, 'applied goes back', { index, applied: this.#appliedIndex });
     assert(index <= this.applicableIndex, 'applied beyond the applicable index', {

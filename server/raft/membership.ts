@@ -1,6 +1,6 @@
 /**
- * Tracks the configuration in effect. A configuration takes effect when its entry is appended, and is rolled back if
- * that entry is truncated (Thesis §4.1). So one is kept for each such entry in the log, on top of a committed base.
+ * Tracks the Raft configuration. A configuration takes effect when its entry is appended, and is rolled back if that
+ * entry is truncated (Thesis §4.1). So every configuration in the log is kept, after a committed base configuration.
  */
 import { assert } from '../lib/assert.js';
 import { compareBigints } from '../lib/bytes.js';
@@ -12,7 +12,7 @@ interface ConfPoint {
 }
 
 export class Membership {
-  /** Sorted by index. Invariant: never empty; the first element is the base. */
+  /** The configurations in the log, sorted by index. Never empty: the first is the committed base configuration. */
   #points: ConfPoint[];
 
   constructor(base: ConfPoint) {
@@ -23,12 +23,12 @@ export class Membership {
     return this.#last.conf;
   }
 
-  /** Index of the entry that set the current configuration, or of the base if no later entry changed it. */
+  /** Index of the log entry that set the current configuration, or the log's start if no entry changed it. */
   get currentIndex(): LogIndex {
     return this.#last.index;
   }
 
-  /** Returns the configuration in effect at `index`, which must not precede the base. */
+  /** Returns the configuration in effect at `index`, which must not precede the start of the log. */
   at(index: LogIndex): ConfState {
     const point = this.#points.findLast((candidate) => candidate.index <= index);
     assert(point !== undefined, 'configuration before the base is unknown', { index });
@@ -46,7 +46,7 @@ export class Membership {
     this.#points = this.#points.filter((point, place) => place === 0 || point.index <= index);
   }
 
-  /** Moves the base to `index` and discards the earlier history. */
+  /** Discards the configuration history before `index`, after the log was compacted up to there. */
   trimTo(index: LogIndex): void {
     const base = { index, conf: this.at(index) };
     this.#points = [base, ...this.#points.filter((point) => point.index > index)];

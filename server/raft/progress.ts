@@ -105,8 +105,9 @@ export class Progress {
   }
 
   /**
-   * Handles an accepted probe. A response that does not advance the match index may be late or a duplicate. It allows
-   * one more append, but does not start replicate mode, or each such response would resend a whole window.
+   * Handles a peer's acceptance of a probe. If the match index did not advance, the response may be late or a
+   * duplicate. It then allows one more append but not replicate mode, or each such response would resend a whole
+   * inflight window.
    */
   probeAnswered(hasAdvanced: boolean): void {
     if (hasAdvanced) this.becomeReplicate();
@@ -117,7 +118,7 @@ export class Progress {
     this.#setMode('snapshot');
   }
 
-  /** Ends snapshot mode. `index` is the installed snapshot's; undefined means failure, retried after a heartbeat. */
+  /** Ends snapshot mode. `index` is the installed snapshot's index, or undefined to retry after a heartbeat. */
   snapshotEnded(index: LogIndex | undefined): void {
     if (this.#mode !== 'snapshot') return;
     this.becomeProbe();
@@ -153,8 +154,8 @@ export class Progress {
    */
   rejected(rejected: LogIndex, hint: LogIndex): boolean {
     const next = Math.min(rejected, hint + 1);
-    // The logs match up to `match`, so a rejection below it is ignored. Either it was reordered, and acting on it would
-    // resend the whole window and cause more rejections, or the peer lost its disk, and retries would spin.
+    // Ignore a rejection below the match index. Either it was reordered, and acting on it would resend all inflight
+    // appends and cause more rejections, or the peer lost its disk, and retries would spin.
     if (next <= this.#match) return false;
     if (this.#mode === 'replicate') {
       this.becomeProbe();

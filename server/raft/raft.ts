@@ -78,9 +78,9 @@ type CoreFacts = 'role' | 'term' | 'leader' | 'transferee' | 'conf' | 'commitInd
 /** The parts of Raft that are cheap to read, for frequent callers that would otherwise use `status()`. */
 export type CoreView = Pick<Raft, CoreFacts>;
 
-/** A read token is boot * 2^32 + counter, so that tokens never repeat across restarts. */
+/** A read token (the ID of a ReadIndex request) is boot count * 2^32 + counter, so it is unique across restarts. */
 const READ_TOKENS_PER_BOOT = 2 ** 32;
-/** 2^53 / 2^32. With more boots, read tokens would not be safe integers. */
+/** Maximum starts of a member: 2^53 / 2^32. With more, ReadIndex request IDs would not be safe integers. */
 const BOOTS_MAX = 2 ** 21;
 
 interface OutstandingHardState {
@@ -92,7 +92,7 @@ export class Raft {
   readonly #core: Core;
   #lastSaveId = 0;
   #readCounter = 0;
-  /** The hard state last handed to the node for writing; below, the last one known to be durable. */
+  /** The hard state last handed to the node for writing. It may not be durable yet. */
   #handedHardState: HardState;
   #durableHardState: HardState;
   #outstandingHardStates: OutstandingHardState[] = [];
@@ -163,7 +163,7 @@ export class Raft {
   }
 
   /**
-   * Appends one of the leader's own commands: advancing cluster time, or expiring a lease. It is exempt from
+   * Appends one of the leader's own commands: advancing the replicated clock, or expiring a lease. It is exempt from
    * `uncommittedBytesMax`. Otherwise client writes could fill that budget throughout an overload, and the locks of dead
    * holders would never be released. Each caller keeps at most one such entry in flight.
    */
@@ -273,8 +273,8 @@ export class Raft {
   }
 
   /**
-   * Returns the work accumulated since the last call, or undefined if there is none. With `deferCommitUpdates`, peers
-   * that await no commit are not sent the new commit index yet; the caller must then check `hasCommitUpdates` later.
+   * Returns the work accumulated since the last call, or undefined if there is none. With `deferCommitUpdates`, a new
+   * commit index is sent only to peers on which a request awaits it; the caller must check `hasCommitUpdates` later.
    */
   ready(options: ReadyOptions = { canApply: true }): Ready | undefined {
     const core = this.#core;

@@ -6,7 +6,7 @@
 import { isQuorum } from './quorum.js';
 import type { LogIndex, NodeId } from './types.js';
 
-/** A pending read: the member that requested it (the leader or a follower) and the token that this member chose. */
+/** A pending read: the member that requested it (the leader or a follower) and the request ID that it chose. */
 export interface ReadRequest {
   readonly from: NodeId;
   readonly token: number;
@@ -26,7 +26,7 @@ export class ReadRounds {
   #lastNumber = 0;
   /** Unconfirmed rounds, oldest first. */
   #rounds: Round[] = [];
-  /** The newest round that each voter has responded to. */
+  /** The newest ReadIndex round that each voter has confirmed with a heartbeat response. */
   #answered = new Map<NodeId, number>();
   /** Reads held until this leader commits an entry of its own term. */
   #held: ReadRequest[] = [];
@@ -40,7 +40,7 @@ export class ReadRounds {
     return this.#held.length + this.#rounds.reduce((sum, round) => sum + round.requests.length, 0);
   }
 
-  /** Holds a read until `startHeld`. A duplicate of a held read is ignored. */
+  /** Holds a read until the leader has committed an entry of its term. A duplicate of a held read is ignored. */
   hold(request: ReadRequest): void {
     if (!this.#held.some((held) => isSame(held, request))) this.#held.push(request);
   }
@@ -50,7 +50,7 @@ export class ReadRounds {
     this.#rounds.push({ number: this.#lastNumber, index, requests: [request] });
   }
 
-  /** Starts one round for all held reads. Returns false if there are none. */
+  /** Starts one ReadIndex round for the reads that awaited this term's first commit. Returns false if none did. */
   startHeld(index: LogIndex): boolean {
     if (this.#held.length === 0) return false;
     this.#lastNumber += 1;

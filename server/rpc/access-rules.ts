@@ -96,7 +96,7 @@ add(CoordinationDefinition, {
   observe: 'request',
   describe: 'request',
 });
-// Only root sees the fields of these responses that identify clients: see member/diagnosis.
+// In Look and Events responses, only root sees the fields that identify clients: see member/diagnosis.
 add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere' });
 add(SessionDefinition, { exchange: 'request' });
 

@@ -51,7 +51,7 @@ export interface ClientServerOptions extends ClientServicesOptions {
 }
 
 export interface ClientServer {
-  /** Opens session exchanges directly, without gRPC. */
+  /** Opens streams of Quorate's session protocol (session.proto) directly, without gRPC. */
   readonly sessions: SessionSource;
   /** Calls the services from within this process. */
   readonly inProcess: InProcessTransport;
@@ -66,7 +66,7 @@ export interface ClientServer {
  * queue behind the data. Clients allow a ping 3 s, and a 6 Mbit/s link needs that long to carry this window.
  */
 const WINDOW_BYTES = 2 * 1024 * 1024;
-/** At shutdown, the time after the last response for it to be sent and for clients to disconnect. */
+/** At shutdown, how long connections stay open so that the last responses are sent and clients can disconnect. */
 const lingerMs = 250;
 
 /** Starts serving clients. Rejects with ListenError if an address cannot be bound, after releasing everything. */

@@ -10,7 +10,7 @@ import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { StateWrite } from './model/result.js';
 
-/** Limits the table, because an operator may raise alarms for member IDs that do not exist, as in etcd. */
+/** Maximum number of raised alarms. As in etcd, an operator may raise alarms for member IDs that do not exist. */
 export const ALARMS_MAX = 1_000;
 
 /** The result of an alarm command. `alarms` holds the alarm that is now raised or was just cleared, if any. */

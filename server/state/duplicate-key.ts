@@ -68,7 +68,7 @@ class DeletedSpans {
   /** Sorted lists of spans, each at least twice as long as the next, which keeps lookups and merges cheap. */
   #runs: (readonly Span[])[] = [];
 
-  /** Adds the range of a delete. An open-ended one (rangeEnd '\0') deliberately yields an empty span. */
+  /** Adds the range of a delete. An open-ended one (rangeEnd '\0') adds nothing: in etcd it conflicts with no put. */
   add({ key, rangeEnd }: DeleteRangeCommand): void {
     const end = rangeEnd === '' ? `${key}\0` : rangeEnd;
     if (key < end) this.#push([{ from: key, end }]);

@@ -20,8 +20,8 @@ import type { CommandResult, Event, LeaseInfo, StateWrite } from './model/result
 /** etcd's maximum TTL, 9,000,000,000 seconds. */
 export const LEASE_TTL_MS_MAX = 9_000_000_000_000;
 /**
- * An expiry command ends leases only up to this total of keys and grants, so that apply stays short during a mass
- * expiry. The first lease is always ended, whatever its size.
+ * An expiry command ends leases only up to this total of attached keys, lock holders and waiters, so that apply stays
+ * short during a mass expiry. The first lease is always ended, whatever its size.
  */
 export const EXPIRE_KEYS_TARGET = 2_000;
 

@@ -15,7 +15,7 @@ import type { Store } from './mvcc/store.js';
 import { decidePath, type TakenPath } from './mvcc/txn.js';
 import { WriteSize } from './mvcc/write-size.js';
 
-/** Yields at the end of each slice. */
+/** Incremental work: the generator yields whenever it has visited its budget of keys. */
 type Slices = Generator<void, void>;
 
 export class PreparedDeletion {
@@ -26,7 +26,7 @@ export class PreparedDeletion {
   readonly #size: WriteSize;
   readonly #slices: Slices;
   readonly #sliceKeys: number;
-  /** Keys that the current slice may still visit. */
+  /** How many more keys the preparation may visit before it yields. */
   #budget = 0;
   /** The command exceeds the write limits and will be refused, so allocating more would only waste memory. */
   #isTooLarge = false;
@@ -39,7 +39,7 @@ export class PreparedDeletion {
     this.#slices = this.#prepare(command);
   }
 
-  /** Returns undefined if the command visits at most `sliceKeys` keys or is a malformed transaction. */
+  /** Starts preparing a large deletion. Undefined if the command visits at most `sliceKeys` keys or is malformed. */
   static of(store: Store, command: Command, sliceKeys: number): PreparedDeletion | undefined {
     if (countKeys(store, command, sliceKeys + 1) <= sliceKeys) return undefined;
     if (command.kind === 'txn' && checkTxn(command) !== undefined) return undefined;
@@ -51,7 +51,7 @@ export class PreparedDeletion {
     return this.#revision === this.#store.revision;
   }
 
-  /** Runs one slice. Returns whether more slices follow. */
+  /** Prepares the deletion of a bounded number of keys. Returns whether more work remains. */
   step(): boolean {
     this.#budget = this.#sliceKeys;
     return this.#slices.next().done !== true;

@@ -129,7 +129,7 @@ export class StateMachine {
     return comparedKeys(this.#store, txn);
   }
 
-  /** The cluster's feature level. Every member supports all commands up to this level. */
+  /** The cluster's feature level, like etcd's cluster version. Every member supports all commands up to it. */
   get level(): number {
     return this.#level;
   }
@@ -247,8 +247,8 @@ export class StateMachine {
   }
 
   /**
-   * Runs one slice of the preparation of a command that deletes more than `sliceKeys` keys, and returns whether more slices follow.
-   * Pass the same command object to every call and to `apply`.
+   * Does one step of collecting the keys of a command that deletes more than `sliceKeys` keys, so that applying it is
+   * short. Returns whether more steps follow. Pass the same command object to every call and to `apply`.
    */
   prepareDeletion(command: Command, sliceKeys: number): boolean {
     const begun = this.#deletions.get(command);
@@ -305,7 +305,7 @@ export class StateMachine {
     return { ok: true, cursor: new HashCursor(this.#store, revision === 0 ? this.revision : revision) };
   }
 
-  /** Whether compactionStep can make progress now. False when nothing is left, and while pins block the rest. */
+  /** Whether compactionStep can make progress now. False when nothing is left, or reads in progress need the rest. */
   get hasCompactionWork(): boolean {
     return this.#compaction.hasWork;
   }

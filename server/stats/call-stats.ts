@@ -58,7 +58,7 @@ export class MethodStats {
   readonly #refused = new Histogram(SECONDS);
   readonly #slow: SlowCallNotifier;
   started = 0;
-  /** Messages received on streams (below: sent). Not counted for unary calls, which have one each way. */
+  /** Messages received on streaming calls. Not counted for unary calls, which have exactly one. */
   received = 0;
   sent = 0;
 
@@ -90,7 +90,7 @@ export class MethodStats {
     return Histogram.merge([this.#answered, this.#refused], GRPC_SECONDS);
   }
 
-  /** Returns the latency in seconds of the successful or the unsuccessful calls, in the finer recording buckets. */
+  /** Returns the latency in seconds of the successful or the failed calls, in both gRPC's and etcd's buckets. */
   durationsOf(isAnswered: boolean): Histogram {
     return isAnswered ? this.#answered : this.#refused;
   }

@@ -19,7 +19,7 @@ const SLOTS = 6;
 const PREFIXES_MAX = 512;
 const PREFIX_LENGTH_MAX = 256;
 const SHOWN_MAX = 20;
-/** Above this many requests in a slot, one in eight is sampled. Counting one costs as much as all other call stats. */
+/** Beyond this many requests per time slot, one in eight is sampled: counting costs as much as all other call stats. */
 const COUNTED_ALL = 25_000;
 const SAMPLED = 8;
 

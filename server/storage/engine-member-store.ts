@@ -42,7 +42,7 @@ export interface OpenedMember extends MemberIdentity {
 /** The most trimmed log entries that one save deletes. A long trim is spread over several saves. */
 const TRIM_ENTRIES_PER_SAVE = 1000;
 const COPIED_ENTRIES_PER_WRITE = 1000;
-/** The highest log start of a newly bootstrapped cluster. The first entry after it changes no state. */
+/** The highest applied index of a cluster that has only just been bootstrapped. The next entry changes no state. */
 const BOOTSTRAP_INDEX_MAX = 1;
 
 export class EngineMemberStore implements MemberStore {
@@ -54,7 +54,7 @@ export class EngineMemberStore implements MemberStore {
   #version: StoreVersion;
   #isLoaded = false;
   #generation: number;
-  /** The generation for the next received snapshot. It is higher than any generation that has keys in the engine. */
+  /** The number of the state copy (generation) for the next received snapshot. It exceeds any that is in the engine. */
   #nextGeneration: number;
   #hardState: HardState;
   #logStart: SnapshotMeta;
@@ -62,7 +62,9 @@ export class EngineMemberStore implements MemberStore {
   #trimmedTo: LogIndex;
   #lastIndex: LogIndex = 0;
   #applied: AppliedPoint = { index: 0, term: 0, conf: { voters: [], learners: [] }, revision: 0, level: 0 };
-  /** The index passed to `markDiverged` since the store was opened, or 0. */
+  /**
+   * The log index at which `markDiverged` reported that the state differs from the peers', or 0 if not since opening.
+   */
   #divergedIndex: LogIndex = 0;
   /** The highest applied index that is known to be fsynced. The log may be trimmed up to it. */
   #durableAppliedIndex: LogIndex = 0;
@@ -70,7 +72,7 @@ export class EngineMemberStore implements MemberStore {
   #staged: StagedSnapshot | undefined;
   #savesInFlight = 0;
   #lastSave: Promise<void> = Promise.resolve();
-  /** The tail of the queue of saves that starts with a large, sliced save. Queued saves run one at a time, in order. */
+  /** The last of the saves queued behind a large save that is encoded in steps. They run one at a time, in order. */
   #lastAfterLarge: Promise<void> | undefined;
 
   constructor(engine: Engine, opened: OpenedMember, host: StateHost = {}) {
@@ -108,7 +110,7 @@ export class EngineMemberStore implements MemberStore {
     const content = { entries: batch.entries ?? [], writes: batch.state?.writes ?? [] };
     const isSliced = isLarge(content);
     if (!isSliced && this.#lastAfterLarge === undefined) return this.#save(batch, sync);
-    // The store's state does not change until the whole batch is encoded.
+    // Encode the large batch in steps that yield to the event loop. The store changes only once all of it is encoded.
     const encoded = async (): Promise<EncodedBatch> => encodeInSlices(this.#generation, content, this.#host.pause);
     const before = this.#lastAfterLarge ?? Promise.resolve();
     const save = before.then(async () => this.#save(batch, sync, isSliced ? await encoded() : undefined));
@@ -251,7 +253,7 @@ export class EngineMemberStore implements MemberStore {
       );
     }
     const commit = Math.max(loaded.hardState.commit, applied.index);
-    // In a term that it has not known it has not voted.
+    // If the snapshot's term is newer than this member's, adopt it with no vote: the member cannot have voted in it.
     const isLater = applied.term > loaded.hardState.term;
     const hardState = isLater ? { term: applied.term, vote: 0n, commit } : { ...loaded.hardState, commit };
     await this.#install(staged, hardState, entries.at(-1)?.index);
@@ -288,7 +290,7 @@ export class EngineMemberStore implements MemberStore {
     await this.#engine.close();
   }
 
-  /** Atomically activates the snapshot's generation of state and log. `lastIndex` is the end of that log. */
+  /** Atomically switches to the received snapshot's copy of the state and log. `lastIndex` is the end of that log. */
   async #install(
     { generation, applied, sum }: StagedSnapshot,
     hardState: HardState,
@@ -449,9 +451,9 @@ export class EngineMemberStore implements MemberStore {
   }
 
   /**
-   * Returns the initial hash for a state without one: an older release wrote it, or nothing was applied yet. Only
-   * initial members share origin 0. A joining member knows the membership before it applies the entries that created
-   * it, so it writes fewer records than its peers did and needs its own origin.
+   * Returns the initial hash for a state without one: an older release wrote it, or nothing was applied yet. Hashes are
+   * comparable only if their `origin` is equal, and only initial members share origin 0. A joining member knows the
+   * membership before it applies the entries that created it, so it writes fewer records and needs its own origin.
    */
   #initialHash({ index, conf }: AppliedPoint): StateHash {
     const isInitialMember = index <= BOOTSTRAP_INDEX_MAX && conf.voters.length > 0;
@@ -485,7 +487,9 @@ function refuse(message: string, index: LogIndex): never {
   throw new StorageCorruptionError(message, index);
 }
 
-/** Returns the log entries after a received state, or none if the log conflicts with it: those were never committed. */
+/**
+ * Returns the log entries after a received snapshot, or none if the log conflicts with it and so was never committed.
+ */
 function entriesAfter({ index, term }: AppliedPoint, { logStart, entries }: LoadedMember): readonly Entry[] {
   const place = index - logStart.index;
   if (place < 0) {

@@ -11,8 +11,8 @@ import type { AppliedPoint } from './member-store.js';
 export const FIRST_GENERATION = 1;
 
 /**
- * The log start of a cluster whose initial state is not empty. No log has entry 1, so a new member of any release
- * receives that state as a snapshot.
+ * The log start of a cluster whose initial state is not empty, as after a restore. No log contains entry 1, so the
+ * leader must send that state to a new member of any release as a snapshot.
  */
 export const SEEDED_LOG_START = { index: 1, term: 0 } as const;
 
@@ -32,7 +32,7 @@ export function memberWrite(member: MemberRecord): StateWrite {
   return { kind: 'member', member };
 }
 
-/** Returns the writes that start all counters at `number`, above the values of any earlier cluster. */
+/** Returns the writes that start revisions, fencing tokens and IDs at `number`, above those of any earlier cluster. */
 export function seedCounters(number: number): readonly StateWrite[] {
   return [
     { kind: 'compacted', revision: number },

@@ -16,7 +16,7 @@ const LEVEL_FORMAT = 2;
 /** The newest snapshot format that this release reads. */
 export const SNAPSHOT_FORMAT: number = LEVEL_FORMAT;
 
-/** Returns the oldest format that can hold data of this feature level. */
+/** Returns the oldest storage format version that can hold the data of a cluster at this feature level. */
 export function formatAt(level: number): number {
   return level === 0 ? FIRST_FORMAT : LEVEL_FORMAT;
 }

@@ -38,7 +38,7 @@ export interface AppliedPoint {
   readonly level: number;
 }
 
-/** The changes of one or more Raft Readys, which are written as a single engine batch. */
+/** The changes of one or more Raft `Ready` batches (as in etcd/raft), which are written as a single engine batch. */
 export interface SaveBatch {
   readonly hardState?: HardState;
   /** Consecutive entries to append. They replace all stored entries from the first one's index on. */
@@ -52,7 +52,7 @@ export interface SaveBatch {
 
 export interface AppliedBatch {
   readonly writes: readonly StateWrite[];
-  /** The entry boundaries in `writes`, one per entry. Without them the state hash is recorded only at `applied`. */
+  /** Where each log entry's writes end in `writes`. Without it, the state hash is recorded only for the last entry. */
   readonly ends?: readonly EntryEnd[];
   readonly applied: AppliedPoint;
 }
@@ -131,8 +131,8 @@ export interface MemberStore {
   /** Returns the records of `revisions` in the same order, with undefined for those that a compaction has removed. */
   readRevisions(revisions: readonly Revision[]): Promise<readonly (StoredRevision | undefined)[]>;
   /**
-   * Opens a cursor over the revisions up to and including main revision `upTo`, as of this call. With `from` (at least
-   * 1), the scan seeks directly to that main revision.
+   * Opens a cursor over the key history up to and including MVCC revision `upTo`, as of this call. With `from` (at
+   * least 1), the scan seeks directly to that revision.
    */
   scanRevisions(upTo: number, from?: number): Promise<StateRecords>;
   openSnapshot(): Promise<SnapshotReader>;

@@ -66,7 +66,9 @@ export class StateHashes {
     this.#record(index, revision);
   }
 
-  /** Adds the applied entries that end at index `last`. `terms` has one hash term per write. */
+  /**
+   * Adds the applied log entries that end at index `last`. `terms` holds the value that each write adds to the hash.
+   */
   add(terms: readonly number[], ends: readonly EntryEnd[], last: LogIndex): void {
     let index = last - ends.length;
     if (index !== this.#index) this.#oldest = index + 1;
@@ -79,7 +81,9 @@ export class StateHashes {
     this.#index = last;
   }
 
-  /** Rebases all local hashes onto a peer's hash at `index` and its origin, so that later ones are comparable. */
+  /**
+   * Shifts all local hashes to match a peer's at `index`, if the peer began hashing elsewhere, to make them comparable.
+   */
   follow(index: LogIndex, { origin, sum }: StateHash): void {
     const own = this.at(index);
     if (own === undefined || origin === this.#origin) return;
@@ -99,7 +103,7 @@ export class StateHashes {
   }
 }
 
-/** Returns an origin, unique to this run of this member, for a hash that does not start at bootstrap. */
+/** Returns a unique ID for the starting point of a hash that begins in this run of the member, not at bootstrap. */
 export function newOrigin({ memberId, boot }: { readonly memberId: bigint; readonly boot: number }): number {
   return Number(BigInt.asUintN(42, memberId)) * 1024 + 1 + (boot % 1023);
 }

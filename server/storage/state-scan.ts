@@ -33,7 +33,7 @@ export function decodeRevisionRecord(subkey: Buffer, record: Buffer): StoredRevi
   return unpacked(openRevision(subkey, 0, record, true));
 }
 
-/** Parses the subkey at offset `start` of `key`. A subarray per record would slow down startup. */
+/** Parses the revision in place at offset `start` of `key`, because a subarray per record would slow down startup. */
 function openRevision(key: Buffer, start: number, record: Buffer, isChecked: boolean): PackedRevision {
   const revision = revisionOf(key, start);
   if (revision === undefined) {
@@ -106,7 +106,9 @@ export class StateScan implements StateRecords {
     if (source.from !== undefined) this.#last = { main: source.from - 1, sub: 0 };
   }
 
-  /** Reads the head of the state. Takes ownership of the iterators, and closes them on failure. */
+  /**
+   * Reads the records that sort before the key history. Takes ownership of the iterators, and closes them on failure.
+   */
   static async open(source: ScanSource): Promise<StateScan> {
     const { head: before, ...rest } = source;
     try {
@@ -226,16 +228,18 @@ export class StateScan implements StateRecords {
 }
 
 interface StateSource {
-  /** Covers one generation's state from its first key, or, if `from` is set, only the revisions from `from` on. */
+  /**
+   * Covers the whole stored state from its first key or, if `from` is set, only the key history from that revision on.
+   */
   readonly iterator: EngineIterator;
-  /** The first main revision in the iterator's range. */
+  /** The first MVCC revision in the iterator's range. */
   readonly from?: number;
-  /** The last main revision to read. */
+  /** The last MVCC revision to read. */
   readonly upTo: number;
 }
 
 export interface ScanSource extends StateSource {
-  /** With `from`: covers the records before the revisions. Create it after `iterator`, so it is never older. */
+  /** If `from` is set, covers the records before the key history. Create it after `iterator`, so it is never older. */
   readonly head?: EngineIterator;
 }
 

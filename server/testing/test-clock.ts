@@ -8,7 +8,9 @@ interface PendingTimer {
 /** Captured at load, because a test may install fake timers. */
 const { setImmediate } = globalThis;
 const FIRST_DAY = new Date('2000-01-01T00:00:00Z');
-/** Idle event loop iterations to wait for. A promise may need an iteration that `defer` does not track. */
+/**
+ * Idle event loop iterations after which work counts as finished. A promise may need one that `defer` does not track.
+ */
 const IDLE_ITERATIONS = 3;
 
 /**
@@ -100,7 +102,7 @@ export class TestClock implements Clock {
     await this.#settled(IDLE_ITERATIONS);
   }
 
-  /** Resolves after that many consecutive event loop iterations without deferred work. */
+  /** Resolves after `iterations` consecutive event loop iterations without deferred work. */
   async #settled(iterations: number): Promise<void> {
     for (let quiet = 0; quiet < iterations; quiet = this.#deferred === 0 ? quiet + 1 : 0) {
       await new Promise((resolve) => setImmediate(resolve));

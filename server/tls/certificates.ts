@@ -31,7 +31,7 @@ export class Certificates {
   readonly #parts: CertificatesParts;
   readonly #onChange = new Set<() => void>();
   #credentials: Credentials;
-  /** Fingerprint (inode, size, times) of the files at the last successful load; below, at the last poll. */
+  /** Fingerprint (inode, size, times) of the certificate files at the last successful load. */
   #loadedFingerprint: string;
   #polledFingerprint: string;
   /** Fingerprint of the last files that failed to load, so that the error is logged only once. */
@@ -142,7 +142,10 @@ export class Certificates {
     for (const listener of this.#onChange) listener();
   }
 
-  /** Reads the files. Throws CertificateError, also rather than replace a valid certificate with an invalid one. */
+  /**
+   * Reads the files. Throws CertificateError if they are unusable, or would replace a valid certificate with an invalid
+   * one.
+   */
   #nextCredentials(): Credentials {
     const next = this.#read();
     const now = this.#parts.clock.wallTime();

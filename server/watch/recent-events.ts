@@ -43,7 +43,7 @@ export class RecentEvents {
     this.#first = first;
   }
 
-  /** Returns one slice of events starting at revision `from`. `to` is the last revision included. */
+  /** Returns a bounded batch of cached events starting at revision `from`. `to` is the last revision included. */
   slice(from: number): { readonly events: readonly Event[]; readonly to: number } {
     const events: Event[] = [];
     let bytes = 0;

@@ -1,10 +1,10 @@
 /**
  * Distributes the events of applied entries to watchers, without any clock or I/O. A watcher is "behind" (etcd:
  * unsynced) if its stream was full, it starts at a past revision, or a snapshot replaced the state. WatchFeeder then
- * supplies its history in slices until it has caught up.
+ * supplies its history in slices (bounded runs of whole revisions) until it has caught up.
  *
- * Invariant: each matching event below a watcher's position was queued on its stream exactly once, and no later event
- * was.
+ * Invariant: each matching event below a watcher's next revision was queued on its stream exactly once, and no later
+ * event was.
  */
 import { assert } from '../lib/assert.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
@@ -55,9 +55,9 @@ export class WatchHub {
   readonly #readable = new Set<WatchStream>();
   readonly #host: StreamHost;
   #revision: number;
-  /** The revision after the last slice of history that was fed. nextBehind() continues its round from there. */
+  /** The revision after the last history sent to lagging watchers. The round-robin in nextBehind() resumes there. */
   #fedTo = 0;
-  /** The number of history slices fed so far, which also identifies the current slice. */
+  /** The number of history batches sent to lagging watchers so far, which also identifies the current batch. */
   #feeds = 0;
   #watchers = 0;
   #keyBytes = 0;
@@ -156,9 +156,9 @@ export class WatchHub {
   }
 
   /**
-   * Returns the revision from which to feed history next, considering only streams that have room. It is the lowest
-   * watcher position beyond the last slice, or else the lowest of all. With this round-robin, a watcher that is far
-   * behind cannot starve the others.
+   * Returns the revision from which lagging watchers get history next, considering only streams that have room. It is
+   * the lowest revision that a watcher needs beyond the last batch sent, or else the lowest of all. With this
+   * round-robin, a watcher that is far behind cannot starve the others.
    */
   nextBehind(): number | undefined {
     let lowest = Infinity;
@@ -174,7 +174,7 @@ export class WatchHub {
     return lowest === Infinity ? undefined : lowest;
   }
 
-  /** Feeds a slice of history from revision `from` out of the cache. Returns false if it must be read from disk. */
+  /** Sends cached events from revision `from` to lagging watchers. Returns false if they must be read from disk. */
   feedRecent(from: number): boolean {
     if (from < this.#recent.first) return false;
     const { events, to } = this.#recent.slice(from);
@@ -182,7 +182,7 @@ export class WatchHub {
     return true;
   }
 
-  /** Whether any lagging watcher positioned in revisions `from` to `to` requested prevKv. */
+  /** Whether any lagging watcher whose next revision is between `from` and `to` requested prevKv. */
   wantsPrevKv(from: number, to: number): boolean {
     for (const stream of this.#behind) {
       for (const { next, spec } of stream.behind) if (spec.prevKv && next >= from && next <= to) return true;
@@ -191,8 +191,8 @@ export class WatchHub {
   }
 
   /**
-   * Feeds history to the lagging watchers positioned in revisions `from` to `to`. `events` must be all events of those
-   * revisions, in order. A watcher may receive only a part and remain behind.
+   * Sends history to the lagging watchers whose next revision is between `from` and `to`. `events` must be all events
+   * of those revisions, in order. A watcher may receive only a part and remain behind.
    */
   feed(from: number, to: number, events: readonly Event[]): void {
     this.#feeds += 1;
@@ -212,7 +212,7 @@ export class WatchHub {
     }
   }
 
-  /** Collects each watcher's events and returns the last revision covered. `sliceVisitsMax` may end it early. */
+  /** Batches `events` per lagging watcher. Returns the last revision covered: below `to` if a work limit is hit. */
   #collect(from: number, to: number, events: readonly Event[]): number {
     let visits = 0;
     let revision = from;
@@ -230,7 +230,7 @@ export class WatchHub {
     return to;
   }
 
-  /** Adds an event to a watcher's batch, or skips the watcher for this slice if its stream has no room left. */
+  /** Adds an event to a lagging watcher's batch, or skips the watcher in this round if its stream is full. */
   #collectFor(watcher: StreamWatcher, single: EventRun): void {
     const { stream, spec } = watcher;
     if (watcher.skippedSlice === this.#feeds) return;
@@ -334,7 +334,7 @@ function keyBytesOf({ spec }: StreamWatcher): number {
   return spec.key.length + spec.rangeEnd.length;
 }
 
-/** Appends an event to a watcher's pending batch. `single` is the one-event run that all recipients share. */
+/** Appends an event to a watcher's pending batch. `single` holds just that event, and all its watchers share it. */
 function collect(watcher: StreamWatcher, single: EventRun): void {
   watcher.collected = watcher.collected?.with(single.last) ?? single;
 }

@@ -1,15 +1,15 @@
 export const WATCH_LIMITS = {
-  /** Limits on a stream's output queue, which the last batch may overshoot. At either, its watchers fall behind. */
+  /** A stream's watchers fall behind when its queue reaches this many batches, or its byte limit. One may overshoot. */
   streamBatchesMax: 4_096,
   streamBytesMax: 2 * 1024 * 1024,
   /** Queued batches of one watcher are merged up to this many events and bytes. */
   mergedEventsMax: 512,
   mergedBytesMax: 64 * 1024,
-  /** Maximum revisions in one slice of history, as in etcd. */
+  /** Maximum revisions that lagging watchers receive in one catch-up step, as in etcd. */
   sliceRevisionsMax: 1_000,
-  /** Maximum event bytes in one slice of history. The last revision may exceed it, as revisions are never split. */
+  /** Maximum event bytes in one catch-up step. The last revision may exceed it, as revisions are never split. */
   sliceBytesMax: 1024 * 1024,
-  /** Maximum event-watcher pairs checked per slice of history. A busy key with many watchers gets shorter slices. */
+  /** Maximum event-watcher pairs checked in one catch-up step. A key with many watchers gets shorter steps. */
   sliceVisitsMax: 100_000,
   /** The size of the cache of recent events, from which lagging watchers catch up without disk reads. */
   recentRevisionsMax: 16_384,

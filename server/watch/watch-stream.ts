@@ -9,7 +9,7 @@ import type { WatchLimits } from './watch-limits.js';
 import type { EventRun } from './event-run.js';
 import { type WaitingBatch, Watcher } from './watcher.js';
 
-/** The hub's interface to its streams. */
+/** The operations that a watch stream calls on the WatchHub that owns it. */
 export interface StreamHost {
   readonly revision: number;
   readonly limits: WatchLimits;
@@ -48,7 +48,7 @@ export class WatchStream {
   readonly reader: StreamReader;
   /** The stream's watchers that are still catching up. The hub maintains this set. */
   readonly behind = new Set<StreamWatcher>();
-  /** The bytes of history that the stream may still take in the current slice. The hub maintains this value. */
+  /** Bytes of past events that the stream may still take in the current catch-up step. WatchHub maintains it. */
   historyBytes = 0;
   readonly #host: StreamHost;
   readonly #authorize: WatchAuthorizer;
@@ -60,7 +60,7 @@ export class WatchStream {
   /** The number of control responses (outputs other than events) queued so far. */
   #controlCount = 0;
   #isOpen = true;
-  /** The queue was full and has not yet drained to half. History waits meanwhile, so that it is fed in large slices. */
+  /** The queue was full and has not drained to half. Lagging watchers wait, so that they catch up in large batches. */
   #isStalled = false;
 
   constructor(host: StreamHost, reader: StreamReader, authorize: WatchAuthorizer = () => undefined) {
@@ -108,7 +108,7 @@ export class WatchStream {
     const watcher: StreamWatcher = new Watcher(watchId, spec, this, revision);
     if (!this.#host.admit(watcher)) return this.#refuse('tooManyWatchers');
     this.#watchers.set(watchId, watcher);
-    // Some clients resume from the last revision they saw after a disconnect, so it must not be ahead of their events.
+    // Some clients resume from the last revision they saw, so `created` must not report one ahead of their events.
     this.#enqueueControl({ kind: 'created', watchId, revision: Math.min(revision, watcher.next - 1) });
   }
 

@@ -7,7 +7,7 @@ import type { WatchSpec } from './watch-output.js';
 export interface WaitingBatch {
   run: EventRun;
   bytes: number;
-  /** The stream's count of control responses when the batch was queued. A later one closes the batch to merges. */
+  /** How many non-event responses the stream had queued before this batch. After another, no events may join it. */
   readonly controlCount: number;
 }
 
@@ -16,9 +16,8 @@ export class Watcher<Stream> {
   readonly spec: WatchSpec;
   readonly stream: Stream;
   /**
-   * The lowest revision that may still be delivered. A lagging watcher has been queued all its events below this
-   * revision. A synced watcher has been queued all its events up to the hub's revision, so `next` is not updated for
-   * it.
+   * The lowest revision that may still be delivered. For a lagging watcher, all events below it are queued. For a
+   * synced watcher, all events up to the current revision are queued, so `next` is not updated.
    */
   next: number;
   /** The watcher is unsynced: it gets its events from history, starting at `next`, instead of as they happen. */
@@ -29,7 +28,7 @@ export class Watcher<Stream> {
   collected: EventRun | undefined;
   /** The watcher's newest batch that is still in the output queue. The stream maintains this field. */
   waiting: WaitingBatch | undefined;
-  /** The number of the last history slice that skipped this watcher because its stream had no room. */
+  /** The number of the last catch-up step that skipped this watcher because its stream had no room. */
   skippedSlice = 0;
 
   constructor(id: bigint, spec: WatchSpec, stream: Stream, revision: number) {

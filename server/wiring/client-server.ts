@@ -32,7 +32,7 @@ export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'l
 export function openClientPort(parts: ClientPortParts, config: ServerConfig): Promise<ClientServer> {
   const { node, clusterId, member, stats, clock, random, logger, heap } = parts;
   const { electionTimeoutMs: electionMs } = config;
-  // Lease IDs use a secure generator. The one for timeouts has 32 bits, so members would draw equal IDs too often.
+  // Lease IDs use a secure generator. The seeded `random` has only 32 bits of state, so members' IDs would collide.
   const ids = { below: (bound: number) => randomInt(bound) };
   const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs, heap });
   return startClientServer({

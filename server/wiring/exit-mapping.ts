@@ -45,7 +45,7 @@ function isForbidden(error: unknown): error is Error {
   return (code === 'EACCES' || code === 'EPERM') && error instanceof Error && 'path' in error;
 }
 
-/** Returns advice for the usual cause: a restore or an earlier start ran as root and left files only root can read. */
+/** Returns advice for a permission error on a data file. Usually a restore or an earlier start ran as root. */
 function ownerAdvice(): string {
   const user = process.getuid?.();
   const who = user === undefined ? 'the user that runs this process' : `user ${user}, which runs this process`;

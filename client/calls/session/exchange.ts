@@ -15,7 +15,7 @@ const METHOD = '/quorate.v1.Session/Exchange';
 /** The longest that `closeSession` waits for its reply. A session that is not closed expires later. */
 const SESSION_CLOSE_MS_MAX = 1_000;
 const CHECK_INTERVAL_MS = 1_000;
-/** Consecutive silent checks, with replies pending, before the client probes the member and before it disconnects. */
+/** Seconds of silence from a member, with replies pending, before the client probes it and before it disconnects. */
 const SILENT_CHECKS_BEFORE_PROBE = 2;
 const SILENT_CHECKS_MAX = 3;
 
@@ -49,7 +49,9 @@ export interface ExchangeHandler {
   onEnd(end: ExchangeEnd): void;
   /** Returns whether the client is waiting for the member, so that silence counts toward the timeout. */
   expectsReply(): boolean;
-  /** Called after silence with replies pending. Long polls can cause this, so the handler may send a probe. */
+  /**
+   * Called when the member is silent with replies pending. A long poll may be the cause, so the handler may probe it.
+   */
   onSilence?(): void;
 }
 
@@ -62,7 +64,7 @@ export interface ExchangeOptions {
   readonly clock: Clock;
   /** How many consecutive one-second checks may find the member silent while replies are pending. Default: 3. */
   readonly silentChecksMax?: number;
-  /** The timeout for the Welcome frame, shared between attempts so that it can grow. Default: a fixed 3 s. */
+  /** The timeout of the session handshake, shared between attempts so that it can grow. Default: a fixed 3 s. */
   readonly handshakeTimeout?: HandshakeTimeout;
 }
 
@@ -104,7 +106,10 @@ export class Exchange {
     });
   }
 
-  /** Closes the session with request `number`, then the stream. Never rejects or calls the handler again. */
+  /**
+   * Sends the request that closes the session, numbered `number`, and then closes the stream. Never rejects or calls
+   * the handler.
+   */
   async closeSession(number: number, timeoutMs: number): Promise<void> {
     if (this.#hasEnded || timeoutMs <= 0) return this.leave();
     this.#timer.cancel();
@@ -168,7 +173,9 @@ export class Exchange {
     }
   }
 
-  /** Schedules the next silence check. Counting checks instead of time tolerates a pause of this process. */
+  /**
+   * Schedules the next check for a silent member. Counting checks instead of time tolerates a pause of this process.
+   */
   #scheduleCheck(): void {
     this.#timer = this.#clock.setTimer(() => {
       this.#silentChecks = this.#handler.expectsReply() && !this.#traffic.hasNewData() ? this.#silentChecks + 1 : 0;
@@ -192,8 +199,8 @@ export class Exchange {
 }
 
 /**
- * The timeout for a member's Welcome frame. Opening a session is a Raft write, which may have to wait for an election.
- * The timeout doubles each time that all members in turn have exceeded it, because then the whole cluster is slow.
+ * The initial timeout of the session handshake. Opening a session is a Raft write, which may wait for an election. The
+ * timeout doubles each time that all members in turn have exceeded it, because then the whole cluster is slow.
  */
 const HANDSHAKE_MS = 3_000;
 const HANDSHAKE_MS_MAX = 24_000;

@@ -37,7 +37,9 @@ export class ReadBalancer {
     this.#slots = new Map(options.addresses.map((address) => [address, slot()]));
   }
 
-  /** Sends the read to the next member. Returns false if that member has the main stream (`main`) or no open stream. */
+  /**
+   * Sends the read to the next member in turn. Returns false if that is the client's `main` member or not connected.
+   */
   take(call: PendingCall, main: string): boolean {
     const { addresses } = this.#options;
     this.#nextIndex = (this.#nextIndex + 1) % addresses.length;

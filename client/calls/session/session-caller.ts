@@ -92,7 +92,7 @@ export class SessionCaller implements Caller {
   #isClosed = false;
   #waiting = 0;
   #idle: Deferred<void> | undefined;
-  /** The result of `start`. Set only until the first member has responded. */
+  /** Resolves with the protocol that the cluster supports. Set only during `start`, until a member has responded. */
   #detected: Deferred<Protocol> | undefined;
 
   constructor(options: SessionCallerOptions) {
@@ -245,7 +245,8 @@ export class SessionCaller implements Caller {
       onReplies: (bytes) => this.#onReplies(bytes),
       onLeadership: (leadership) => this.#onLeadership(member, leadership),
       onEnd: (end) => this.#onEnd(exchange, member, end),
-      // A frame that is stuck in the send buffer counts too: it blocks later frames even if its calls were canceled.
+      // A frame stuck in the send buffer also counts as waiting: it blocks later frames even if its calls were
+      // canceled.
       expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
       onSilence: () => {
         if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
@@ -327,7 +328,9 @@ export class SessionCaller implements Caller {
     if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);
   }
 
-  /** Settles `start` if the end of the stream shows an etcd server or a fatal error. Returns whether it did. */
+  /**
+   * On the first connect, checks whether the stream's end shows an etcd server or a fatal error. If so, ends `start`.
+   */
   #detectProtocol(end: ExchangeEnd): boolean {
     const found = this.#detected === undefined ? undefined : detectProtocol(end);
     if (found === undefined) return false;
@@ -417,7 +420,7 @@ export class SessionCaller implements Caller {
     const call = this.#ledger.answered(number);
     if (call === undefined) return;
     if (call.isVoid) {
-      // A no-op replaced this write. Either the caller gave up, or it waits to learn if an earlier attempt was applied.
+      // A no-op was sent in place of this write. Without a stored error, its caller gave up and needs no result.
       if (call.refusal === undefined) return;
       if (field === VOID_FIELD) {
         call.outcome = 'notApplied';

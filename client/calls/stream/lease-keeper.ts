@@ -262,7 +262,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (lease.isOver) return;
     if (this.#options.mayRenew?.(lease) === false) return lease.renewLater(() => this.#renew(lease), RETRY_MS);
     if (this.#stream === undefined) {
-      // `#open` renews all leases that are due.
+      // Opening the keepalive stream renews all leases that are due, including this one.
       this.#openSoon(0);
       return;
     }
@@ -344,7 +344,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     return Math.min(TIMEOUT_FACTOR_MAX, 2 ** this.#failures);
   }
 
-  /** Moves the response timer forward to `dueAt` if that is earlier. One timer covers all leases. */
+  /** Makes the timer for overdue renewal responses fire at `dueAt`, unless it fires sooner. All leases share it. */
   #awaitResponse(dueAt: number): void {
     if (dueAt >= this.#responseDueAt) return;
     this.#responseTimer?.cancel();

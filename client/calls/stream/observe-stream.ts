@@ -17,7 +17,7 @@ export interface ObserveOptions extends MemberStreamOptions {
 export class ObserveStream {
   readonly #history: ObserveOptions['history'];
   readonly #stream: MemberStream;
-  /** The grant change counter of the latest state received, or -1 if none was. 0 is a valid counter. */
+  /** The cluster's count of lock changes in the latest state received, to detect older states. -1 before the first. */
   #change = -1;
   #latest: Observed | undefined;
   #wake: (() => void) | undefined;

@@ -37,9 +37,11 @@ export class WatchFeed {
   #error: QuorateError | undefined;
   #isFull = false;
   #hasBegun = false;
-  /** True if the position is already from the new history, so the pending `resetHistory` must not move it. */
+  /**
+   * True if this watch got its position after the cluster ID changed, so the coming `resetHistory` must not move it.
+   */
   #isOnNewHistory = false;
-  /** The last revision of the new history that was delivered while `resetHistory` was pending. */
+  /** The last revision delivered between a change of the cluster ID and `resetHistory`, which must not repeat it. */
   #deliveredInNewHistory = 0;
   #isOver = false;
   /** The start revision that the user gave, until the cluster is known to have reached it. */
@@ -132,7 +134,7 @@ export class WatchFeed {
     this.#push({ kind: 'compacted', revision: (last + 1) as Revision });
   }
 
-  /** The start revision lies beyond `newest`, the newest revision of the cluster. The watch resyncs and continues after it. */
+  /** Resyncs a watch whose start revision is beyond the cluster's `newest` revision, and continues after `newest`. */
   rewind(newest: Revision): void {
     const last = Math.max(newest, this.deliveredRevision);
     this.#unverifiedFrom = undefined;

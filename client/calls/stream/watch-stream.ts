@@ -27,8 +27,8 @@ const METHOD = '/etcdserverpb.Watch/Watch';
 /** The client fails over if a create request is pending and the member sends no data at all for this long. */
 const SILENCE_MS = 3_000;
 /**
- * The longest wait for a complete message while data keeps arriving. Large events can delay the create response, but
- * behind a proxy the data may also come from another member.
+ * The longest wait for the response to a watch create request while other data keeps arriving. Large events can delay
+ * the response, but the wait needs a limit: behind a proxy, the data may come from another member.
  */
 const RESPONSE_MS_MAX = 120_000;
 const CHECK_INTERVAL_MS = 1_000;
@@ -175,7 +175,9 @@ export class WatchStream {
     this.#requestWatch(feed);
   }
 
-  /** The member has not reached `from`. It may only lag, so a linearizable read decides whether the cluster has. */
+  /**
+   * Checks with a linearizable read whether a start revision beyond the member's is in the future or the member lags.
+   */
   #verifyFrom(feed: WatchFeed, from: number): void {
     const rewind = (newest: Revision): void => {
       if (!this.#feeds.has(feed) || feed.unverifiedFrom === undefined) return;

@@ -30,7 +30,7 @@ export const protobufFileName = "etcd/election.proto";
 export interface CampaignRequest {
   /** The name of the election. */
   name: Buffer;
-  /** The lease that the leadership ends with. With 0, the server grants a lease that is never renewed. */
+  /** The lease whose expiry or revocation ends the leadership. With 0, the server grants one that is never renewed. */
   lease: bigint;
   /** The value to publish as leader, such as the caller's address. */
   value: Buffer;
@@ -54,7 +54,7 @@ export interface LeaderKey {
   key: Buffer;
   /** The create revision of `key`. It increases with each new leader, so it can serve as a fencing token. */
   rev: bigint;
-  /** The lease that this leadership ends with. */
+  /** The lease whose expiry or revocation ends this leadership. */
   lease: bigint;
 }
 

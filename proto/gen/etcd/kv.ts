@@ -191,14 +191,14 @@ export interface RequestOp {
     /** A nested transaction. Its comparisons see the store as it was before the outermost transaction. */
     { $case: "requestTxn"; value: TxnRequest }
     | //
-    /** Quorate extension: checks a fencing token against a fence key. Its response is a PutResponse. */
+    /** Quorate extension: fails the transaction if its fencing token is outdated. Its response is a PutResponse. */
     { $case: "requestFence"; value: FenceRequest }
     | undefined;
 }
 
-/** Quorate extension for transactions: stores a fencing token in a fence key, unless the key holds a higher token. */
+/** Quorate extension: stores a fencing token in `key`, or fails the transaction if the key holds a higher token. */
 export interface FenceRequest {
-  /** The fence key, whose value is the highest token so far in decimal. */
+  /** The key that stores the highest fencing token seen so far, in decimal. */
   key: Buffer;
   /** The caller's fencing token. If it is lower than the stored token, the whole transaction fails. */
   token: bigint;
@@ -251,7 +251,7 @@ export interface Compare {
     /** Operand of LEASE. */
     { $case: "lease"; value: bigint }
     | //
-    /** Quorate extension. Operand of GRANT: the fencing token. */
+    /** Quorate extension. Operand of GRANT: the fencing token with which the lock is expected to be held. */
     { $case: "grantToken"; value: bigint }
     | undefined;
   /** If set, the condition must hold for every key of the range. Fields 9 to 63 are reserved for more operands. */

@@ -68,7 +68,7 @@ export namespace Event_EventType {
 
 /** Quorate extension: why a key was deleted. */
 export const Event_DeleteCause = {
-  /** UNSPECIFIED - A put, or a delete by a release that did not record causes. */
+  /** UNSPECIFIED - The event is a put, or a delete written by an older Quorate version that did not record causes. */
   UNSPECIFIED: 0,
   /** DELETE - A DeleteRange request. */
   DELETE: 1,

@@ -29,7 +29,7 @@ export interface GatewayParts {
   readonly messageBytesMax: number;
 }
 
-/** How much larger than its protobuf form a JSON request may be. Base64 adds a third, and field names add more. */
+/** A JSON request may be this many times the protobuf size limit: base64 adds a third, and field names add more. */
 const JSON_GROWTH = 2;
 
 const OK_HEADERS: OutgoingHttpHeaders = {
@@ -119,7 +119,7 @@ export class Gateway {
     response.end();
   }
 
-  /** Serves a bidirectional method: both bodies are sequences of JSON objects. Responses may outlast the requests. */
+  /** Serves a bidirectional stream as JSON objects in both HTTP bodies. Responses may go on after the requests end. */
   #serveBidirectional(exchange: Exchange, method: GatewayMethod): void {
     const { request } = exchange;
     const splitter = new JsonSplitter(this.#jsonBytesMax);

@@ -76,7 +76,7 @@ function oneValue(field: DescField, value: JsonValue, depth: number): JsonValue 
   if (!isObject(value)) return value;
   const { [DIGITS]: digits } = value;
   if (typeof digits !== 'string') return value;
-  // Reject a number here. Passed on as a string, it would be accepted as text or base64.
+  // Reject a long JSON number in a string or bytes field, where its digits would pass as text or base64.
   if (field.scalar === ScalarType.BYTES || field.scalar === ScalarType.STRING)
     throw new BadJson(`${field.name}: ${digits} must be a string`);
   return digits;

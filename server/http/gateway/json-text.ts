@@ -6,7 +6,7 @@
 import { type DescField, type DescMessage, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 
-/** The characters per piece. Producing one piece takes well under a millisecond. */
+/** The characters of JSON produced between two yields to the event loop. This takes well under a millisecond. */
 export const PIECE = 64 * 1024;
 
 /** How to write one field of a message as JSON. */
@@ -45,7 +45,7 @@ export class JsonText {
     this.#open(type, bytes.length);
   }
 
-  /** Returns about `length` more characters, or more to finish a long value. Returns undefined at the end. */
+  /** Returns the next `length` or so characters of JSON (a long value is not split), or undefined at the end. */
   next(length: number): string | undefined {
     for (let frame = this.#frames.at(-1); frame !== undefined; frame = this.#frames.at(-1)) {
       if (this.#text.length >= length) break;

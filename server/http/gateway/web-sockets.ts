@@ -36,7 +36,7 @@ export class WebSockets {
 
   take(request: IncomingMessage, socket: Socket, head: Buffer, method: GatewayMethod, caller: Caller): void {
     this.#server.handleUpgrade(request, socket, head, (opened) => {
-      // The library closes the connection after any error. Its own codes are for limits and protocol errors.
+      // `ws` closes the connection after any error. Log only its WS_ERR_ codes: limits and protocol errors.
       opened.on('error', ({ code = '', message }: NodeJS.ErrnoException) => {
         if (code === 'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH') {
           this.#closeLog.warn(socket, code, `a WebSocket message exceeds ${this.#bytesMax} bytes`);

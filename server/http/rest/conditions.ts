@@ -7,9 +7,7 @@ export function tagOf(revision: bigint): string {
   return `"${revision}"`;
 }
 
-/**
- * Converts the conditional headers to compares on `key`. Returns none for an unconditional write. Throws BadRequest.
- */
+/** Converts If-Match and If-None-Match to transaction compares on `key`, if present. Throws BadRequest. */
 export function conditionsOf(key: Buffer, headers: IncomingHttpHeaders): Compare[] {
   const { 'if-match': wanted, 'if-none-match': unwanted } = headers;
   return [

@@ -14,7 +14,7 @@ const LIMIT = 100;
 const LIMIT_MAX = 1_000;
 /** The number of keys read per range request when grouping by a delimiter. */
 const PAGE = 1_000;
-/** A listing ends with the entry whose value brings the total size of the values to this limit. */
+/** A listing is cut off after the entry that brings the total size of its values to this many bytes. */
 const BYTES_MAX = 4 * 1024 * 1024;
 
 export async function listKeys(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
@@ -92,7 +92,7 @@ class Listing {
     }
   }
 
-  /** Builds a key's entry. With a delimiter, values are fetched one by one, because most keys are only counted. */
+  /** Builds a key's list entry. A listing with a delimiter scans without values, so the value is fetched here. */
   async #entryOf(kv: KeyValue, isWithoutValue: boolean): Promise<object> {
     const whole = this.#hasValues && isWithoutValue ? ((await this.#range({}, kv.key)).kvs[0] ?? kv) : kv;
     this.#bytes += whole.value.length;

@@ -36,7 +36,7 @@ const MUTEX = Buffer.from('mutex/');
 const TTL_S = 60;
 const TTL_S_MAX = 86_400;
 const WAIT_S_MAX = 86_400;
-/** The renewals per TTL that the member makes for a waiting client, which does not know its lease ID yet. */
+/** How often per TTL the member renews the lease of a client that waits for a lock and has no lease ID yet. */
 const RENEWALS = 3;
 /** The delay before a failed revoke is retried. A lease cannot be revoked while there is no leader. */
 const RETRY_MS = 1_000;
@@ -103,7 +103,7 @@ function rethrowAsCallFailure(error: unknown): never {
   throw new CallFailed({ name: 'UNAVAILABLE', text: message, wasSent: true, quorateCode: error.code });
 }
 
-/** Revokes a lease and retries until that succeeds. A new leader would restart the TTL and keep the lock held. */
+/** Retries revoking a lock's lease until it succeeds. Expiry is not enough: a new leader restarts the TTL. */
 async function revokeWithRetry(leases: OwnLeases, clock: Clock, id: bigint): Promise<void> {
   const isOver = await leases.revoke(id, AS_MEMBER).then(
     () => true,
@@ -154,9 +154,9 @@ function hasForm({ headers }: IncomingMessage): boolean {
 }
 
 interface Names {
-  /** The grant name that `client.mutex(NAME)` uses. */
+  /** The lock's name with the `mutex/` prefix, as `client.mutex(NAME)` uses it. */
   readonly own: Buffer;
-  /** The unprefixed name that earlier releases used. It is acquired too, for mutual exclusion with their holders. */
+  /** The lock's name without `mutex/`, as earlier releases used it. It is acquired too, to exclude their holders. */
   readonly legacy: Buffer;
 }
 
@@ -166,7 +166,8 @@ function namesOf({ name }: Target): Names {
 }
 
 /**
- * Returns true for PERMISSION_DENIED. A user who may take the mutex need not have permissions on the unprefixed name.
+ * Returns true for PERMISSION_DENIED. A user may have access to the lock `mutex/NAME` but not to the legacy lock
+ * `NAME`, which is then skipped.
  */
 function isForbidden(error: unknown): boolean {
   return error instanceof CallFailed && error.status.name === 'PERMISSION_DENIED';

@@ -34,7 +34,7 @@ export class RestApi {
     const { clock, leases, messageBytesMax } = parts;
     const read: Serve = (exchange, target, calls) =>
       target.has('list') ? listKeys(exchange, target, calls) : readKey(exchange, target, calls);
-    // These requests ignore their body, but must not take effect before they have ended cleanly.
+    // Wraps a handler that ignores the body so that it waits for the request's end: an aborted one has no effect.
     const whenComplete =
       (serve: Serve): Serve =>
       async (exchange, target, calls) => {

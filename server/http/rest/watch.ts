@@ -29,7 +29,7 @@ export interface WatchPorts {
 interface Start {
   /** The first revision to send; 0 means the next change. */
   readonly from: bigint;
-  /** The client's revision belongs to a history that this cluster does not have, so the client must read the keys again. */
+  /** True if the client asked for a revision that this cluster has not reached, so it must read the keys again. */
   readonly needsResync: boolean;
 }
 
@@ -50,8 +50,8 @@ export async function watchKeys(exchange: Exchange, target: Target, ports: Watch
 }
 
 /**
- * Checks the start revision. One beyond the cluster's next revision, as after a rebuild, is moved back to that
- * revision.
+ * Returns where a watch starts. If `from` is in the future, as after the cluster was rebuilt, the watch starts at the
+ * cluster's next revision and the client must read the keys again.
  */
 async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> {
   const nextRevision = async (serializable: boolean): Promise<bigint> => {
@@ -59,7 +59,7 @@ async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> 
     const { header } = await calls.unary(KVDefinition, KVDefinition.methods.range, request);
     return (header?.revision ?? 0n) + 1n;
   };
-  // The local read needs no leader. The linearizable read rules out that this member only lags behind.
+  // Try a local read first, which needs no leader. If `from` is ahead, a linearizable read rules out mere lag.
   if (from <= (await nextRevision(true))) return { from, needsResync: false };
   const next = await nextRevision(false);
   return from <= next ? { from, needsResync: false } : { from: next, needsResync: true };

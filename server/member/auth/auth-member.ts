@@ -1,4 +1,4 @@
-/** Serves authentication, authorization and user and role management. The guarantees in member.ts apply. */
+/** Serves authentication, authorization and user and role management, with the error guarantees of member.ts. */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -44,7 +44,7 @@ export interface AuthMember {
   nameOf(caller: Caller): string;
   /** Rejects with USER_EMPTY, INVALID_AUTH_TOKEN or PERMISSION_DENIED unless the caller may perform `action`. */
   allow(action: Action, options: RequestOptions): Promise<void>;
-  /** Like `allow`, but decides from local state if no leader responds quickly. */
+  /** Authorizes `action` like `allow`, but decides from local state if no leader responds quickly. */
   allowLocally(action: Action, options: RequestOptions): Promise<void>;
   /** Calls `end` once if the caller's login becomes invalid. Returns a function that unsubscribes. */
   onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void;
@@ -117,7 +117,7 @@ export class NodeAuthMember implements AuthMember {
   async allowLocally(action: Action, options: RequestOptions): Promise<void> {
     if (this.#node.leader !== 0n) {
       const deadline = this.#clock.now() + CATCH_UP_TIMEOUT_MS;
-      // This only catches up with the leader. The check below decides, so errors are ignored here.
+      // This call only catches up with the leader. `assertAllowed` decides, so errors are ignored here.
       await this.#requests.allow(action, { ...options, deadline }).catch(() => undefined);
     }
     this.#requests.assertAllowed(action, options);
@@ -164,7 +164,7 @@ export class NodeAuthMember implements AuthMember {
 
   #loggedIn(user: UserRecord | undefined): { header: Header; token: string } {
     const { auth, sessions } = this.#node.machine;
-    // The user may have been deleted or given a new password during the check.
+    // The user may have been deleted or given a new password while the password was being verified.
     if (user === undefined || auth.userOf(user.login) === undefined) throw new QuorateError('AUTHENTICATION_FAILED');
     return { header: this.#header(), token: this.#tokens.issue(user, auth, sessions.timeMs) };
   }
@@ -174,7 +174,7 @@ export class NodeAuthMember implements AuthMember {
   }
 
   async changePassword({ password, ...change }: PasswordChange, options?: RequestOptions): Promise<{ header: Header }> {
-    // Authorize first, because hashing is expensive.
+    // Authorize before hashing the password, because hashing is expensive.
     await this.#requests.allow(ADMINISTER, options);
     const isPlain = typeof password === 'string';
     const hash = isPlain ? await this.#logins.run(() => this.#secrets.hash(password)) : (password?.hash ?? '');

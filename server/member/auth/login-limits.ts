@@ -5,9 +5,9 @@ import { NAME_LENGTH_MAX } from '../../state/auth/auth-limits.js';
 
 const PERIOD_MS = 60_000;
 export const FAILURES_OF_USER_MAX = 20;
-/** High, because many clients can share one address behind NAT. */
+/** Failed logins allowed per client host and period. It is high because clients can share an address (NAT). */
 export const FAILURES_OF_HOST_MAX = 1_000;
-/** Above this many counters all are reset. Only a distributed attack gets there, and no limit here stops one. */
+/** Above this many failure counters, all are reset. That takes a distributed attack, which no limit here stops. */
 const COUNTED_MAX = 65_536;
 
 export class LoginLimits {
@@ -19,7 +19,7 @@ export class LoginLimits {
     this.#clock = clock;
   }
 
-  /** Throws TOO_MANY_REQUESTS if the user or host has reached its limit. The port in `address` is ignored. */
+  /** Throws TOO_MANY_REQUESTS if the user or host has too many failed logins. Ignores the port in `address`. */
   check(user: string, address: string): void {
     this.#begin();
     const host = hostOf(address);
@@ -51,7 +51,7 @@ export function hostOf(address: string): string {
   return address.replace(/:\d+$/, '');
 }
 
-/** Joins host and user with a space, which no host contains. Overlong names share one counter, to bound memory. */
+/** Returns the failure counter's key. No host contains a space. Overlong user names share a key to bound memory. */
 function keyOf(user: string, host: string): string {
   return `${host} ${user.length > NAME_LENGTH_MAX ? '' : user}`;
 }

@@ -33,13 +33,13 @@ export class Logins {
   readonly #parts: LoginsParts;
   readonly #limits: LoginLimits;
   readonly #log: LogThrottle;
-  /** A random key for this process. It signs the cache keys, so they are useless anywhere else. */
+  /** A random per-process key that signs the keys of the login caches, so they are useless anywhere else. */
   readonly #key: string;
   /** Recent successful logins: maps the signature of (user, hash, password) to the time when the entry expires. */
   readonly #valid = new LruMap<string, number>(CACHED_MAX);
   /** Recent failed logins. A client that keeps retrying an old password is not guessing, so it counts only once. */
   readonly #invalid = new LruMap<string, number>(CACHED_MAX);
-  /** Checks in progress, by login signature. */
+  /** Password checks in progress, keyed by the signature of (user, hash, password). */
   readonly #checks = new Map<string, Promise<boolean>>();
   /** A dummy hash for unknown users, so that response time does not reveal which user names exist. */
   #dummyHash: Promise<string> | undefined;
@@ -72,10 +72,10 @@ export class Logins {
     return (this.#invalid.get(signature) ?? 0) > now ? false : undefined;
   }
 
-  /** Shares one check among identical concurrent logins, as when all clients of a service reconnect after a restart. */
+  /** Verifies a password once for identical concurrent logins, as when a service's clients all reconnect. */
   async #sharedCheck(login: Login, user: UserRecord | undefined, signature: string): Promise<boolean> {
     for (let theirs = this.#checks.get(signature); theirs !== undefined; theirs = this.#checks.get(signature)) {
-      // The shared check rejects if its host is rate-limited. The next waiter then runs its own check.
+      // Another login's password check rejects if its host is rate-limited. The next waiter then runs its own.
       const isValid = await theirs.catch(() => undefined);
       if (isValid !== undefined) return isValid;
     }
@@ -93,7 +93,7 @@ export class Logins {
     this.#limits.check(name, address);
     const hash = user?.password ?? (await (this.#dummyHash ??= secrets.hash(secrets.newKey())));
     return this.run(async () => {
-      // Check again: concurrent logins may have reached the limit while this one was queued.
+      // Check the failed-login limit again: other logins may have reached it while this one was queued.
       this.#limits.check(name, address);
       const isValid = (await secrets.matches(password, hash)) && user !== undefined;
       if (!isValid) this.#limits.failed(name, address);
@@ -102,7 +102,7 @@ export class Logins {
     });
   }
 
-  /** Logs the reason and returns an error without it. An unknown user name is not logged: it may be a password. */
+  /** Logs why a login failed, and returns an error that hides it. Never logs unknown names: they may be passwords. */
   #refusal(
     { address: caller }: Login,
     user: UserRecord | undefined,

@@ -1,6 +1,7 @@
 /**
- * Signed auth tokens that any member can verify locally. A token holds a login id and an expiry in cluster time, and is
- * signed with a replicated key. As in etcd, each use extends a token's life, but only on the member that saw the use.
+ * Signed auth tokens that any member can verify locally. A token holds a login id and an expiry on the replicated
+ * clock, and is signed with a replicated key. As in etcd, each use extends its life, but only on the member that saw
+ * the use.
  */
 import { LruMap } from '../../lib/lru-map.js';
 import type { ByteString } from '../../lib/bytes.js';
@@ -10,7 +11,7 @@ import type { Caller } from '../../state/model/caller.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
 import type { Secrets } from './secrets.js';
 
-/** Issues and verifies auth tokens. `timeMs` is the current cluster time. */
+/** Issues and verifies auth tokens. `timeMs` is the current time on the cluster's replicated clock. */
 export interface TokenScheme {
   /** Returns a token for `user`. Throws if this member is not configured to issue tokens. */
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
@@ -53,7 +54,7 @@ export class Tokens implements TokenScheme {
     const key = settings.tokenKey;
     const known = this.#known.get(token) ?? this.#checked(key, token);
     if (known === undefined || known.key !== key) return undefined;
-    // Allow one extra period, because cluster time may have lagged by that much at the token's last use.
+    // The replicated clock advances in steps, so it may have lagged by one step at the token's last use.
     if (known.expiresAt + CLUSTER_TIME_PERIOD_MS < timeMs) return undefined;
     known.expiresAt = Math.max(known.expiresAt, timeMs + this.#parts.ttlMs);
     return known.login;

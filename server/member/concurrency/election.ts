@@ -35,7 +35,7 @@ export class Election {
     this.#parts = parts;
   }
 
-  /** Waits until elected; see `KeyQueue.enter`. If the lease is already a candidate, its value is updated at once. */
+  /** Waits until the caller is elected. If the lease is already a candidate, its value is updated at once. */
   campaign(name: ByteString, lease: bigint, value: ByteString, options: RequestOptions): Promise<Ownership> {
     return new KeyQueue(this.#parts, name).enter(lease, value, options);
   }
@@ -79,7 +79,7 @@ export class Election {
     for await (const { kind } of watchOutputs(this.#parts.watches, [spec], options)) if (kind !== 'created') return;
   }
 
-  /** Yields one leader's values until its key is deleted. */
+  /** Yields the values that one election leader proclaims, until its key is deleted. */
   async *#follow(leader: KeyValue, revision: number, options: RequestOptions): AsyncGenerator<Observed, void> {
     yield { revision, kv: leader };
     for await (const output of watchOutputs(this.#parts.watches, [watchOf(leader.key, '', revision + 1)], options)) {

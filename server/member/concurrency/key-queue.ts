@@ -35,7 +35,7 @@ export interface Ownership extends Place {
   readonly acquiredHeader: Header;
 }
 
-/** Estimates the size of the log entry that enqueues a caller. Its transaction repeats the name up to nine times. */
+/** Estimates the log entry size of a Lock or Campaign call. Its txn repeats the lock name up to nine times. */
 export function enqueueBytes(nameBytes: number, valueBytes: number): number {
   return 9 * nameBytes + valueBytes;
 }
@@ -43,7 +43,7 @@ export function enqueueBytes(nameBytes: number, valueBytes: number): number {
 interface Entry {
   readonly key: ByteString;
   readonly lease: bigint;
-  /** Undefined keeps the value of an existing key. */
+  /** The value to store at `key`. Undefined keeps the value of an existing key. */
   readonly value: ByteString | undefined;
 }
 
@@ -85,7 +85,7 @@ export class KeyQueue {
     }
   }
 
-  /** Returns the first key in the queue as of `header`, if there is one. */
+  /** Returns the queue's oldest key, if any, which owns the lock or election, and the header of that read. */
   async first(options?: RequestOptions): Promise<{ readonly header: Header; readonly kv: KeyValue | undefined }> {
     const response = await this.#read([this.#oldest()], options);
     const [result] = response.results;
@@ -109,7 +109,7 @@ export class KeyQueue {
   async #untilFirst(place: Place, isFirst: boolean, options: RequestOptions): Promise<Header> {
     const { key, createRevision } = place;
     const { signal } = options;
-    // If the caller has aborted, fall through and throw, so that its key is deleted and does not block others.
+    // An aborted caller must not get the lock: continue and throw, so its key is deleted and blocks no waiter.
     if (isFirst && signal?.aborted !== true) return place.header;
     for (;;) {
       const ranges = [keyQuery(key), this.#youngestBefore(createRevision)];
@@ -140,7 +140,7 @@ export class KeyQueue {
     return { ...this.#oldest(), sortOrder: 'descend', maxCreateRevision: createRevision - 1, keysOnly: true };
   }
 
-  /** Deletes a failed call's key, unless a later call reused it. If that fails, the key expires with its lease. */
+  /** Deletes a failed `enter` call's key, unless a later call reused it. On error, the key ends with its lease. */
   async #leave({ key, createRevision }: Place, caller: RequestOptions): Promise<void> {
     const compares = [unchangedSince(key, createRevision)];
     try {

@@ -50,12 +50,12 @@ export class Contacts {
     const { transport, problemOf, clock, electionMs } = this.#parts;
     const now = clock.now();
     const lastContactAt = this.lastContactAt(peer) ?? -Infinity;
-    // Record the silence, so that it keeps its start time when this member later sends the peer requests.
+    // Pin the start of the leader's silence, so that later requests to the leader do not restart it.
     if (isLeader && now - lastContactAt > electionMs / 2 && lastContactAt !== -Infinity)
       this.#expectedSince.set(peer, lastContactAt);
     if (transport.levelOf(peer) === undefined) {
       const lastSign = Math.max(lastContactAt, this.#connectedAt.get(peer) ?? -Infinity);
-      // At least 1, because on the wire 0 means that the peer was never reached.
+      // Report at least 1 ms of silence, because in the response 0 means that the peer was never reached.
       const silenceMs = lastSign === -Infinity ? undefined : Math.max(1, now - lastSign);
       return { isConnected: false, silenceMs, problem: problemOf(peer) };
     }

@@ -85,7 +85,7 @@ export const RENEWALS_MAX = 1_000;
 
 export interface Diagnosis {
   report(caller: Caller): Promise<MemberReport>;
-  /** Returns the newest `max` events numbered above `after`. `names` is empty unless `caller` is an administrator. */
+  /** Returns the newest `max` events numbered above `after`. Only administrators see lock and user names. */
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[];
   /** Returns each lease's last renewal, known only on the leader. Throws INVALID_LEASE above RENEWALS_MAX leases. */
   renewals(leases: readonly bigint[]): { readonly isLeader: boolean; readonly renewals: readonly Renewal[] };

@@ -70,7 +70,7 @@ export class Elections {
     else if (message.type === 'timeoutNow')
       this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(to)}`;
     else if (message.type === 'voteRequest') {
-      // Record the leader loss first, to keep events in order. The node reports it only at the end of the iteration.
+      // Record the leader loss before the election, to keep events in order. The node reports the loss later.
       this.#lose();
       this.#parts.contacts.requestSent(to);
       this.#roundOf(to, message.pre, message.term).votes.set(to, 'none');
@@ -78,7 +78,7 @@ export class Elections {
   }
 
   received(from: NodeId, message: Message): void {
-    // Keep our own timestamp: a removed member's stats are dropped, and it may be the leader until then.
+    // Track leader contact here: the peer stats drop a removed member, even if it was the leader.
     if (from === this.#leader) this.#lastLeaderContactAt = this.#parts.clock.now();
     if (message.type === 'timeoutNow') this.#transfer = 'it is transferring leadership to this member';
     else if (message.type === 'voteRequest' && message.transfer) {
@@ -166,7 +166,7 @@ export class Elections {
     return round;
   }
 
-  /** Records a failed round unless it failed like the previous one. Without a quorum, rounds fail constantly. */
+  /** Records a failed election unless it failed like the previous one. Without a quorum, they fail constantly. */
   #failed({ votes }: Round): void {
     const { events, nameOf } = this.#parts;
     const named = (wanted: string): string =>

@@ -205,7 +205,7 @@ function changeOf(
     : `has new peer URLs: ${member.peerUrls.join(', ')}`;
 }
 
-/** Returns the user and role names in a change, JSON-quoted so that special characters are escaped. */
+/** Returns the user and role names in an auth change, JSON-quoted so that special characters are escaped. */
 function namesIn(change: AuthChange): string {
   const names = [
     'name' in change ? change.name : undefined,
@@ -216,9 +216,9 @@ function namesIn(change: AuthChange): string {
 }
 
 const MASS_EXPIRY_MIN = 10;
-/** Expiries within this window count as one group. */
+/** Lease expiries within this window count as one group. */
 const TOGETHER_MS = 5_000;
-/** For this long after a report, only a group at least twice as large is reported. */
+/** For this long after a mass lease expiry is reported, only one at least twice as large is reported. */
 const KNOWN_MS = 600_000;
 
 /**
@@ -241,7 +241,7 @@ class MassExpiry {
     this.#count += leases;
   }
 
-  /** Returns the size of a completed group of expiries if it is worth reporting, and otherwise undefined. */
+  /** Returns how many leases expired in the window that has ended, or undefined if that is not worth reporting. */
   take(): number | undefined {
     const now = this.#clock.now();
     if (this.#count === 0 || now - this.#since < TOGETHER_MS) return undefined;

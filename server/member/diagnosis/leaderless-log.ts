@@ -1,6 +1,6 @@
 /**
  * Periodically logs a warning, with the reason, while there is no leader. Without it, a member that starts without a
- * quorum would log nothing after `serving`, while all its requests fail.
+ * quorum would log nothing after its startup message, while all its requests fail.
  */
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -12,7 +12,7 @@ export interface LeaderlessLogParts {
   readonly leaderlessReason: () => string | undefined;
 }
 
-/** Much longer than a successful election takes. */
+/** Interval between checks for a missing leader. It is much longer than a successful election takes. */
 const CHECK_INTERVAL_MS = 10_000;
 const REPEAT_MS = 60_000;
 

@@ -57,7 +57,7 @@ export interface NodeDiagnosisParts {
 
 /** Disk syncs and event loop delays shorter than this are not considered as causes of slow requests. */
 const LONG_MS = 20;
-/** How long a report waits for the storage engine to return its size. */
+/** How long a diagnosis report waits for the storage engine to return its size. */
 const SIZE_TIMEOUT_MS = 300;
 
 export class NodeDiagnosis implements Diagnosis {

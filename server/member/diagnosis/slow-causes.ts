@@ -8,9 +8,9 @@ interface Span {
   to: number;
 }
 
-/** Periods kept per cause. Older ones would matter only to a request that outlasted all of these. */
+/** Delay periods kept per cause. Older ones would matter only to a request that outlasted all of these. */
 const SPANS_MAX = 100;
-/** Periods closer together than this are merged, because a slow disk causes many in a row. */
+/** Delay periods closer together than this are merged, because a slow disk causes many in a row. */
 const GAP_MS = 20;
 
 export class SlowCauses {
@@ -30,7 +30,7 @@ export class SlowCauses {
     }
   }
 
-  /** Records a period of `ms` that has just ended. */
+  /** Records that `cause` delayed requests during the last `ms` milliseconds. */
   lasted(cause: SlowCause, ms: number): void {
     const to = this.#clock.now();
     const from = to - ms;

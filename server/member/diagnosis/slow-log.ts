@@ -28,7 +28,7 @@ interface Waiting {
 
 export class SlowLog {
   readonly #parts: SlowLogParts;
-  /** Keyed by method name, so its size is bounded by the number of methods served. */
+  /** Slow requests that are not logged yet, by method name. The number of methods bounds its size. */
   readonly #waiting = new Map<string, Waiting>();
   #isStopped = false;
 

@@ -35,7 +35,7 @@ export interface SlowRequestsParts {
 /** Requests that take at least this long count as slow. */
 export const SLOW_MS = 100;
 export const SLOW_REQUESTS_MAX = 20;
-/** Each time slot keeps its own slowest requests, so the list stays correct when slower ones age out. */
+/** The slowest requests are kept per time slot of this length, so the list stays correct as old ones age out. */
 const SLOT_MS = 300_000;
 const SLOTS = 12;
 /** A cause is reported only if it accounts for at least this fraction of a request's duration. */

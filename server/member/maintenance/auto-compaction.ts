@@ -14,7 +14,7 @@ export interface Retention {
   readonly revisions: number;
 }
 
-/** Checks per retention period, so history is kept up to a tenth longer than configured. */
+/** Compaction checks per retention period, so history is kept up to a tenth longer than configured. */
 const CHECKS_PER_PERIOD = 10;
 const INTERVAL_MS_MIN = 1_000;
 /** The check interval for retention by number of revisions. */
@@ -63,7 +63,7 @@ export class AutoCompaction {
         await member.compact({ kind: 'compact', revision }, false, AS_MEMBER);
         logger.info('old history compacted', { revision });
       } catch (error) {
-        // The next check retries.
+        // A failed compaction is only logged, because the next periodic check retries it.
         if (!(error instanceof QuorateError && error.code === 'COMPACTED'))
           logger.warn('old history not compacted', { revision, error });
       }

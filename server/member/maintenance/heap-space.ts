@@ -11,14 +11,14 @@ import { REQUEST_WRITES_MAX } from '../../state/model/write-limits.js';
  * limit it crashes: on all members at once, and again on every restart.
  */
 const HEAP_FULL = 0.8;
-/** Fraction of the heap limit allowed during the largest possible delete. Restarts replay it, so it must fit. */
+/** Heap fraction allowed at the peak of the largest possible delete. A restart replays the delete, so it must fit. */
 const HEAP_FULL_DELETING = 0.9;
 /** Temporary heap per key while a delete runs. KEY_BYTES is a key's permanent overhead beyond its name and value. */
 const DELETED_KEY_BYTES = 440;
 const KEY_BYTES = 150;
-/** Heap for each uncompacted old version: four numbers and their share of a chunk. The value is on disk only. */
+/** Heap bytes per uncompacted old version of a key: four numbers plus array overhead. Its value is on disk only. */
 const OLD_VERSION_BYTES = 33;
-/** If data takes less than this fraction of the heap, the embedding program is filling it: an alarm cannot help. */
+/** Below this data-to-heap-limit ratio, a full heap is the embedding program's doing, so NOSPACE cannot help. */
 const DATA_SHARE_MIN = 0.1;
 /** A full heap or quota counts as full until usage drops below this fraction, so that the alarm does not flap. */
 export const RECOVERED_SHARE = 0.9;

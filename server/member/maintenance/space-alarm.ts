@@ -14,10 +14,10 @@ const CHECK_INTERVAL_MS = 200;
 const WARNED_SHARES = [0.9, 0.75];
 /** Warn when history exceeds both this size and the live data: the operator may not know that history is retained. */
 const HISTORY_BYTES_MIN = 64 * 1024 * 1024;
-/** A warning is logged again only after usage has dropped below this fraction of its threshold. */
+/** A low-space warning is logged again only after usage has dropped below this fraction of its threshold. */
 const FORGOTTEN_SHARE = 0.6;
 const FAILURE_LOG_MS = 60_000;
-/** The leader clears the alarm of a member that has been unreachable for this long, so that the others can go on. */
+/** The leader clears the NOSPACE alarm of a member that is unreachable for this long, so that writes resume. */
 const MISSING_MS = 60_000;
 
 export interface SpaceAlarmParts extends SpaceParts {
@@ -36,7 +36,7 @@ export class SpaceAlarm {
   readonly #failures: LogThrottle;
   #timer: Timer | undefined;
   #isChecking = false;
-  /** Whether the quota or the heap is full and a check has already been triggered for it. */
+  /** Whether the quota or the heap is full, and a write has already triggered an immediate space check. */
   #isReached = false;
   #hasWarnedOfHistory = false;
   /** The usage threshold of the last logged warning. */
@@ -160,7 +160,7 @@ export class SpaceAlarm {
       if (change === 'raise') logger.error('out of space: NOSPACE alarm raised', fields);
       else logger.info('NOSPACE alarm cleared', fields);
     } catch (error) {
-      // The next check retries.
+      // A failed alarm change is only logged, because the next periodic space check retries it.
       if (this.#failures.isDue(change)) logger.warn(`cannot ${change} the NOSPACE alarm`, { ...fields, error });
     }
   }

@@ -12,11 +12,11 @@ const FREE_BYTES_MIN = 32 * 1024 * 1024;
 const FREE_SHARE_MIN = 0.02;
 /** The most data that a storage engine rewrites at once, however large the store is. */
 const REWRITTEN_BYTES_MAX = 1024 * 1024 * 1024;
-/** A full disk counts as full until `diskShare` drops below this, because an engine's disk usage fluctuates. */
+/** A full disk stays full until needed space / free space drops below this, because disk usage fluctuates. */
 const DISK_ENOUGH = 0.5;
-/** The `diskShare` at which the storage engine starts to reclaim space. */
+/** The ratio of needed to free disk space at which the storage engine starts to reclaim space. */
 const DISK_TIGHT = 0.7;
-/** Reclaim again only after the data size has changed by this fraction of the required free space. */
+/** Disk space is reclaimed again only after the data size has changed by this fraction of the needed free space. */
 const RECLAIM_SHARE = 0.1;
 
 export interface SpaceParts extends HeapSpaceParts {
@@ -41,7 +41,7 @@ export class Space {
   /** The disk usage at the last check. */
   #disk: DiskUsage | undefined;
   #hasChecked = false;
-  /** Set when `diskShare` reaches 1, and cleared when it drops below DISK_ENOUGH. */
+  /** Set when the needed free space reaches the actual free space. Cleared when their ratio is below DISK_ENOUGH. */
   #isDiskFull = false;
   #isChecking = false;
   #isReclaiming = false;
@@ -70,7 +70,7 @@ export class Space {
     return this.#heap.share;
   }
 
-  /** The higher of quota and heap usage: the two that are known immediately after each write. */
+  /** The used fraction of the quota or the heap, whichever is higher. Both are known right after each write. */
   get grownShare(): number {
     return Math.max(this.quotaShare, this.heapShare);
   }
@@ -101,9 +101,9 @@ export class Space {
     if (this.#isReclaiming || !isNew || node.machine.hasCompactionWork) return;
     this.#isReclaiming = true;
     node.trimTail();
-    // Record the size before the engine starts, because it may miss data that is deleted while it runs.
+    // Record the data size before reclaiming, because the engine may miss data that is deleted meanwhile.
     this.#reclaimedAt = this.#keptBytes;
-    // Ignore errors: an engine that fails here will also fail the next write, which reports it.
+    // Ignore reclaim errors: a storage engine that fails here will also fail the next write, which reports it.
     await node
       .written()
       .then(() => store.reclaim())

@@ -72,7 +72,7 @@ export class WatchFeeder {
     if (this.#hub.hasReadable) this.#schedule();
   }
 
-  /** Feeds history to watchers that are behind, until `endAt`. It always does one slice, so that they cannot starve. */
+  /** Sends past events to lagging watchers until the time `endAt`, but at least one batch, so they cannot starve. */
   #catchUp(endAt: number): void {
     if (this.#isReading) return;
     do {
@@ -87,9 +87,9 @@ export class WatchFeeder {
     this.#schedule();
   }
 
-  /** Reads a slice of history from disk and feeds it to the hub. */
+  /** Reads a batch of past events from disk, starting at revision `from`, and passes it to the lagging watchers. */
   async #read(from: number): Promise<void> {
-    // Nothing can be read during a snapshot install. The hub is reloaded afterward.
+    // History cannot be read during a snapshot install. Lagging watchers resume when the install ends.
     if (!this.#node.isServing) return;
     this.#isReading = true;
     try {
@@ -104,7 +104,7 @@ export class WatchFeeder {
     if (this.#node.isServing) this.#schedule();
   }
 
-  /** Ends the streams that need the unreadable history at `position`, so that their clients can try another member. */
+  /** Ends the streams that need the unreadable revision `position`, so that their clients can try another member. */
   #end(position: number): void {
     for (const stream of this.#hub.streams) {
       const isConcerned = [...stream.behind].some(({ next }) => next === position);

@@ -1,4 +1,4 @@
-/** Reads slices of history from the store and turns them back into watch events. A slice holds only whole revisions. */
+/** Reads history from the store and turns it back into watch events, in slices: bounded runs of whole revisions. */
 import { tombstone } from '../../state/mvcc/revision-writer.js';
 import { afterAllOf } from '../../state/mvcc/revision.js';
 import { keyQuery } from '../../state/key-query.js';
@@ -39,9 +39,9 @@ export class WatchHistory {
   }
 
   /**
-   * Reads a slice starting at `from`, which must lie between the compacted and the current revision. `wantsPrevKv`
-   * returns whether any watcher needs previous values. Resolves with undefined if a snapshot replaced the state
-   * meanwhile.
+   * Reads a bounded run of watch events from revision `from`, which must lie between the compacted and the current
+   * revision. `wantsPrevKv` returns whether any watcher needs previous values. Resolves with undefined if a snapshot
+   * replaced the state meanwhile.
    */
   async read(from: number, wantsPrevKv: (to: number) => boolean): Promise<HistorySlice | undefined> {
     const { machine } = this.#node;
@@ -133,7 +133,7 @@ export class WatchHistory {
 
 type PrevKvs = ReadonlyMap<StoredRevision, KeyValue | undefined>;
 
-/** Distributes loaded records to the cursors. `found` is the concatenation of what each cursor was missing. */
+/** Gives each range cursor the disk records that it requested. `found` holds them all, in cursor order. */
 function supplyAll(waiting: readonly RangeCursor[], found: readonly (StoredRevision | undefined)[]): void {
   let at = 0;
   for (const cursor of waiting) {

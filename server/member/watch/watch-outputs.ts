@@ -44,7 +44,7 @@ export async function* watchOutputs(
   }
 }
 
-/** Maps a watch rejection to an error. Internal watches are well-formed, so a fault must be the watcher limit. */
+/** Maps a watch rejection to an error. Internal watches are valid, so a non-auth one means too many watchers. */
 function errorOf(reason: WatchRefusal): QuorateError {
   return isWatchFault(reason) ? new QuorateError('TOO_MANY_REQUESTS', 'too many watchers') : new QuorateError(reason);
 }

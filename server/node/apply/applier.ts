@@ -1,6 +1,6 @@
 /**
- * Applies committed entries to the state machine, queues the resulting writes together with the applied point, and
- * resolves the proposals that wait for them. Also runs compactions, one slice at a time.
+ * Applies committed entries to the state machine, queues the resulting disk writes together with the applied index, and
+ * resolves the proposals that wait for them. Also runs compactions in small steps.
  */
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
 import type { Raft } from '../../raft/raft.js';
@@ -42,8 +42,8 @@ export class Applier {
   #lastIndex: LogIndex;
   #removedRevision: number;
   /**
-   * The decoded commands of an entry whose apply was postponed. They are cached because the state machine keys a
-   * prepared deletion by the identity of the command object.
+   * The decoded commands of an entry that waits while its large deletion is prepared. They are cached because the state
+   * machine finds the prepared work by the identity of the command object.
    */
   #waiting: { readonly index: LogIndex; readonly commands: readonly LoggedCommand[] } | undefined;
 
@@ -90,7 +90,7 @@ export class Applier {
       this.#point = {
         index: entry.index,
         term: entry.term,
-        // Entries without a command advance the applied point too.
+        // Entries without a command, such as a new leader's no-op, also advance the applied position.
         conf: entry.kind === 'conf' ? entry.conf : this.#point.conf,
         revision: this.#machine.revision,
         level: this.#machine.level,
@@ -111,12 +111,12 @@ export class Applier {
     this.#removedRevision = machine.removedRevision;
   }
 
-  /** Whether a compaction slice can run now. False while the next disk batch holds its maximum of removals. */
+  /** Whether a compaction step can run now. False while the next disk batch holds its maximum of removals. */
   get hasCompactionWork(): boolean {
     return this.#machine.hasCompactionWork && !this.#parts.saveQueue.hasEnoughMaintenance;
   }
 
-  /** Removes one slice of compacted revisions. Returns whether another slice can run now. */
+  /** Removes a bounded number of compacted key versions. Returns whether another such step can run now. */
   compactSlice(): boolean {
     if (!this.hasCompactionWork) return false;
     const { writes } = this.#machine.compactionStep(LIMITS.compactionSliceKeys);
@@ -133,8 +133,8 @@ export class Applier {
   }
 
   /**
-   * Prepares one slice of a large deletion, and returns whether more slices remain. Only the first command is checked,
-   * because only puts are batched into one entry.
+   * Does one step of collecting the keys of a large deletion before it is applied, and returns whether more steps
+   * remain. Only the entry's first command is checked, because only puts are batched into one entry.
    */
   #mustPrepare(commands: readonly LoggedCommand[]): boolean {
     const command = commands[0]?.command;
@@ -157,7 +157,7 @@ export class Applier {
     this.#parts.proposals.entryApplied(entry.term, this.#ownSeq(id), applied);
   }
 
-  /** Throws if this release does not support `level`: it could misread later entries and diverge from its peers. */
+  /** Throws if this release lacks the feature level `level`: it could misread later entries and diverge. */
   #checkLevel(level: number): void {
     const { knownLevel } = this.#parts;
     if (level <= knownLevel) return;

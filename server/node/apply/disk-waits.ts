@@ -6,7 +6,7 @@ import type { SaveQueue } from '../persist/save-queue.js';
 export interface DiskWaitsParts {
   readonly saveQueue: SaveQueue;
   readonly applier: Pick<Applier, 'lastIndex' | 'removedRevision'>;
-  /** Schedules a loop iteration, which flushes the save queue. */
+  /** Schedules an iteration of the node's loop, which starts the queued disk writes. */
   readonly schedule: () => void;
   /** Resolves when `holds` returns true or the node stops. */
   readonly until: (holds: () => boolean) => Promise<void>;

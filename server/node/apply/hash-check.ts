@@ -45,8 +45,8 @@ export class HashCheck {
   readonly #parts: HashCheckParts;
   #round: Round | undefined;
   /**
-   * The connected peers, each with the first index at which its hash is comparable. A member that just joined learns
-   * the member list before it applies the changes that led to it, so up to that index it makes fewer writes.
+   * The connected peers, each with the first log index at which its state hash is comparable. A new member gets the
+   * member list before it applies the changes that led to it, so until then it makes fewer writes and its hash differs.
    */
   readonly #connected = new Map<NodeId, LogIndex>();
   /** Connected peers that have not been sent a hash request since they connected. */
@@ -69,7 +69,7 @@ export class HashCheck {
     else this.#stopAsDiverged(check);
   }
 
-  /** Treats `member` as newly connected, because it has no hashes from before the snapshot that it installed. */
+  /** Rechecks `member` like a newly connected peer: after a snapshot install, it has no hashes for earlier indexes. */
   snapshotInstalled(member: NodeId): void {
     this.#connected.delete(member);
   }
@@ -91,9 +91,9 @@ export class HashCheck {
     }
     const isOld = now - round.beganAt >= (options.stateCheckMs ?? LIMITS.stateCheckMs);
     const isDue = isOld || round.compactedRevision !== this.#parts.state().compactedRevision;
-    // A newly connected peer can break a tie, but has no hash for this round's index. Keep the tie's start time.
+    // Compare anew for a newly connected peer: it lacks the old index's hash. A tie between hashes keeps its timeout.
     if (this.#hasNewlyConnected) this.#begin(now, this.#isTied(round) ? round.beganAt : now);
-    // A round with a mismatch continues, because a new round would reset the tie timeout.
+    // Do not restart a comparison whose hashes differ: that would reset the timeout for breaking a tie.
     else if (isDue && !differs(round)) this.#begin(now);
     else if (now - round.requestedAt >= LIMITS.stateCheckRepeatMs) this.#repeat(round, now);
   }
@@ -113,7 +113,7 @@ export class HashCheck {
     }
   }
 
-  /** Whether a newly connected peer is comparable now. It needs a check: a restart may have loaded corrupt state. */
+  /** Whether a newly connected peer's hash can be compared now. A restart may have loaded corrupt state. */
   get #hasNewlyConnected(): boolean {
     return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#parts.store.hashes.index));
   }
@@ -142,7 +142,7 @@ export class HashCheck {
     this.#requestMissing(round);
     const diverged = this.#divergedMembers(round);
     this.#reportDiverged(round, diverged);
-    // A diverged peer that is still connected missed the notice and may no longer have its hash for this index.
+    // Compare anew: a diverged peer that still runs missed the stop message and may have dropped the old hash.
     if (diverged.length > 0) this.#begin(now);
   }
 
@@ -188,7 +188,7 @@ export class HashCheck {
     }
   }
 
-  /** Returns the diverged members. Returns none while a missing voter could still break a tie, up to a timeout. */
+  /** Returns the members with a wrong state hash. Returns none while a missing voter may break a tie, until timeout. */
   #divergedMembers(round: Round): readonly NodeId[] {
     if (!differs(round)) return [];
     const { hashes, beganAt } = round;
@@ -201,7 +201,7 @@ export class HashCheck {
   #stopAsDiverged({ index, sum }: StateCheck): void {
     const { store, stop } = this.#parts;
     const own = store.hashes.at(index);
-    // A hash that is not ours refers to a state that has since been replaced.
+    // Ignore a divergence report about a hash that this member does not have: that state has since been replaced.
     if (this.#hasDiverged || own === undefined || !isEqual(own, sum)) return;
     this.#hasDiverged = true;
     const where = `at index ${index}, revision ${store.hashes.revisionAt(index)}`;

@@ -1,4 +1,4 @@
-/** Listeners for changes to grants and auth data, which read the new state themselves, and for applied commands. */
+/** Listeners for changes to locks and auth data, which read the new state themselves, and for applied commands. */
 import type { ByteString } from '../../lib/bytes.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { Command } from '../../state/model/command.js';
@@ -11,7 +11,7 @@ export class StateListeners {
   readonly #onAuth = new Set<() => void>();
   readonly #onApplied = new Map<Command['kind'], AppliedListener>();
 
-  /** Calls `listener` when the holders or waiters of `name` change. Returns a function that unsubscribes. */
+  /** Calls `listener` when the holders or waiters of the lock `name` change. Returns an unsubscribe function. */
   onGrants(name: ByteString, listener: () => void): () => void {
     const listeners = this.#byName.get(name) ?? new Set();
     this.#byName.set(name, listeners.add(listener));
@@ -44,7 +44,7 @@ export class StateListeners {
     for (const listener of [...this.#onAuth]) listener();
   }
 
-  /** Notifies all grant and auth listeners, after a snapshot replaced the state. */
+  /** Notifies all lock and auth listeners, after a snapshot replaced the state. */
   allChanged(): void {
     this.authChanged();
     this.grantsChanged([...this.#byName.keys()]);

@@ -33,7 +33,7 @@ export function encodeCommand(id: ProposalId, command: Command, { stamp, caller 
   if (command.kind === 'put' && command.lease === 0n) return encodePut(id, command, stamp, caller);
   const message: wire.LogCommand = {
     version: COMMAND_VERSION,
-    // Omitting the id stops old releases that would otherwise skip this unknown command. See command.proto.
+    // `raiseLevel` has no id, so that old releases stop on it instead of skipping it. See command.proto.
     id: command.kind === 'raiseLevel' ? undefined : idToWire(id),
     command: toWire(command),
     stamp: stamp && stampToWire(stamp),

@@ -7,10 +7,10 @@ import { WireReader } from '../../lib/wire-reader.js';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.js';
 import { LIMITS } from '../limits.js';
 
-/** The first byte of a LogBatch. A LogCommand starts with its version field, which has a different tag. */
+/** The first byte of an entry with several commands (LogBatch). A single LogCommand starts with another tag. */
 const COMMAND_TAG = 0x0a;
 
-/** A dedicated writer, because its output stays in memory until the log is trimmed. */
+/** This writer is not shared with other encoders, because its output stays in memory until the log is trimmed. */
 const writer = new WireWriter();
 
 /** Splits `commands` into consecutive batches, one per log entry, and returns the number of commands in each. */

@@ -10,7 +10,7 @@ export interface ProposalId {
 
 /** The session and the user on whose behalf a command is proposed. */
 export interface Origin {
-  /** Set for session writes: identifies the write for deduplication. */
+  /** The session ID and sequence number that deduplicate retries. Set only for writes sent through a session. */
   readonly stamp?: Stamp | undefined;
   readonly caller?: Caller;
 }
@@ -18,7 +18,7 @@ export interface Origin {
 export interface LoggedCommand {
   readonly id: ProposalId;
   readonly command: Command;
-  /** Set for session writes: identifies the write for deduplication. */
+  /** The session ID and sequence number that deduplicate retries. Set only for writes sent through a session. */
   readonly stamp?: Stamp;
   readonly caller: Caller;
 }

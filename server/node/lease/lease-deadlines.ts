@@ -12,7 +12,7 @@ export interface TimedLease {
   readonly id: bigint;
   /** When the lease expires, in monotonic milliseconds. It never decreases. */
   deadline: number;
-  /** The deadline without unconfirmed renewals, which the next leader might not honor. Clients see this value. */
+  /** The expiry time that clients see. It omits renewals that await a quorum, which a new leader might not honor. */
   confirmedDeadline: number;
   /** Time of the last renewal in monotonic milliseconds, or undefined if there was none under this leader. */
   renewedAt: number | undefined;

@@ -95,7 +95,7 @@ export class LeaseKeeper {
     this.#nextCheckpointAt = this.#since + parts.checkpointMs;
   }
 
-  /** Returns the timing of a lease, or undefined if the lease does not exist. */
+  /** Returns a lease's deadline and last renewal, or undefined if the lease does not exist. */
   timed(id: bigint): TimedLease | undefined {
     const lease = this.#parts.leases.get(id);
     return lease === undefined ? undefined : this.#timed(lease);
@@ -130,12 +130,12 @@ export class LeaseKeeper {
     );
   }
 
-  /** Whether leases from earlier terms still need deadlines, in which case the next iteration should run at once. */
+  /** Whether leases from earlier terms still lack a deadline. If so, the node's loop should run again at once. */
   get isTiming(): boolean {
     return this.#untimed !== undefined;
   }
 
-  /** Does one bounded slice of each kind of pending work. */
+  /** Does a bounded amount of the pending lease work: deadlines, renewals, expiries and checkpoints. */
   step(now: number): void {
     this.#timeSlice();
     this.#confirmLeadership(now);
@@ -168,7 +168,7 @@ export class LeaseKeeper {
       this.#parts.read({
         deadline: now + this.#parts.requestTimeoutMs,
         ready: () => {
-          // Clients count the TTL from the response, so a confirmation from before a process pause is unsafe.
+          // Refuse a stale leadership confirmation, as after a process pause: clients count the TTL from now.
           if (this.#parts.clock.now() - now > this.#parts.staleMs) refuseAll();
           else for (const request of requests) this.#serve(request);
         },
@@ -210,7 +210,7 @@ export class LeaseKeeper {
     this.#parts.observer?.renewed(timed.confirmedDeadline - timed.renewedAt, lease.ttlMs);
     timed.deadline = timed.renewedAt + lease.ttlMs;
     timed.confirmedDeadline = timed.deadline;
-    // Keep the existing string if it is equal, so that the lease does not retain each message's copy.
+    // Keep an equal client address string, so that the lease does not retain each message's copy.
     if (timed.renewedBy !== caller) timed.renewedBy = caller;
     this.#respond(request, { ttlMs: lease.ttlMs, leftMs: lease.ttlMs });
   }
@@ -234,7 +234,7 @@ export class LeaseKeeper {
     return timed ?? this.#deadlines.add(lease.id, this.#since + (lease.remainingMs || lease.ttlMs));
   }
 
-  /** Extends an unexpired lease as soon as a renewal arrives, since a large entry can delay its confirmation. */
+  /** Extends an unexpired lease when a renewal arrives, since a large entry can delay the leadership check. */
   #postponeExpiry(id: bigint): void {
     const lease = this.#parts.leases.get(id);
     if (lease === undefined) return;
@@ -266,7 +266,7 @@ export class LeaseKeeper {
   #proposeExpiry(now: number): void {
     if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
-    // Spare leases whose renewal is already clearing a checkpoint. They are checked again later.
+    // Do not expire a lease whose renewal only waits for its TTL checkpoint to be cleared. Recheck it later.
     const { expired, spared } = this.#splitSpared(due);
     for (const timed of spared) this.#deadlines.requeue(timed);
     if (expired.length === 0) return;
@@ -297,7 +297,7 @@ export class LeaseKeeper {
     const { taken = [], waiting } = this.#expiry ?? {};
     for (const timed of taken) {
       if (this.#parts.leases.get(timed.id) === undefined) this.#ended(timed.id);
-      // The entry hit its size limit before this lease. It is still due, unless a renewal comes first.
+      // The expiry command reached its size limit before this lease, which stays due unless it is renewed.
       else if (!timed.isGone) this.#deadlines.requeue(timed);
     }
     this.#expiry = undefined;

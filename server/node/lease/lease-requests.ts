@@ -91,8 +91,8 @@ export class LeaseRequests {
   }
 
   /**
-   * Requeues rejected requests and those sent at or before `before`, which are probably lost, and fails expired ones.
-   * Rejected requests wait for a tick because an immediate retry would reach the same former leader.
+   * Requeues rejected lease requests and those sent by the time `before`, which are probably lost. Fails those past
+   * their deadline. Rejected requests wait for a tick because an immediate retry would reach the same former leader.
    */
   tick(now: number, before: number, isLeaderKnown: boolean): void {
     for (const pending of this.#refused.splice(0)) if (this.#isOpen(pending)) this.#unsent.add(pending);

@@ -56,7 +56,7 @@ export class Leases {
     return this.#requests.size;
   }
 
-  /** Returns the timing of a lease, or undefined if this member is not the leader or the lease does not exist. */
+  /** Returns a lease's deadline and last renewal, or undefined unless this member leads and the lease exists. */
   timed(id: bigint): TimedLease | undefined {
     return this.#keeper?.timed(id);
   }
@@ -100,7 +100,7 @@ export class Leases {
 
   tick(now: number): void {
     const { raft, options } = this.#parts;
-    // A response takes two round trips. After an election timeout without one, the request is probably lost.
+    // A lease request takes two round trips. After an election timeout without a response, it is probably lost.
     this.#requests.tick(now, now - options.electionMs, raft.leader !== 0n);
   }
 
@@ -168,7 +168,7 @@ export class Leases {
     }
   }
 
-  /** Passes a request to the keeper. `outbox` collects a follower's responses; local requests have none. */
+  /** Serves a lease request on the leader. `outbox` collects a follower's responses; local requests have none. */
   #serve({ number, id, renew, caller }: LeaseRequest, outbox?: () => Outbox): void {
     const request = {
       id,

@@ -38,7 +38,7 @@ export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions
   if (durableIndex - startIndex <= options.snapshotCount && !isFull) return undefined;
   const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);
   const kept = Math.min(wanted, ...log.peers.filter(isReplicating).map(({ match }) => match));
-  // A full log loses its older half even if a follower needs it. The rest still serves followers that lag less.
+  // An oversized log drops its older half even if a follower needs it. The rest serves followers that lag less.
   const half = Math.min(startIndex + Math.ceil((durableIndex - startIndex) / 2), neededIndex);
   const target = isFull ? Math.max(kept, half) : kept;
   return target > startIndex ? target : undefined;

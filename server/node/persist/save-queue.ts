@@ -76,7 +76,7 @@ export class SaveQueue {
   /** The number of the last batch that was started. Batches are numbered from 1. */
   #lastBatch = 0;
   #lastHardState: HardState;
-  /** The applied point that is in the storage engine, synced or not. */
+  /** The last applied log position whose state is in the storage engine, synced or not. */
   #written: AppliedPoint;
   #durable: AppliedPoint;
 
@@ -88,11 +88,11 @@ export class SaveQueue {
     this.#durable = start.applied;
   }
 
-  /** The applied point up to which state can be read from the storage engine. */
+  /** The last applied log position whose state can be read from the storage engine. */
   get writtenPoint(): AppliedPoint {
     return this.#written;
   }
-  /** The applied point up to which state survives a crash. The log may be trimmed up to here. */
+  /** The last applied log position whose state survives a crash. The log may be trimmed up to here. */
   get durablePoint(): AppliedPoint {
     return this.#durable;
   }
@@ -118,7 +118,7 @@ export class SaveQueue {
   get writtenBatch(): number {
     return this.#inFlight === undefined ? this.#lastBatch : this.#lastBatch - 1;
   }
-  /** The `now` of the `flush` that started the write in progress, or undefined if none is in progress. */
+  /** When the disk write in progress started, in monotonic milliseconds, or undefined if none is in progress. */
   get writingSince(): number | undefined {
     return this.#writingSince;
   }
@@ -147,7 +147,7 @@ export class SaveQueue {
     pending.afterSave.push(...ready.afterSave);
   }
 
-  /** Queues state writes. `addApplied` must follow in the same loop iteration, with their applied point. */
+  /** Queues state writes. Call `addApplied` with their log position in the same iteration of the node's loop. */
   addWrites(writes: readonly StateWrite[]): void {
     for (const write of writes) {
       this.#pending.writes.push(write);
@@ -156,7 +156,7 @@ export class SaveQueue {
     }
   }
 
-  /** Marks the end of one entry's writes. `revision` is the store revision after that entry. */
+  /** Marks the end of one log entry's state writes. `revision` is the store revision after that entry. */
   endEntry(revision: number): void {
     const { ends, writes } = this.#pending;
     ends.push({ writes: writes.length, revision });
@@ -214,7 +214,7 @@ export class SaveQueue {
     this.#inFlight = this.#write(pending).then(
       () => this.#finished(pending),
       (error: unknown) => {
-        // Never retry: after a failed sync, the contents of the disk are unknown.
+        // Never retry a failed disk write: after a failed sync, the contents of the disk are unknown.
         this.#hasFailed = true;
         this.#inFlight = undefined;
         this.#events.failed(error);
@@ -240,7 +240,7 @@ export class SaveQueue {
 
   async #write(pending: Pending): Promise<void> {
     if (pending.snapshot !== undefined) {
-      // Entries after the snapshot are saved in a separate write, so the commit index must not exceed it yet.
+      // The saved commit index must not exceed the snapshot's, because later entries are written separately.
       const commit = Math.min(this.#lastHardState.commit, pending.snapshot.index);
       await this.#store.installSnapshot(pending.snapshot, { ...this.#lastHardState, commit });
     }

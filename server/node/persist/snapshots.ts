@@ -110,7 +110,7 @@ export class Snapshots {
 /** Whether `error` is fatal. A closed engine only means shutdown, and an invalid argument means a bad snapshot. */
 function isDiskFailure(error: unknown): boolean {
   if (error instanceof InvariantError || error instanceof StorageCorruptionError) return true;
-  // Every later snapshot would be rejected too.
+  // A snapshot from a newer release is fatal, because every later snapshot would be rejected too.
   if (error instanceof NewerReleaseError) return true;
   return error instanceof EngineError && error.code !== 'CLOSED' && error.code !== 'INVALID_ARGUMENT';
 }

@@ -24,12 +24,12 @@ export interface ClusterLevelParts {
 /** The message that the leader logs when it raises the feature level. */
 export const LEVEL_RAISED = 'feature level raised: older releases cannot join this cluster any more';
 
-/** `reached`: the command may be appended. `later`: retry. `refusal`: why the level cannot be raised. */
+/** Result of raising the feature level. `reached`: append the command. `later`: retry. `refusal`: why it failed. */
 export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
 
 export class ClusterLevel {
   readonly #parts: ClusterLevelParts;
-  /** The last level that this member proposed, and the term in which it did. */
+  /** The last feature level that this member proposed, and the term in which it did. */
   #raised: { readonly term: Term; readonly level: number } = { term: 0, level: 0 };
 
   constructor(parts: ClusterLevelParts) {
@@ -37,14 +37,14 @@ export class ClusterLevel {
   }
 
   /**
-   * On the leader, raises the feature level to `level` if needed, and returns whether the command may be appended next.
-   * With `isRepair`, disconnected members are ignored. If one returns with an older release, it stops with an error.
+   * On the leader, raises the feature level to `level` if needed, and returns whether the command that needs it may be
+   * appended next. `isRepair` ignores disconnected members; one that returns with an older release stops with an error.
    */
   reach(level: number, isRepair = false): LevelResult {
     const { raft, state, encode, logger } = this.#parts;
     const { machine, applied } = state();
     if (level <= machine.level) return 'reached';
-    // An earlier leader may have raised the level. Its entries are all applied once an entry of this term is.
+    // An earlier leader may have raised the feature level. That is known once an entry of this term is applied.
     if (applied.term !== raft.term) return 'later';
     if (this.#raised.term === raft.term && level <= this.#raised.level) return 'reached';
     const refusal = this.#whyNot(level, isRepair);
@@ -55,7 +55,7 @@ export class ClusterLevel {
     return 'reached';
   }
 
-  /** Returns why the level cannot be raised, if so. Learners count, and a disconnected member may run any release. */
+  /** Returns why not all members, learners included, are known to support `level`, or undefined if all do. */
   #whyNot(level: number, isRepair: boolean): string | undefined {
     const { raft, transport, features } = this.#parts;
     for (const id of [...raft.conf.voters, ...raft.conf.learners]) {

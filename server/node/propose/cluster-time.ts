@@ -1,8 +1,8 @@
 /**
- * Advances cluster time, the replicated clock, while this member leads and sessions, grants or auth tokens need it. The
- * leader proposes one command per period, or sooner if a session or grant is due. Commands are never forwarded, and one
- * is in flight at a time. Elapsed time comes from the leader's monotonic clock, so cluster time stands still while
- * there is no leader.
+ * Advances cluster time, the replicated clock, while this member leads and sessions, locks or auth tokens need it. The
+ * leader proposes one command per period, or sooner if a session or lock timer is due. Commands are never forwarded,
+ * and one is in flight at a time. Elapsed time comes from the leader's monotonic clock, so cluster time stands still
+ * while there is no leader.
  */
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, Term } from '../../raft/types.js';

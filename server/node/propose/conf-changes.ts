@@ -32,20 +32,20 @@ export interface Refusal {
 export type Appended =
   | ProposeResult
   | { readonly ok: false; readonly reason: 'refused'; readonly refusal: Refusal }
-  /** The remaining voters have not yet proved that they are alive. Retry soon. */
+  /** A member removal must wait until a quorum of the remaining voters has responded. Retry soon. */
   | { readonly ok: false; readonly reason: 'unconfirmed' };
 
-/** The same limit as etcd's. */
+/** Maximum number of learners, as in etcd. Those that will be promoted automatically do not count. */
 const LEARNERS_MAX = 1;
 /** The fraction of the leader's log that a learner must have before it can be promoted. */
 const IN_SYNC_SHARE = 0.9;
-/** Ticks after which a pending removal is forgotten. A proposal that is still pending is retried sooner. */
+/** Ticks without a retry after which the leader forgets a requested member removal. Live proposals retry sooner. */
 const FORGET_TICKS = 20;
 const CHANGES_LEVEL = levelOf({ kind: 'changeMember', change: 'promote', id: 0n, peerUrls: [] });
 
 export class ConfChanges {
   readonly #parts: ConfChangesParts;
-  /** The member being removed, and each peer's response count when the removal was first requested. */
+  /** The member being removed, and each peer's count of heartbeat responses when the removal was first requested. */
   #leaving: { readonly id: NodeId; readonly term: Term; readonly answers: ReadonlyMap<NodeId, number> } | undefined;
   #idleTicks = 0;
 
@@ -58,7 +58,7 @@ export class ConfChanges {
     const { raft } = this.#parts;
     const logged = changeIn(data, level);
     if (logged === undefined) return raft.propose(data);
-    // A rejection is final, so do not validate against a state that lacks a change the client has already seen.
+    // Wait until earlier membership changes are applied: validating against stale members could wrongly reject.
     if (!raft.isConfKnown) return { ok: false, reason: 'confChangePending' };
     const { command, caller } = logged;
     // Validate now: a configuration change takes effect when it is appended, and cannot be rejected at apply time.
@@ -111,7 +111,7 @@ export class ConfChanges {
     const records = this.#parts.machine().memberRecords();
     const members = records.filter(({ isRemoved }) => isRemoved !== true);
     const isNew = change === 'add' || change === 'addLearner';
-    // A delayed request can arrive after its member was added and removed again.
+    // A delayed request to add a member can arrive after that member was added and removed again.
     if ((isNew || change === 'replace') && records.some((record) => record.id === id && record.isRemoved === true)) {
       return refuse('MEMBER_NOT_FOUND', `${memberName(id)} was removed, and its id cannot be reused`);
     }
@@ -147,7 +147,7 @@ export class ConfChanges {
   #checkPromotion(members: readonly MemberInfo[], id: NodeId): Refusal | undefined {
     const { raft } = this.#parts;
     if (isVoter(raft.conf, id)) return refuse('MEMBER_NOT_LEARNER', memberName(id));
-    // Until it has started, any process with its URL and an empty disk can take its id, and could vote twice.
+    // Until a learner has started, any process with its URL and an empty disk can take its id and vote twice.
     if (!isStarted(members, id)) return refuse('LEARNER_NOT_READY', `${memberName(id)} has not started yet`);
     const { peers, lastIndex } = raft.status();
     const match = peers.find((peer) => peer.id === id)?.match ?? 0;
@@ -157,7 +157,7 @@ export class ConfChanges {
 
   #checkAddVoter(members: readonly MemberInfo[]): Refusal | undefined {
     const voters = this.#voters();
-    // A single-member cluster could never grow if it had to meet the new quorum first.
+    // Skip the quorum check for a single voter: the cluster could never grow if it needed two running voters first.
     if (voters.length === 1) return undefined;
     const quorum = quorumSize(voters.length + 1);
     const running = voters.filter((id) => isStarted(members, id)).length;
@@ -172,8 +172,8 @@ export class ConfChanges {
     const running = rest.filter((voter) => isStarted(members, voter)).length;
     if (running < quorum)
       return refuse('NOT_ENOUGH_STARTED', `${running} of the ${quorum} members that are needed would remain`);
-    // The change takes effect when it is appended. If the remaining voters cannot commit it, this member can never be
-    // elected again without them, not even with the vote of the removed member.
+    // A removal takes effect when it is appended. If the remaining voters are unreachable and cannot commit it, this
+    // leader can never be elected again without them, not even with the vote of the removed member.
     return this.#checkConnected(rest, quorum);
   }
 

@@ -1,7 +1,7 @@
 /**
- * Deduplicates forwarded proposals on the leader. The network may duplicate or delay a forward, even into a later term.
- * So a proposal is appended only in the term that it was sent for, and only if its boot count and attempt number are
- * new in that term. This module also determines when a rejection is certain, because the sender then proposes again.
+ * Deduplicates the proposals that followers forward to the leader. The network may duplicate or delay them, even into a
+ * later term. So a proposal is appended only in the term that it was sent for, and only if its sender's boot count and
+ * attempt number are new in that term. Also determines when a rejection is certain, because the sender then retries.
  */
 import type { NodeId, Term } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
@@ -10,7 +10,7 @@ interface Sender {
   readonly boot: number;
   highest: number;
   readonly seen: Set<number>;
-  /** The attempts in `seen` that were not appended. */
+  /** The attempt numbers of this follower's forwarded proposals that the leader received but did not append. */
   readonly refused: Set<number>;
 }
 
@@ -24,7 +24,7 @@ export interface ForwardKey {
 export class SeenForwards {
   /** The term at startup. In terms up to this one, this member may have led before a restart and appended forwards. */
   readonly #startupTerm: Term;
-  /** The last term in which this member received a forward as the leader. */
+  /** The last term in which this member, as the leader, received a forwarded proposal. */
   #term: Term = 0;
   readonly #senders = new Map<NodeId, Sender>();
 
@@ -32,7 +32,7 @@ export class SeenForwards {
     this.#startupTerm = startupTerm;
   }
 
-  /** Returns whether the attempt is new, and marks it as seen. Call only while leading `key.term`. */
+  /** Returns whether a forwarded proposal is new, and marks it as seen. Call only while leading `key.term`. */
   isNew(key: ForwardKey): boolean {
     if (key.term !== this.#term) {
       this.#term = key.term;
@@ -46,17 +46,17 @@ export class SeenForwards {
     return true;
   }
 
-  /** Records that a new attempt was not appended. Call only while leading `key.term`. */
+  /** Records that a newly forwarded proposal was not appended. Call only while leading `key.term`. */
   refuse(key: ForwardKey): void {
     this.#senderOf(key)?.refused.add(key.attempt);
   }
 
-  /** Returns whether a duplicate attempt was rejected before, so the rejection can be resent. Leader only. */
+  /** Returns whether a duplicate forwarded proposal was rejected before, so the leader can resend the rejection. */
   wasRefused(key: ForwardKey): boolean {
     return this.#senderOf(key)?.refused.has(key.attempt) === true;
   }
 
-  /** Returns true if this member certainly never appended the attempt. Call only while not leading `key.term`. */
+  /** Whether this member certainly never appended a forwarded proposal. Call only while not leading `key.term`. */
   isCertainlyNotTaken(key: ForwardKey): boolean {
     if (key.term <= this.#startupTerm || key.term < this.#term) return false;
     if (key.term > this.#term) return true;
@@ -70,7 +70,7 @@ export class SeenForwards {
     return seq <= sender.highest - LIMITS.forwardWindow || sender.seen.has(seq);
   }
 
-  /** Returns the sender's record, or undefined if the forward predates the sender's restart and so has no waiter. */
+  /** Returns the forwarding follower's record, or undefined if it has restarted since and so awaits no response. */
   #senderOf(key: ForwardKey): Sender | undefined {
     const known = this.#senders.get(key.from);
     if (known !== undefined && known.boot >= key.boot) return known.boot === key.boot ? known : undefined;

@@ -123,7 +123,7 @@ export class Proposals {
     return this.#lastAttempt;
   }
 
-  /** Returns the unacknowledged attempts sent in `term` by the time `before`, and marks them as resent at `now`. */
+  /** Returns the unacknowledged proposals forwarded in `term` by the time `before`, and marks them resent at `now`. */
   resend(term: Term, before: number, now: number): readonly Attempt[] {
     const silent: Attempt[] = [];
     for (const [attempt, proposal] of this.#byAttempt) {
@@ -141,13 +141,13 @@ export class Proposals {
     proposal.place = { kind: 'placed', term, index };
   }
 
-  /** Records the index at which the leader of `term` appended an attempt. Ignores attempts that have completed. */
+  /** Records the index at which the leader of `term` appended a forwarded proposal, unless it has completed. */
   forwardAccepted(term: Term, attempt: number, index: LogIndex): void {
     const proposal = this.#takeAttempt(term, attempt);
     if (proposal !== undefined) this.placed(proposal, term, index);
   }
 
-  /** Handles a definite rejection. The proposal fails with `error`, or without one is retried after `retryRefused`. */
+  /** Handles the leader's rejection of a forwarded proposal. It fails with `error`, or without one is retried. */
   forwardRefused(term: Term, attempt: number, error: QuorateError | undefined): void {
     const proposal = this.#takeAttempt(term, attempt);
     if (proposal === undefined) return;
@@ -164,7 +164,7 @@ export class Proposals {
     for (const proposal of this.#refused.splice(0)) if (this.#bySeq.has(proposal.seq)) this.#waiting.add(proposal);
   }
 
-  /** Completes the proposal `seq` if this process proposed the entry, and settles proposals of earlier terms. */
+  /** Completes this process's proposal `seq`, if given. Pending proposals of earlier terms are now known to be lost. */
   entryApplied(term: Term, seq: number | undefined, applied: Applied | undefined): void {
     if (term > this.#appliedTerm) this.#endTermsBefore(term);
     if (seq === undefined || applied === undefined) return;

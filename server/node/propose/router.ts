@@ -1,6 +1,6 @@
 /**
- * Routes pending proposals into the leader's log: directly if this member leads, and otherwise by forwarding. It also
- * handles forwards from followers. Each is appended at most once, and rejected only if it is certainly not in the log.
+ * Routes pending proposals into the leader's log: directly if this member leads, and otherwise by forwarding. A
+ * proposal that a follower forwards here is appended at most once, and rejected only if it is certainly not in the log.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Raft } from '../../raft/raft.js';
@@ -20,7 +20,7 @@ export interface ProposalRouterParts {
   readonly level: Pick<ClusterLevel, 'reach'>;
   readonly machine: ConfChangesParts['machine'];
   readonly boot: number;
-  /** A forward that is unacknowledged for this long is probably lost, and is sent again. */
+  /** A forwarded proposal that the leader has not acknowledged for this long is probably lost, and is resent. */
   readonly resendMs: number;
 }
 
@@ -70,7 +70,7 @@ export class ProposalRouter {
     return known !== undefined && known >= proposal.level;
   }
 
-  /** Retries rejected proposals and resends unacknowledged forwards. The leader deduplicates them by attempt number. */
+  /** Retries rejected proposals and resends unacknowledged forwarded ones, which the leader deduplicates. */
   tick(now: number): void {
     const { raft, proposals, resendMs } = this.#parts;
     proposals.retryRefused();
@@ -89,7 +89,7 @@ export class ProposalRouter {
     for (const { attempt, data } of forward.proposals) {
       const key = { term, from, boot, attempt };
       if (!isLeader) {
-        // If in doubt, do not respond: after a rejection the sender would repeat a write that may be in the log.
+        // Reject only if certainly not appended: otherwise the sender would repeat a write that is in the log.
         if (this.#seen.isCertainlyNotTaken(key)) refused.push({ attempt, reason: 'retry' });
         continue;
       }
@@ -167,7 +167,7 @@ export class ProposalRouter {
     if (part.length > 0) this.#send(part);
   }
 
-  /** Sends attempts in one message. They must all have the same feature level. */
+  /** Forwards proposals to the leader in one message. They must all require the same feature level. */
   #send(attempts: readonly Attempt[]): void {
     const { raft, transport, boot } = this.#parts;
     const proposals = attempts.map(({ attempt, data }) => ({ attempt, data }));

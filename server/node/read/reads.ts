@@ -127,7 +127,7 @@ export class Reads implements Freshness {
           waiter.ready();
         }
       } finally {
-        // A waiter that throws stops the node. Keep the remaining waiters, so that the shutdown fails them.
+        // A read's callback that throws stops the node. Keep the remaining reads, so that the shutdown fails them.
         if (notified < waiters.length) this.#confirmed[0] = { ...head, waiters: waiters.slice(notified) };
         else this.#confirmed.shift();
       }

@@ -31,7 +31,7 @@ export class RevisionWaits {
         waiter.ready();
       }
     } finally {
-      // A waiter that throws stops the node. Keep the remaining waiters, so that the shutdown fails them.
+      // A read's callback that throws stops the node. Keep the remaining reads, so that the shutdown fails them.
       if (notified < reached.length) this.#waiting.push(...reached.slice(notified));
     }
   }

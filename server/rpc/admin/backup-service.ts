@@ -17,7 +17,7 @@ export interface BackupPorts extends StreamPorts {
   readonly auth: Pick<AuthMember, 'allow' | 'nameOf'>;
 }
 
-/** Maximum concurrent backups. Each one pins the state as of its start. */
+/** Maximum concurrent backups. Each one holds a snapshot of the store open until it ends. */
 const AT_ONCE_MAX = 4;
 /** The protobuf tag of `SnapshotResponse.blob`: field 3, length-delimited. */
 const BLOB_TAG = 0x1a;
@@ -31,7 +31,7 @@ export function serveBackups(ports: BackupPorts): void {
   const path = methodPath(MaintenanceDefinition, snapshot);
   let running = 0;
   const backUp = async (writer: ResponseWriter, options: StreamOptions): Promise<void> => {
-    // An invalid token has already aborted the signal.
+    // If the client's token is invalid, the signal is already aborted with that error.
     options.signal.throwIfAborted();
     await auth.allow({ kind: 'administer' }, options);
     if (running >= AT_ONCE_MAX)
@@ -66,7 +66,7 @@ async function send(writer: ResponseWriter, backup: Backup, clock: Clock): Promi
     const header = headerToWire(backup.header);
     let remaining = backup.bytes;
     for await (const piece of backup.pieces) {
-      // `backup.bytes` does not include the trailing checksum.
+      // Clamp at 0, because the pieces end with a checksum that `backup.bytes` does not count.
       remaining = Math.max(remaining - piece.length, 0);
       const message = { header, remainingBytes: BigInt(remaining), blob: EMPTY, version: '' };
       // Appending the blob after its tag and length saves the copy that the generated encoder would make.

@@ -1,7 +1,7 @@
 /**
- * Maintenance.Downgrade. Quorate needs no preparation for a downgrade: members are replaced one by one, and the
- * cluster's feature level decides which releases can join. VALIDATE and ENABLE therefore only check the target, and
- * CANCEL fails.
+ * Maintenance.Downgrade. Quorate needs no preparation for a downgrade: members are replaced one by one, and a release
+ * can join if it supports the cluster's feature level (the version number of the features in use). VALIDATE and ENABLE
+ * therefore only check the target release, and CANCEL fails.
  */
 import {
   type DowngradeRequest,
@@ -12,7 +12,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 
 const VERSION = /^v?(\d+\.\d+)(\.\d+)?$/;
 
-/** Throws unless members of the requested release can run in a cluster at the feature level `level`. */
+/** Throws unless the downgrade's target release supports `level`, the version of the features the cluster uses. */
 export function checkDowngrade({ action, version }: DowngradeRequest, level: number): void {
   if (action === DowngradeAction.CANCEL) throw new QuorateError('NO_DOWNGRADE');
   if (action !== DowngradeAction.VALIDATE && action !== DowngradeAction.ENABLE) {

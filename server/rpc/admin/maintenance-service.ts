@@ -104,7 +104,7 @@ async function applyAlarmRequest(
   if (action !== AlarmAction.ACTIVATE && action !== AlarmAction.DEACTIVATE) {
     throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Alarm: action ${action}`);
   }
-  // As in etcd, the alarm type NONE raises or clears nothing.
+  // As in etcd, a request to raise or clear the alarm type NONE changes nothing and returns no alarms.
   if (alarm === AlarmType.NONE) return { ...(await member.alarms(options)), alarms: [] };
   const type = (['noSpace', 'corrupt'] as const).find((one) => alarmTypes[one] === alarm);
   if (type === undefined) throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Alarm: alarm ${alarm}`);

@@ -76,11 +76,11 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
     status: status.UNAVAILABLE,
     text: 'etcdserver: request timed out, leader transfer took too long',
   },
-  // etcd also reports the next three errors with the status UNKNOWN.
+  // As in etcd, these three lock and election errors have the status UNKNOWN.
   TURN_LOST: { status: status.UNKNOWN, text: 'mutex: session is expired' },
   NOT_ELECTED: { status: status.UNKNOWN, text: 'election: not leader' },
   NO_ELECTED: { status: status.UNKNOWN, text: 'election: no leader' },
-  // etcd also returns this error for a request without a token.
+  // As in etcd, a request without a token also gets this error.
   USER_EMPTY: { status: status.INVALID_ARGUMENT, text: 'etcdserver: user name is empty' },
   PERMISSION_DENIED: { status: status.PERMISSION_DENIED, text: 'etcdserver: permission denied' },
   INVALID_AUTH_TOKEN: { status: status.UNAUTHENTICATED, text: 'etcdserver: invalid auth token' },
@@ -88,7 +88,7 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
     status: status.INVALID_ARGUMENT,
     text: 'etcdserver: authentication failed, invalid user ID or password',
   },
-  // etcd also reports this error with the status UNKNOWN.
+  // As in etcd, this error has the status UNKNOWN.
   NO_PASSWORD_USER: {
     status: status.UNKNOWN,
     text: 'auth: authentication failed, password was given for no password user',

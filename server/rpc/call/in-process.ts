@@ -24,7 +24,7 @@ export interface LocalStatus {
   readonly wasSent: true;
   /** Quorate's error code, as in the `quorate-code` trailer. */
   readonly quorateCode?: string | undefined;
-  /** The offending value and the limit, as in the `quorate-detail` trailer. */
+  /** The value that caused the error and the limit that it exceeded, as in the `quorate-detail` trailer. */
   readonly quorateDetail?: string | undefined;
 }
 
@@ -63,7 +63,7 @@ export interface InProcessTransport {
    * `options.from`, always call that function afterwards: the response counts against the memory limit until then.
    */
   unary(method: string, request: Uint8Array, options: LocalCallOptions, done: LocalDone): () => void;
-  /** Opens a streaming call. `from` has the same meaning as in LocalCallOptions. */
+  /** Opens a streaming call. `from` is the socket of the HTTP client on whose behalf the call is made, if any. */
   stream(method: string, metadata: LocalMetadata, handler: LocalStreamHandler, from?: Socket): LocalStream;
 }
 
@@ -146,7 +146,7 @@ class InProcessCall implements UnaryCall {
   readonly #onClosed: (() => void)[] = [];
   /** True if the caller forwards the response to a socket. The call then stays open until the caller cancels it. */
   readonly #isForwarded: boolean;
-  /** Undefined once the result has been reported. */
+  /** The callback for the call's result. Cleared when it is called, so that it runs only once. */
   #done: LocalDone | undefined;
   isClosed = false;
 
@@ -186,14 +186,14 @@ class InProcessCall implements UnaryCall {
   }
 }
 
-/** A queue in each direction. Every delivery is deferred, so the client and the service never run inside each other. */
+/** An in-process streaming call. Messages are queued and delivered later, so neither side is called reentrantly. */
 class InProcessStream implements MessageStream {
   readonly credentials: Credentials;
   readonly requiresLeader: boolean;
   readonly client: LocalStream;
   readonly #clock: Clock;
   readonly #handler: LocalStreamHandler;
-  /** Deliveries to the service that wait while it is paused. */
+  /** The client's messages and half-close, as callbacks that are queued while the service has paused reading. */
   readonly #requests: ((reader: StreamReader) => void)[] = [];
   readonly #responses: (Buffer | MessageBundle)[] = [];
   #reader: StreamReader | undefined;

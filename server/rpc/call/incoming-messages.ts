@@ -45,7 +45,7 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
         if (this.#waiting.length === 0) this.#stream.resume();
         yield next;
       } else if (this.#isClosed) {
-        // Checked before the half-close because a Node.js client sends END_STREAM just before it resets a stream.
+        // A close overrides a half-close, because a Node.js client that cancels sends END_STREAM before its reset.
         throw new Error('the sender disconnected');
       } else if (this.#isHalfClosed) return undefined;
       else {

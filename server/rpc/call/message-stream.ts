@@ -6,7 +6,7 @@ import type { CallInfo } from './unary-call.js';
 
 /** The server side of a streaming call. Each transport implements it. */
 export interface MessageStream extends CallInfo {
-  /** Queues one message or a bundle. Returns false if the service should wait for `StreamReader.drained`. */
+  /** Queues one message or a batch. Returns false if the service should wait for `StreamReader.drained`. */
   write(message: Buffer | MessageBundle): boolean;
   /** Stops the delivery of request messages until `resume`. */
   pause(): void;
@@ -35,7 +35,7 @@ const ignore = (): void => undefined;
 /** A reader that ignores every event. Spread it to implement only some callbacks. */
 export const IGNORING_READER: StreamReader = { message: ignore, halfClosed: ignore, drained: ignore, closed: ignore };
 
-/** The status that grpc-js sends in the same case. */
+/** The status for a client that half-closes without sending a request. It matches that of grpc-js. */
 const NO_REQUEST: GrpcStatus = { code: status.UNIMPLEMENTED, details: 'Received no request message' };
 
 /** Adapts a server-streaming method: calls `serve` when the request arrives, and ignores any further messages. */
@@ -49,7 +49,7 @@ export function withRequest(
       message(request) {
         if (reader !== undefined) return;
         reader = serve(stream, request);
-        // `serve` may have ended the stream, and the transport may have reported that already.
+        // If the stream closed while the handler was starting, its reader did not exist yet and missed the event.
         if (isClosed) reader.closed();
       },
       halfClosed() {

@@ -60,8 +60,8 @@ export class ResponseWriter implements Pick<StreamReader, 'drained' | 'closed'> 
 }
 
 /**
- * Runs `work` for a client's stream, and ends the stream with OK or with the error that `work` rejects with. The signal
- * is aborted when the client cancels or StreamGuard ends the stream. `method` names the call in the error log.
+ * Runs the streaming handler `work`, and ends the stream with OK or with its error. Its signal is aborted on
+ * cancellation, shutdown, leader loss or invalid credentials. `method` names the call in the error log.
  */
 export function openStream(
   stream: MessageStream,

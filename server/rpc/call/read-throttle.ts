@@ -6,16 +6,14 @@ import { performance } from 'node:perf_hooks';
 import type { Clock } from '../../lib/clock.js';
 import { nextSlice } from './time-slices.js';
 
-/**
- * A connection with more pending calls than this is throttled. Each further call lengthens the event loop iterations.
- */
+/** A connection with more pending calls than this is throttled, so that it cannot monopolize the event loop. */
 const OPEN_MAX = 64;
 /**
- * Reading resumes after the event loop has been idle this long, because the member is then waiting for its disk or its
- * peers. It should read further requests, if only to reject them in time.
+ * A throttled connection is read again once the event loop has been idle this long. The member is then waiting for its
+ * disk or peers, and has CPU time to read more requests, if only to reject them promptly.
  */
 const IDLE_MS = 10;
-/** Reading resumes after this long in any case, even if the member is never idle. */
+/** A throttled connection is read again after this long at the latest, even if the member is never idle. */
 const WAIT_MS_MAX = 250;
 const POLL_MS = 1;
 
@@ -31,14 +29,12 @@ export class ReadThrottle {
     this.#idleMs = idleMs;
   }
 
-  /** Returns true if both the connection's `open` calls and the member's backlog exceed the threshold. */
+  /** Returns true if a connection with `open` pending calls must be throttled: it and the member are backlogged. */
   isBehind(open: number): boolean {
     return open > OPEN_MAX && this.#backlog() > OPEN_MAX;
   }
 
-  /**
-   * Yields to other work, and resolves once the connection has caught up, the member is idle, or the wait times out.
-   */
+  /** Resolves when a throttled connection may be read again: its backlog shrank, the member idles, or time is up. */
   async caughtUp(open: () => number): Promise<void> {
     const until = this.#clock.now() + WAIT_MS_MAX;
     const idleUntil = this.#idleMs() + IDLE_MS;

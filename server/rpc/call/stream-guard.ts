@@ -32,7 +32,7 @@ export class StreamGuard {
     this.#auth = auth;
   }
 
-  /** Returns the user that opened the stream. Returns NOBODY for an invalid token; `subscribe` then ends the stream. */
+  /** Returns the user that opened the stream, or NOBODY for an invalid token (`subscribe` ends such a stream). */
   callerOf(call: CallInfo): Caller {
     try {
       return this.#auth.callerOf(call.credentials);
@@ -67,7 +67,7 @@ export class StreamGuard {
   #subscribeToUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
     try {
       const caller = this.#auth.callerOf(call.credentials);
-      // Reject a client that is not a valid user. This is asynchronous because the local auth state may be stale.
+      // End the stream unless the user is valid. The check is asynchronous because local auth state may be stale.
       this.#auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
       return this.#auth.onCallerRevoked(caller, end);
     } catch (error) {

@@ -1,7 +1,7 @@
-/** Time slicing for long work. All sliced tasks together run one slice per event loop iteration, in FIFO order. */
+/** Splits long work into short steps (slices). One waiting task runs a step per event loop iteration, FIFO. */
 const waiting: (() => void)[] = [];
 
-/** Resolves in a later event loop iteration, when the caller may run its next slice. */
+/** Resolves in a later event loop iteration, when it is the caller's turn to do the next step of its long work. */
 export function nextSlice(): Promise<void> {
   return new Promise((resolve) => {
     waiting.push(resolve);
@@ -15,8 +15,8 @@ const SLICE_MS = 2;
 let sliceStartedAt: number | undefined;
 
 /**
- * Returns true if this event loop iteration has used up its time slice. The slice starts at the first call in the
- * iteration, so call this before the work as well.
+ * Returns true if this event loop iteration has spent SLICE_MS on reading client requests. Timing starts at the first
+ * call in the iteration, so call this before the work as well.
  */
 export function isSliceUsedUp(): boolean {
   const now = performance.now();

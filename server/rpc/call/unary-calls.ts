@@ -50,10 +50,7 @@ export interface CallContext {
   readonly isGone: boolean;
   /** Reserves memory for a large response until it is sent or abandoned. Throws TOO_MANY_REQUESTS or CANCELED. */
   reserve(bytes: number): void;
-  /**
-   * Returns `options` plus a signal that is aborted on cancellation or deadline. The signal has a cost: use it for slow
-   * work.
-   */
+  /** Returns `options` plus an AbortSignal for cancellation and deadline. Creating it is costly: for slow work only. */
   abortable(): RequestOptions;
   /**
    * Runs work that may block indefinitely, such as waiting for a lock. Its signal is aborted on cancellation, deadline
@@ -145,7 +142,7 @@ export class UnaryCalls {
     try {
       if (served.rule !== 'anybody') {
         caller = auth.callerOf(call.credentials);
-        // Look up the name first, because the call may invalidate its own user's token.
+        // Get the user name for the audit log now, because the call may invalidate the caller's own token.
         if (served.rule === 'change') user = auth.nameOf(caller);
         await this.#authorize(caller, served.rule);
       }
@@ -264,8 +261,8 @@ class Context implements CallContext {
 }
 
 /**
- * Keeps a call with a large response in flight until the response is sent, so that shutdown waits for it. `held` is the
- * request size plus the reservation; `responseBytes` is the size of a response that had no reservation.
+ * Counts a call with a large response in the limiter until the response is sent, so that shutdown waits for it. `held`
+ * is the bytes already counted for the call; `responseBytes` is the response size if not yet counted.
  */
 function leaveOnceSent(limiter: RequestLimiter, call: UnaryCall, held: number, responseBytes: number): void {
   limiter.hold(responseBytes);

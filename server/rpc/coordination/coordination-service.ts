@@ -124,7 +124,7 @@ function serveObserve(ports: CoordinationPorts): void {
   });
 }
 
-/** Sends a name's queue after each change, until aborted. A slow client skips changes and gets the latest state. */
+/** Streams a lock's holders and waiters after each change, until aborted. A slow client gets only the latest. */
 async function observe(
   writer: ResponseWriter,
   request: Buffer,
@@ -133,7 +133,7 @@ async function observe(
 ): Promise<void> {
   const { name: bytes, change } = decodeMessage(GrantObserveRequest, request);
   const name = nameFrom(bytes);
-  // A client that has seen no change gets the current state at once, even if the name was never used.
+  // With `change` 0 the client has seen nothing yet, and gets the state at once, even of a lock never used.
   let last = change === 0n ? -1 : changeFrom(change);
   for (;;) {
     const queue = await grants.next(name, last, options);

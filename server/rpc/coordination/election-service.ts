@@ -1,4 +1,4 @@
-/** etcd's gRPC service v3electionpb.Election. Converts requests and passes them to the election recipe. */
+/** etcd's gRPC service v3electionpb.Election. Converts requests and passes them to the member's Election class. */
 import { ElectionDefinition, LeaderRequest, LeaderResponse, type LeaderKey } from '@quorate/proto/etcd/election.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';

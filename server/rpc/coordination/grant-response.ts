@@ -38,14 +38,14 @@ export function describeToWire({ header, queues, more, timeMs }: QueuesReply): G
 
 const NO_PAGE = Buffer.alloc(0);
 
-/** Encodes the pagination cursor that follows `last`. `pageFrom` decodes it. */
+/** Encodes the cursor for the next page of a lock listing, from this page's last entry. `pageFrom` decodes it. */
 export function pageToWire(last: RankedName | undefined): Buffer {
   return last === undefined ? NO_PAGE : Buffer.concat([Buffer.from(`${last.rank} `), bytesFrom(last.name)]);
 }
 
 const WAITS_MAX = 10_000;
 
-/** Returns the wait-for edges: one for each pair of a listed waiter and a listed holder of the same name. */
+/** Returns the edges of the wait-for graph: one from each waiter of a lock to each holder of that lock. */
 function waitsIn(queues: readonly QueueReply[]): Pick<GrantDescribeResponse, 'waits' | 'moreWaits'> {
   const waits: GrantWait[] = [];
   for (const { name, granted, waiting } of queues) {

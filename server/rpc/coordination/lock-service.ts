@@ -1,4 +1,4 @@
-/** etcd's gRPC service v3lockpb.Lock. Converts requests and passes them to the lock's queue of keys. */
+/** etcd's gRPC service v3lockpb.Lock. As in etcd, contenders queue by creating keys under the lock's name. */
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import type { Member } from '../../member/member.js';

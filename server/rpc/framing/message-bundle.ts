@@ -12,7 +12,7 @@ import { FRAME_HEADER_BYTES, writeFrameHeader } from './message-frame.js';
 /** The parts of one encoded message, in order. */
 export type Message = readonly Uint8Array[];
 
-/** A bundle is full at this size. The message that reaches the limit may exceed it. */
+/** A batch of messages is full at this many bytes. Its last message may take it over the limit. */
 const bytesMax = 64 * 1024;
 const messagesMax = 256;
 
@@ -46,7 +46,7 @@ export class MessageBundle {
     return this.#frames.map(({ message }) => Buffer.concat(message));
   }
 
-  // `byteLength` and `copy` are the parts of Buffer that grpc-js uses.
+  // grpc-js treats this object as a Buffer, but uses only `byteLength` and `copy`.
 
   get byteLength(): number {
     return this.#bytes - FRAME_HEADER_BYTES;
@@ -66,6 +66,6 @@ export class MessageBundle {
 
 /** The serializer to pass to Server.register() for a method that responds with bundles. A bundle must not be empty. */
 export function serializeBundle(bundle: MessageBundle): Buffer {
-  // Not a Buffer, but it has every member of Buffer that grpc-js uses.
+  // A MessageBundle is not a Buffer, but has `byteLength` and `copy`, which is all that grpc-js uses.
   return bundle as Pick<Buffer, 'byteLength'> as Buffer;
 }

@@ -22,7 +22,7 @@ export class MessageSplitter {
   /** The partially received message, including its header. */
   #framed: Buffer = NOTHING;
   #bytes = 0;
-  /** The size of that message including its header, once the header has arrived. */
+  /** The full size of the partly received message, including its header. Undefined until the header arrives. */
   #expected: number | undefined;
 
   /** `bytesMax` is the maximum size of one message. */

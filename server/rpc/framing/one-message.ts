@@ -6,7 +6,7 @@ const NOTHING = Buffer.alloc(0);
 
 export class OneMessage {
   readonly #bytesMax: number;
-  /** Always a copy, even if the message arrives in one chunk, because a chunk is a view of a whole network read. */
+  /** The bytes received so far. Always a copy, because a chunk is only a view of a larger socket read buffer. */
   #framed: Buffer = NOTHING;
   #bytes = 0;
 

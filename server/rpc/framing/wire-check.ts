@@ -12,7 +12,7 @@ export interface MessageShape {
 /** The shape of a message without nested messages. */
 export const FLAT: MessageShape = {};
 
-/** Returns why `bytes` are malformed, or undefined. Call it after decoding, which limits the nesting depth. */
+/** Returns why `bytes` are malformed, or undefined. Decode first: only the decoder limits the nesting depth. */
 export function wireFault(bytes: Uint8Array, shape: MessageShape): string | undefined {
   try {
     new WireWalk(bytes).message(bytes.length, shape);

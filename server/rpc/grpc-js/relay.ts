@@ -19,8 +19,8 @@ import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { hasGrpcContentType } from '../framing/headers.js';
 
 /**
- * The nghttp2 library in Node.js closes a server session after a burst of 1,000 stream resets, and Node.js 20 cannot raise that limit.
- * Each inner session therefore carries fewer streams than that, not counting those that completed without a reset.
+ * Maximum open plus reset streams on one in-memory HTTP/2 session, after which a new session is started. Node.js closes
+ * a server session after a burst of 1,000 stream resets, and Node.js 20 cannot raise that limit.
  */
 const SESSION_RESETS_MAX = 500;
 
@@ -39,7 +39,7 @@ export class Relay {
     try {
       return this.#session().forward(stream, headers, roundTrips);
     } catch {
-      // Node.js validates headers more strictly than RFC 9113 requires.
+      // Node.js refused to forward the headers: it validates them more strictly than RFC 9113 requires.
       stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
       return undefined;
     }
@@ -72,7 +72,7 @@ class InnerSession {
     // No session memory limit, as in grpc-js. The request limiter bounds what clients can send at once.
     const maxSessionMemory = Number.MAX_SAFE_INTEGER;
     this.#session = connect('http://localhost', { createConnection: () => connection, maxSessionMemory });
-    // Each request receives its own error event.
+    // Session errors can be ignored here, because each request on the session gets its own error event.
     this.#session.on('error', () => undefined);
     this.#session.once('close', onClose);
   }
@@ -82,7 +82,7 @@ class InnerSession {
     return !closed && !destroyed && this.#openStreams + this.#resets < SESSION_RESETS_MAX;
   }
 
-  /** Throws if Node.js rejects the headers. */
+  /** Forwards a client's request over this in-memory session. Throws if Node.js rejects the headers. */
   forward(stream: Http2Stream, headers: RequestHeaders, roundTrips: RoundTrips): DataReader {
     const cancellation = new AbortController();
     const request = this.#session.request({ ...headers }, { endStream: false, signal: cancellation.signal });
@@ -111,7 +111,7 @@ class RelayedStream implements DataReader {
   readonly #stream: Http2Stream;
   readonly #request: ClientHttp2Stream;
   readonly #cancellation: AbortController;
-  /** Used to wait one round trip before ending the request. Undefined if a truncated body shows in its length. */
+  /** Waits a PING round trip to detect a canceled request body. Undefined if the body's length is declared. */
   readonly #roundTrips: RoundTrips | undefined;
   #pendingEnd: Timer | undefined;
   #hasBody = false;
@@ -158,7 +158,7 @@ class RelayedStream implements DataReader {
   }
 
   ended(): void {
-    // A Node.js client that cancels with close() sends an empty DATA frame with END_STREAM, and only then RST_STREAM.
+    // A canceling Node.js client sends an empty END_STREAM frame, then RST_STREAM. Wait a round trip for that.
     if (this.#roundTrips !== undefined && this.#hasBody && this.#stream.wasLastDataEmpty) {
       this.#pendingEnd = this.#roundTrips.start(() => this.#request.end());
     } else this.#request.end();

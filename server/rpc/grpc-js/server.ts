@@ -27,7 +27,7 @@ export interface GrpcJsServerOptions {
   readonly onHttpRequest?: StreamListener | undefined;
   /** Adds services that are implemented by a grpc-js plugin, such as reflection. */
   readonly addServices?: ((server: Server) => void) | undefined;
-  /** Omitted behind the relay, where the built-in server enforces these limits. See grpc/connections.ts for each. */
+  /** Per-connection limits (see grpc/connections.ts). Omitted if the built-in server is in front and enforces them. */
   readonly connectionLimits?: {
     readonly windowBytes: number;
     readonly keepaliveMs: { readonly interval: number; readonly timeout: number };
@@ -59,7 +59,7 @@ export class GrpcJsServer {
     });
     registerMethods(this.#server, options.methods, clock);
     options.addServices?.(this.#server);
-    // Listeners has completed the TLS handshake before a socket arrives here.
+    // Insecure credentials are correct: sockets arrive here after the listener has done the TLS handshake.
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
     this.#http2 = http2ServerOf(this.#server);
     if (limits !== undefined) this.#http2.updateSettings({ initialWindowSize: limits.windowBytes });
@@ -80,7 +80,7 @@ export class GrpcJsServer {
     session.on('error', ({ code = '', message }: NodeJS.ErrnoException) => {
       if (code.startsWith('ERR_HTTP2_')) this.#log.warn({ remoteAddress, remotePort }, code, message);
     });
-    // This client was still in its handshake when `drain` was called.
+    // Shutdown began while this client was still in its handshake, so close its session now.
     if (this.#isDraining) session.close();
   }
 

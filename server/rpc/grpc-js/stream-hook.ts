@@ -28,15 +28,15 @@ export function interceptStreams(server: Http2Server, budget: MemoryBudget, onHt
       onHttpRequest(stream, headers, ...rest);
       return;
     }
-    // grpc-js ignores the method, and Node.js does not report that a HEAD request was aborted.
+    // Reject HEAD: grpc-js would serve it like POST, and Node.js does not report when a HEAD request is aborted.
     if (headers[':method'] === 'HEAD') {
       stream.on('error', () => undefined).respond({ ':status': 405, allow: 'POST' });
       return;
     }
-    // grpc-js truncates the timeout to 32 bits and would fail the call at once. The client still enforces its deadline.
+    // Drop a timeout that overflows 32 bits in grpc-js and would expire at once. The client still enforces it.
     if ((timeoutMsFrom(headers['grpc-timeout']) ?? 0) > LIBRARY_TIMEOUT_MS_MAX) delete headers['grpc-timeout'];
     library.call(server, stream, headers, ...rest);
-    // Without a listener, grpc-js has rejected the call and buffers nothing.
+    // If grpc-js added no 'data' listener, it has rejected the call and buffers nothing that needs a limit.
     if (stream.listenerCount('data') > 0) limitPartialMessages(stream, budget);
   });
 }

@@ -85,7 +85,7 @@ export class GrpcConnections {
   readonly #log: CloseLog;
   #isDraining = false;
 
-  /** `relay` hands the fallback server an in-memory connection that carries the relayed requests of `client`. */
+  /** `relay` passes grpc-js an in-memory connection with those requests of `client` that this server cannot serve. */
   constructor(options: GrpcServerOptions, relay: (connection: Duplex, client: Socket) => void) {
     this.#options = options;
     this.#relay = relay;
@@ -113,7 +113,7 @@ export class GrpcConnections {
       this.#open.delete(connection);
       relayed.close();
     });
-    // This client was still in its handshake when `drain` was called.
+    // Shutdown began while this client was still in its handshake, so send it GOAWAY now.
     if (this.#isDraining) connection.drain();
   }
 
@@ -122,7 +122,7 @@ export class GrpcConnections {
     for (const connection of this.#open) connection.drain();
   }
 
-  /** Starts the call, or returns undefined if the request must be relayed. */
+  /** Starts the call, or returns undefined if the request must be forwarded to the fallback grpc-js server. */
   #serve(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {
     const timeoutMs = timeoutMsFrom(headers['grpc-timeout']);
     if (!isUncompressedGrpc(headers) || timeoutMs === undefined) return undefined;

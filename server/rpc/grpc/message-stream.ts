@@ -31,7 +31,7 @@ export class Http2MessageStream implements MessageStream, DataReader {
   readonly #deadline: Timer | undefined;
   /** Messages from the current DATA frame that the service has not received yet because it paused the stream. */
   readonly #pending: Buffer[] = [];
-  /** Undefined until `serve` has returned, and again after the reader's `closed` was called. */
+  /** The service's callbacks. Undefined until its handler has returned them, and after `closed` was called. */
   #reader: StreamReader | undefined;
   #isPaused = false;
   #isDelivering = false;

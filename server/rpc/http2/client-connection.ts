@@ -84,7 +84,7 @@ export class ClientConnection implements StreamTransport {
   }
 
   wait(): void {
-    // Nothing to record: the only stream is pumped whenever more data can be sent.
+    // No queue of streams is needed: the only stream sends its data whenever the connection has room.
   }
 
   taken(bytes: number): void {
@@ -164,7 +164,7 @@ export class ClientConnection implements StreamTransport {
   }
 
   #settings(payload: Buffer): void {
-    // Acknowledge first: the peer enforces its old window until it receives the ack.
+    // Ack the SETTINGS before using the new window size: the peer enforces the old one until it gets the ack.
     this.send({ type: frameType.settings, flags: flag.ack, stream: 0, payload: NOTHING });
     for (let at = 0; at + 6 <= payload.length; at += 6) {
       if (payload.readUInt16BE(at) !== constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE) continue;

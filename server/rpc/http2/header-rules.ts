@@ -10,7 +10,7 @@ const CONNECTION_SPECIFIC = new Set(['connection', 'keep-alive', 'proxy-connecti
 const VALUE_SYNTAX = new Map([
   [':method', /^[!#$%&'*+\-.^_`|~0-9a-z]+$/i],
   [':scheme', /^[a-z][a-z0-9+.-]*$/i],
-  // Only userinfo is refused: gRPC clients with custom resolvers send authorities that are empty or are not host names.
+  // Reject only `user@host`: gRPC clients with custom resolvers send authorities that are empty or not host names.
   [':authority', /^[^@]*$/],
   [':path', /^(\/[!-~\x80-\xff]*|\*)$/],
   [':status', /^\d{3}$/],

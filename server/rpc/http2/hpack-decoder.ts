@@ -10,8 +10,8 @@ export type { RequestHeaders };
 /** Maximum size of a request's header list, counted as in RFC 7541: names, values and 32 bytes per field. */
 export const headerBytesMax = 64 * 1024;
 /**
- * Maximum frames per header block. They hold more than `headerBytesMax`, so oversized headers usually fail only their
- * stream and not the connection.
+ * Maximum frames per header block; more close the connection. This many frames hold more than `headerBytesMax`, so
+ * oversized headers usually hit that limit first, which fails only their stream.
  */
 export const HEADER_PARTS_MAX = 16;
 /** Maximum number of header fields, far above what real clients send. */

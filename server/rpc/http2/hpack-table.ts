@@ -4,7 +4,7 @@ import { isValidField } from './header-rules.js';
 export interface HeaderField {
   readonly name: string;
   readonly value: string;
-  /** Validated once and cached, because most fields recur in every request of a connection. */
+  /** True if the field breaks HTTP/2's rules. Cached, because most fields recur in every request of a connection. */
   readonly isMalformed: boolean;
 }
 

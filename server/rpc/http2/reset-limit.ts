@@ -6,10 +6,10 @@ import { constants } from 'node:http2';
 import type { Clock } from '../../lib/clock.js';
 import { ConnectionError } from './connection-error.js';
 
-/** Large enough for a client whose calls all time out together. */
+/** Maximum burst of stream resets per connection. It allows for a client whose calls all time out together. */
 export const RESET_BURST_MAX = 4_096;
 export const RESETS_PER_SECOND = 256;
-/** Adjusting the windows of this many streams costs about as much as one reset. */
+/** A SETTINGS change that resizes the windows of this many streams counts as one reset in the rate limit. */
 const WINDOWS_PER_RESET = 64;
 
 /** A leaky bucket for one connection. Its methods throw ConnectionError when the bucket overflows. */

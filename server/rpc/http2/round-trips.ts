@@ -1,13 +1,13 @@
 /** Waits for the acknowledgment of a PING, and so for every frame that the client had already queued. */
 import type { Clock, Timer } from '../../lib/clock.js';
 
-/** A client that does not acknowledge the PING delays the callback by this long. */
+/** The longest wait for a PING acknowledgment. After that, the round trip is treated as complete. */
 const ROUND_TRIP_MS_MAX = 1_000;
 
 export class RoundTrips {
   readonly #clock: Pick<Clock, 'setTimer' | 'defer'>;
   readonly #ping: (payload: Buffer) => void;
-  /** By PING payload. Keepalive pings use 0. */
+  /** The callbacks that wait for a PING ack, by PING payload. The payload 0 is reserved for keepalive pings. */
   readonly #pending = new Map<bigint, () => void>();
   #lastId = 0n;
 
@@ -38,7 +38,7 @@ export class RoundTrips {
 
   acknowledge(payload: Buffer): void {
     const id = payload.readBigUInt64BE();
-    // Deferred because a client sends the acknowledgment ahead of the other frames in the same write.
+    // Deferred so that frames that arrive together with the PING ack, such as RST_STREAM, are processed first.
     if (this.#pending.has(id)) this.#clock.defer(() => this.#pending.get(id)?.());
   }
 }

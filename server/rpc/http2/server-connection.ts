@@ -48,12 +48,12 @@ export interface ConnectionOptions {
 }
 
 const ANY_STREAM = 2 ** 31 - 1;
-/** An HPACK table size update to 0, sent before the first response in case the client lowered the limit. */
+/** Sets the HPACK dynamic table size to 0. It precedes the first response, in case the client lowered its limit. */
 const NO_TABLE = Buffer.of(0x20);
 const NOTHING = Buffer.alloc(0);
 /** Smaller reads are never throttled, so that light clients do not wait behind heavy ones. */
 const THROTTLED_READ_BYTES_MIN = 4_096;
-/** Number of frames processed between checks of whether the time slice is used up. */
+/** The number of frames processed between two checks of whether to yield to the event loop. */
 const FRAMES_AT_ONCE = 32;
 /** The minimum GOAWAY payload: the last stream ID and the error code. */
 const GOAWAY_BYTES_MIN = 8;
@@ -80,7 +80,7 @@ export class Http2Connection implements StreamTransport {
   readonly #streams = new Map<number, Http2Stream>();
   /** Streams with data that could not be sent yet, in round-robin order. */
   readonly #waiting = new Set<Http2Stream>();
-  /** Unanswered streams whose request completed since this client was last throttled. */
+  /** The pending calls that the read throttle counts: streams whose request ended since the last throttling. */
   readonly #unanswered = new Set<Http2Stream>();
   #preface: Buffer | undefined = NOTHING;
   #arriving: ArrivingHeaders | undefined;
@@ -181,7 +181,7 @@ export class Http2Connection implements StreamTransport {
 
   // Incoming frames.
 
-  /** Processes a chunk. With `pace`, it stops after one time slice and keeps the remaining frames for later. */
+  /** Processes received bytes. With `throttle`, it stops when its time is up and keeps the other frames for later. */
   #read(chunk: Buffer, throttle?: ReadThrottle): void {
     if (this.#isClosed) return;
     this.#keepalive.noteActivity();
@@ -194,7 +194,7 @@ export class Http2Connection implements StreamTransport {
     }
   }
 
-  /** Resumes reading, after yielding if the time slice is used up or the cluster lags behind this client's requests. */
+  /** Resumes reading the socket. It waits first if reading took too long or this client has too many pending calls. */
   #resumeReading(throttle: ReadThrottle): void {
     const isBehind = throttle.isBehind(this.#unanswered.size);
     if (!isBehind && !isSliceUsedUp()) {
@@ -204,8 +204,8 @@ export class Http2Connection implements StreamTransport {
     this.#socket.pause();
     const open = (): number => this.#unanswered.size;
     void throttle.caughtUp(open).then(() => {
-      // Requests that are still open, such as lock calls, may stay open for long. They must not throttle the client
-      // twice.
+      // Stop counting the calls that are still pending. Some, such as lock waits, stay open for long and would
+      // otherwise throttle the client again and again.
       if (isBehind) this.#unanswered.clear();
       this.#read(NOTHING, throttle);
       this.#resumeReading(throttle);
@@ -226,7 +226,7 @@ export class Http2Connection implements StreamTransport {
   }
 
   #takeInSlices(): (frame: Frame) => boolean {
-    // The first call starts the time slice.
+    // Called only to start timing how long this event loop iteration spends on reading.
     isSliceUsedUp();
     let count = 0;
     return (frame) => {
@@ -365,7 +365,7 @@ export class Http2Connection implements StreamTransport {
     const stream = this.#streams.get(id);
     const isRequest = typeof fields !== 'number' && hasPseudoHeader(fields);
     if (stream === undefined) {
-      // Trailers may have been in flight when the stream was reset, but a new request needs a new identifier.
+      // Ignore late trailers of a closed stream, but reject a new request that reuses an old stream ID.
       if (isRequest) throw protocolError(`a request on stream ${id} after stream ${this.#lastStream}`);
     } else if (stream.hasReceivedEnd) this.#resetForError(stream, constants.NGHTTP2_STREAM_CLOSED);
     else if (typeof fields === 'number') this.#resetForError(stream, fields);
@@ -378,7 +378,7 @@ export class Http2Connection implements StreamTransport {
     stream?.receiveEnd();
   }
 
-  /** Resets a stream for a client error. This counts toward the reset limit, or it would allow rapid resets. */
+  /** Resets a stream for a client error. It counts as a client reset, or errors could evade the rapid-reset limit. */
   #resetForError(stream: Http2Stream | undefined, code: number): void {
     if (stream === undefined) return;
     this.#resets.chargeReset();
@@ -388,7 +388,7 @@ export class Http2Connection implements StreamTransport {
   #settings(frame: Frame): void {
     const window = readSettings(frame) ?? this.#streamWindow;
     if ((frame.flags & flag.ack) !== 0) return;
-    // Acknowledge first: the client enforces its old window until it receives the ack.
+    // Ack the SETTINGS before using the new window size: the client enforces the old one until it gets the ack.
     this.send({ type: frameType.settings, flags: flag.ack, stream: 0, payload: NOTHING });
     const change = window - this.#streamWindow;
     if (change === 0) return;
@@ -403,7 +403,7 @@ export class Http2Connection implements StreamTransport {
     const stream = this.#streams.get(frame.stream);
     if (frame.payload.length === PRIORITY_BYTES) checkDependency(frame, 0);
     else if (stream !== undefined) this.#resetForError(stream, constants.NGHTTP2_FRAME_SIZE_ERROR);
-    // An idle or closed stream must not be reset.
+    // RST_STREAM is not allowed on an idle or closed stream, so a malformed PRIORITY fails the connection.
     else throw frameSizeError(frame);
   }
 

@@ -58,14 +58,14 @@ export class Http2Stream {
   #isDelivering = false;
   /** Data received while the stream was paused. */
   readonly #held: Buffer[] = [];
-  /** END_STREAM has been processed; below, whether the reader has been notified of it. */
+  /** True once END_STREAM has been processed. `#hasReportedEnd` is set when the reader has been notified of it. */
   #hasReceivedEnd = false;
   #hasReportedEnd = false;
   #isClosed = false;
   #isAnswered = false;
-  /** Bytes that the request's content-length still announces. Undefined without that header. */
+  /** The body bytes still expected according to content-length. Undefined if the request has no such header. */
   #bodyBytesLeft: number | undefined;
-  /** END_STREAM has arrived. Unlike `#hasReceivedEnd`, this is set before the reader sees the frame with the flag. */
+  /** True as soon as a frame with END_STREAM arrives, even before its data is delivered to the reader. */
   #isRemoteClosed = false;
   #wasLastDataEmpty = false;
 
@@ -108,8 +108,7 @@ export class Http2Stream {
     // Do not call `drained` from here: the handler's next write would overtake the rest of the message that it is
     // writing.
     if (this.#sendData() && this.#isFull) this.#transport.wait(this);
-    // Stay full until `drained` is called, even if a later write finds room, because the handler is waiting for that
-    // call.
+    // Only `drained` clears this flag, not a later write that finds room, because the handler waits for `drained`.
     if (this.#bytesToSend >= FULL_BYTES) this.#isFull = true;
     return !this.#isFull;
   }

@@ -9,7 +9,7 @@ const PIECE_BYTES = 16 * 1024;
 const COPIED_BYTES_MAX = 4 * 1024;
 /** No DATA frames are added above this backlog, so that urgent frames such as PING acks are not delayed. */
 const DATA_BYTES_MAX = 256 * 1024;
-/** Limits the backlog of a client that reads nothing but provokes frames that flow control does not cover. */
+/** A client that leaves more bytes unread is disconnected. Flow control does not limit frames such as PING acks. */
 export const UNREAD_BYTES_MAX = 16 * 1024 * 1024;
 
 const NOTHING = Buffer.alloc(0);
@@ -20,7 +20,7 @@ export class WriteBuffer {
   readonly #beforeFlush: () => void;
   readonly #defer: (flush: () => void) => unknown;
   #piece: Buffer = NOTHING;
-  /** The range of the current buffer that is filled but not yet in `#pieces`. */
+  /** `#begin` to `#end` is the part of the current buffer that is filled but not yet queued in `#pieces`. */
   #begin = 0;
   #end = 0;
   #pieces: Buffer[] = [];

@@ -103,7 +103,8 @@ export function compactFrom(request: CompactionRequest): CompactCommand {
 }
 
 /**
- * Converts a transaction. `opsMax` limits each list; a nested transaction gets what its parent's longest list leaves.
+ * Converts a transaction. `opsMax` limits the length of its compare, success and failure lists. As in etcd, the limit
+ * for a nested transaction is reduced by the length of its parent's longest list.
  */
 export function txnFrom(request: TxnRequest, opsMax: number): TxnCommand {
   const command = txnAt(request, opsMax, 1);

@@ -67,7 +67,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
     const result = await member.txn(command, context.options);
     const bytes = bytesOfOps(result.results);
     if (!(isRead ? needsSlices(bytes) : needsSlicesOfWrite(bytes))) return txnToWire(result);
-    // Reserve only for reads. A write has already been applied, so it must not fail with TOO_MANY_REQUESTS now.
+    // Reserve response memory only for reads. A write is already applied and must not fail with TOO_MANY_REQUESTS.
     if (isRead) context.reserve(bytes);
     return encodeLargeTxn(result, context);
   };

@@ -12,9 +12,9 @@ import { answerBytesMax } from '../call/request-limiter.js';
 import { nextSlice } from '../call/time-slices.js';
 import { deleteRangeToWire, headerToWire, keyValueToWire, opHeader, opToWire, rangeToWire } from './kv-response.js';
 
-/** The bytes encoded in one slice, which takes about half a millisecond. */
+/** The bytes encoded between two yields to the event loop. This takes about half a millisecond. */
 const sliceBytes = 256 * 1024;
-/** The bytes copied into a new buffer in one slice, which also takes about half a millisecond. */
+/** The bytes copied between two yields to the event loop. This takes about half a millisecond. */
 const copiedBytes = 1024 * 1024;
 /** An upper bound for the tags, lengths and integers of one encoded KeyValue. */
 const keyValueOverheadBytes = 72;
@@ -34,7 +34,7 @@ export interface Reader {
   readonly isGone: boolean;
 }
 
-/** Encodes a range response in slices. Like the other encoders here, it rejects with CANCELED if the client leaves. */
+/** Encodes a large range response, yielding to the event loop. Rejects with CANCELED if the client disconnects. */
 export async function encodeLargeRange(result: RangeReply, reader: Reader): Promise<Buffer> {
   const pieces = new Pieces(reader);
   pieces.add(encodeMessage(RangeResponse, rangeToWire({ ...result, kvs: [] })));
@@ -116,15 +116,15 @@ export function bytesOfOps(results: readonly TxnOpReply[]): number {
   return bytes;
 }
 
-/** Returns whether a response of this size must be encoded in slices. Throws RESPONSE_TOO_LARGE over the limit. */
+/** Returns whether a response is too large to encode without yielding. Throws RESPONSE_TOO_LARGE over the limit. */
 export function needsSlices(bytes: number): boolean {
   if (bytes > answerBytesMax) throw new QuorateError('RESPONSE_TOO_LARGE', tooLarge(bytes));
   return bytes > sliceBytes;
 }
 
 /**
- * Like `needsSlices`, for the response to a write. It throws OUTCOME_UNKNOWN over the limit, because the write has been
- * applied and etcd clients would take any definite error to mean that it was not.
+ * Returns whether a write's response is too large to encode without yielding. Over the size limit it throws
+ * OUTCOME_UNKNOWN: the write was applied, and etcd clients take any definite error to mean that it was not.
  */
 export function needsSlicesOfWrite(bytes: number): boolean {
   if (bytes > answerBytesMax)

@@ -11,7 +11,10 @@ export interface OwnLeases {
   revoke(id: bigint, options?: RequestOptions): Promise<unknown>;
 }
 
-/** The TTL of such a lease, as in etcd. The server does not renew it; the client can read its ID from the key. */
+/**
+ * TTL of the lease granted for a lock request that has none, as in etcd. Only the client can renew it, after reading
+ * its ID from the lock's key.
+ */
 const ownLeaseSeconds = 60n;
 
 /** Runs `work` with `lease`. If `lease` is 0n, grants a new lease first, and revokes it if `work` fails. */

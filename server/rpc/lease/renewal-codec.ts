@@ -52,7 +52,7 @@ export class RenewalEncoder {
   #fieldOf(header: Header): Buffer {
     const known = this.#header;
     if (known?.revision !== header.revision || known.raftTerm !== header.raftTerm) {
-      // The cluster ID and member ID never change, so they need no comparison.
+      // Only the revision and term of a header can change: the cluster ID and member ID are constant.
       this.#header = header;
       this.#headerField = encodeMessage(LeaseKeepAliveResponse, { header: headerToWire(header), ID: 0n, TTL: 0n });
     }

@@ -7,7 +7,7 @@ import { status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.js';
 import { hasGrpcContentType } from '../framing/headers.js';
 
-/** A rejected connection is closed after this long. The client must send a request by then to receive the reason. */
+/** A rejected connection stays open this long, so that the client can send a request and receive the reason. */
 const CLOSE_AFTER_MS = 2_000;
 const PREFACE = 'PRI * HTTP/2';
 

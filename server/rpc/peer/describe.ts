@@ -1,4 +1,4 @@
-/** The peer RPCs Describe and Admit, which a starting process calls before it has a member ID. */
+/** The peer RPCs that a process calls before it has a member ID: Describe to inspect a cluster, Admit to join it. */
 import { status } from '@grpc/grpc-js';
 import { AdmitReply, AdmitRequest, type Hello, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import type { EndpointUrl } from '../../lib/endpoint-url.js';
@@ -15,7 +15,7 @@ import { decodeFrame } from './peer-frames.js';
 
 const ADMIT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.admit);
 const TIMEOUT_MS = 2_000;
-/** Longer than TIMEOUT_MS because a membership change has to be committed to the log. */
+/** The timeout of a request to join the cluster. It is long because the membership change must be committed. */
 const ADMIT_TIMEOUT_MS = 10_000;
 const EMPTY = Buffer.alloc(0);
 

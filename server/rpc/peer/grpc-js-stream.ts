@@ -11,7 +11,7 @@ export interface GrpcJsPeerStreamOptions {
   readonly url: string;
   readonly certificates: Certificates | undefined;
   readonly clock: Clock;
-  /** The interval between probes, and the time that the peer has to respond to each. */
+  /** The interval between liveness checks (Describe calls), and the time that the peer has to respond to each. */
   readonly keepaliveMs: number;
 }
 
@@ -37,8 +37,8 @@ export class GrpcJsPeerStream {
       const reason = this.#tlsProblem ?? (code === status.OK ? 'closed by the peer' : details);
       this.#end(reason, this.#tlsProblem !== undefined || code === status.UNAUTHENTICATED);
     });
-    // Only the control channel is probed. A probe on the bulk channel would wait behind log entries, so that channel
-    // relies on the longer keepalive timeout of grpc-js.
+    // Check liveness only on the control channel (heartbeats, votes). On the bulk channel a check would wait behind log
+    // entries, so that channel relies on the longer keepalive timeout of grpc-js.
     if (handler.roundTrip === undefined) return;
     const actions = { ping: () => this.#probe(clock), expire: () => this.#end('keepalive timed out', false) };
     this.#keepalive = new Keepalive(clock, { interval: keepaliveMs, timeout: keepaliveMs }, actions);

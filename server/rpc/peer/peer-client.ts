@@ -17,7 +17,7 @@ import { abortableTarget } from '../grpc-js/abortable-target.js';
 export const EXCHANGE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.exchange);
 export const DESCRIBE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.describe);
 
-/** Largest message a peer may send: a full frame plus one oversized entry. */
+/** The largest gRPC message a peer may send: a maximum-size batch of Raft messages plus one oversized log entry. */
 export const PEER_MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
 const PEER_CHANNEL_OPTIONS = {
@@ -47,7 +47,7 @@ class PeerClient extends Client {
   constructor(address: string, channelCredentials: ChannelCredentials, sockets = new AbortController()) {
     const { target, options } = abortableTarget(address, sockets.signal);
     let isLate = false;
-    // Without this, grpc-js reports only that the channel was closed.
+    // Report a connect timeout as such. grpc-js would report only that the channel was closed.
     const explainTimeout: Interceptor = (call, nextCall) =>
       new InterceptingCall(nextCall(call), {
         start: (metadata, _, start) =>

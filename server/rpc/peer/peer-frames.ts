@@ -1,6 +1,4 @@
-/**
- * Encodes and decodes the frames between peers: the hello that opens a stream, and every message that the node sends.
- */
+/** Encodes and decodes the gRPC messages (frames) between peers: the hello handshake and all later traffic. */
 import * as wire from '@quorate/proto/quorate/internal/peer.js';
 import { assertNever } from '../../lib/assert.js';
 import { FEATURE_LEVEL } from '../../lib/feature-level.js';
@@ -50,7 +48,7 @@ export function hello(identity: PeerIdentity, to: bigint, lane: string): wire.He
   return { ...version, clusterId, from, to, lane, peerUrls: [...peerUrls] };
 }
 
-/** Returns the reason for rejecting the sender of `hello`, or undefined if the sender is accepted. */
+/** Checks a peer's handshake. Returns the reason for rejecting the peer, or undefined if it is accepted. */
 export function helloRefusal(
   hello: wire.Hello | undefined,
   identity: PeerIdentity,
@@ -75,16 +73,14 @@ export function decodeFrame(bytes: Buffer): wire.PeerFrame {
   return decodeMessage(wire.PeerFrame, bytes);
 }
 
-/**
- * Returns the channel for a message. Entries and proposals use `bulk`, so heartbeats and votes never wait behind them.
- */
+/** Picks a message's connection. Entries and proposals use `bulk`, so heartbeats and votes never wait for them. */
 export function channelOf(message: PeerMessage): PeerChannel {
   if (message.kind === 'forward') return 'bulk';
   return message.kind === 'raft' && message.message.type === 'appendRequest' ? 'bulk' : 'control';
 }
 
 const MESSAGE_OVERHEAD_BYTES = 64;
-/** The estimated size of one lease query or lease result. */
+/** The estimated encoded size of one lease renewal or TTL query forwarded to the leader, or of its result. */
 const LEASE_BYTES = 24;
 
 /** Estimates the encoded size of a message, for queue limits only. */
@@ -100,7 +96,7 @@ export function sizeOf(message: PeerMessage): number {
   return bytes;
 }
 
-/** Encodes messages as frames, each a list of pieces. Consecutive Raft messages share a frame, except for appends. */
+/** Encodes messages as gRPC payloads, each a list of buffers. Consecutive Raft messages, except appends, share one. */
 export function encodeFrames(messages: readonly PeerMessage[]): readonly (readonly Buffer[])[] {
   const frames: (readonly Buffer[])[] = [];
   let batch: wire.RaftMessages['messages'] = [];
@@ -218,9 +214,7 @@ function refusedFromWire({ attempt: number, reason, code, detail }: wire.Forward
   }
 }
 
-/**
- * Decodes the messages of a frame, in order. Returns none for a hello or for a frame that this release does not know.
- */
+/** Decodes the messages in a peer's gRPC payload. Returns none for a handshake or an unknown kind of payload. */
 export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
   const append = readAppendFrame(bytes);
   return append === undefined ? messagesOf(decodeFrame(bytes)) : [{ kind: 'raft', message: append }];

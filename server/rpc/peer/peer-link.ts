@@ -55,7 +55,7 @@ interface QueuedMessage {
 export class PeerLink {
   readonly #parts: PeerLinkParts;
   #stream: LinkStream | undefined;
-  /** True once the peer's hello has confirmed the expected cluster ID and member ID. */
+  /** True once the peer's handshake has confirmed the expected cluster ID and member ID. */
   #isOpen = false;
   #problem: string | undefined;
   #level = 0;
@@ -80,7 +80,7 @@ export class PeerLink {
     return this.#url;
   }
 
-  /** The highest feature level that the peer supports, or undefined while it is disconnected. */
+  /** The highest feature level (feature set version) that the peer supports, or undefined while disconnected. */
   get level(): number | undefined {
     return this.#isOpen ? this.#level : undefined;
   }
@@ -155,7 +155,7 @@ export class PeerLink {
     const { identity, peer, lane, clock, peerStats } = this.#parts;
     const urls = this.#parts.urls();
     const url = urls[this.#attempt % urls.length];
-    // The peer was known only from its hello, and its latest hello lists no URL.
+    // No URL to dial: the peer is not in our membership, and its latest handshake advertised none.
     if (url === undefined) return this.#reconnect();
     this.#url = url;
     const stream: LinkStream = this.#dial(url, {
@@ -164,7 +164,7 @@ export class PeerLink {
         this.#isBlocked = false;
         this.#flush();
       },
-      // Measure round trips only on the control channel. On the bulk channel, pings wait behind entries.
+      // Measure round trips only on the heartbeat connection. On the bulk one, pings wait behind log entries.
       ...(lane === 'control' && { roundTrip: (ms: number) => peerStats.roundTrips.add(ms) }),
       ended: (reason, isRefusal) => this.#onBroken(stream, reason, isRefusal),
     });
@@ -184,7 +184,7 @@ export class PeerLink {
     );
   }
 
-  /** Handles the peer's hello, which is the only frame that the peer sends on this stream. */
+  /** Handles the peer's handshake reply, which is the only message that the peer sends on this stream. */
   #receiveHello(frame: PeerFrame): void {
     const { identity, peer, logger, lane } = this.#parts;
     this.#handshake?.cancel();

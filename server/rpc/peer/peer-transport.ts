@@ -59,7 +59,7 @@ export interface PeerTransportParts {
   readonly describe?: () => Buffer;
   /** Adds the requesting process to the cluster. */
   readonly admit?: (applicant: { readonly name: string; readonly peerUrls: readonly string[] }) => Promise<void>;
-  /** Opens a snapshot of this member's state for a diverged member. Rejects unless this member is the leader. */
+  /** Opens a snapshot to repair a member whose state hash has diverged. Rejects unless this member is the leader. */
   readonly openState?: () => Promise<StateSource>;
   /** Called when a peer reports that this member was removed from the cluster. */
   readonly onRemoved?: () => void;
@@ -75,9 +75,9 @@ export class GrpcPeerTransport implements PeerTransport {
   readonly #parts: PeerTransportParts;
   readonly #server: GrpcServer;
   readonly #links = new Map<bigint, Readonly<Record<PeerChannel, PeerLink>>>();
-  /** The URLs that each peer advertised in its hello. */
+  /** The URLs that each peer advertised in its handshake, by member ID. */
   readonly #advertisedUrls = new Map<bigint, readonly string[]>();
-  /** The sender's member ID for each incoming stream that has passed the hello. */
+  /** The sender's member ID for each incoming stream whose handshake was accepted. */
   readonly #senders = new Map<MessageStream, bigint>();
   readonly #stats: PeerStatsTable;
   #peers: PeerUrls;
@@ -228,7 +228,7 @@ export class GrpcPeerTransport implements PeerTransport {
       const data = await snapshot.nextChunk();
       if (data === undefined) return;
       const hasRoom = call.write(encodeMessage(SnapshotChunk, { chunk: { $case: 'data', value: data } }));
-      // The call's callback reports a failure. Here it only ends the wait.
+      // A failure only ends this wait for 'drain'. The snapshot call's own callback reports the error.
       if (!hasRoom) await once(call, 'drain', { signal: over.signal }).catch(() => undefined);
       progress();
     }
@@ -250,13 +250,13 @@ export class GrpcPeerTransport implements PeerTransport {
         }
       },
       halfClosed: () => stream.end(),
-      // The hello is the only message that this side writes, so there is no backpressure to handle.
+      // This side writes only its handshake reply, so there is no backpressure to handle.
       drained: () => undefined,
       closed: () => this.#onStreamClosed(stream),
     };
   }
 
-  /** Forgets a sender that is not in the membership when its last stream closes. Any client can claim any member ID. */
+  /** Drops the links to a non-member when its last stream closes, so that made-up member IDs cannot pile up. */
   #onStreamClosed(stream: MessageStream): void {
     const from = this.#senders.get(stream);
     this.#senders.delete(stream);
@@ -264,7 +264,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#unlink(from);
   }
 
-  /** Validates the hello and replies to it. Returns the sender's member ID, or undefined if the sender is rejected. */
+  /** Validates and answers a peer's handshake. Returns the peer's member ID, or undefined if it is rejected. */
   #acceptHello(stream: MessageStream, frame: ReturnType<typeof decodeFrame>['frame']): bigint | undefined {
     const { identity } = this.#parts;
     const greeting = frame?.$case === 'hello' ? frame.value : undefined;
@@ -292,7 +292,7 @@ export class GrpcPeerTransport implements PeerTransport {
 
   #deliver(from: bigint, messages: readonly PeerMessage[]): void {
     for (const message of messages) {
-      // Drop a Raft message that claims a different sender than the stream's hello.
+      // Drop a Raft message whose sender differs from the member ID in the stream's handshake.
       if (message.kind === 'raft' && message.message.from !== from) continue;
       this.#receiver?.receive(from, message);
     }

@@ -1,4 +1,4 @@
-/** The FetchState RPC: a diverged member downloads the leader's state at startup, before it listens or rejoins Raft. */
+/** The FetchState RPC: a member whose state hash diverged downloads the leader's state before it rejoins Raft. */
 import { status } from '@grpc/grpc-js';
 import { FetchStateRequest, type Hello, PeerDefinition, SnapshotChunk } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock } from '../../lib/clock.js';

@@ -1,13 +1,13 @@
 /**
- * A hand-written fast decoder for the most frequent session frame: one that holds only puts without a lease. The
- * generated decoder allocates an ArrayBuffer for every key and value. This decoder must agree with it and leaves all
- * other frames to it.
+ * A hand-written fast decoder for the most frequent client message of session.proto: a batch of only puts without a
+ * lease. The generated decoder, which allocates an ArrayBuffer for every key and value, handles all other messages.
+ * Both decoders must produce the same result.
  */
 import { WireReader } from '../../lib/wire-reader.js';
 import type { PutCommand } from '../../state/model/command.js';
 import { putTag } from '../kv/put-reader.js';
 
-/** Like a Request of session.proto, except that the put is already a command. The command is not validated yet. */
+/** A put Request of session.proto, decoded directly to the state machine's PutCommand. It is not validated yet. */
 export interface PlainPut {
   readonly number: bigint;
   readonly sequence: bigint;
@@ -30,7 +30,7 @@ const traceparentTag = [0xa2, 0x01] as const;
 const TRACEPARENT = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}$/;
 const TIMEOUT_MS_MAX = 2 ** 32 - 1;
 
-/** Decodes a frame of plain puts. Returns undefined for any other frame, or if the fields are in an unusual order. */
+/** Decodes a batch of only lease-free puts. Returns undefined for any other batch, or an unusual field order. */
 export function readPlainPuts(frame: Buffer): PlainPuts | undefined {
   const reader = new WireReader(frame);
   reader.expect(frameTag.requests);

@@ -42,9 +42,7 @@ export class SessionRequestStats {
     return (name === undefined ? undefined : this.#byCase[name]) ?? this.#unknown;
   }
 
-  /**
-   * Returns true for `grant_await`, which waits for another client by design and is left out of the latency metrics.
-   */
+  /** Returns true for `grant_await`, which blocks until a lock is acquired and is left out of the latency metrics. */
   waitsByDesign(methodStats: MethodStats): boolean {
     return methodStats === this.#waits;
   }

@@ -1,6 +1,7 @@
 /**
- * The server side of an exchange: one client's stream of session frames, on any transport. It registers a new session
- * or resumes an existing one, executes the requests and sends their replies. It goes through these stages:
+ * The server side of one Session.Exchange stream, on any transport. The stream carries a client's requests in batches
+ * (frames), within a session that deduplicates retried writes. This class registers or resumes the session, executes
+ * the requests and sends their replies. It goes through these stages:
  *
  *     first      no frame has arrived yet
  *     opening    the session is being registered or looked up; requests wait
@@ -35,7 +36,7 @@ import { failureContent, SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
 
 export const protocolVersion = 1;
-/** Maximum requests in flight on one exchange. At this limit, the member stops reading from the stream. */
+/** Maximum requests in flight on one client stream. At this limit, the member stops reading from the stream. */
 export const requestsInFlightMax = 1_024;
 
 export interface ExchangeParts {
@@ -49,16 +50,16 @@ export interface ExchangeParts {
   readonly stats: SessionRequestStats;
 }
 
-/** The requests that arrived in one frame. */
+/** A batch of requests that arrived in one message from the client. */
 interface Frame {
   /** Requests not started yet, in reverse order. A started request is dropped from here because it may be large. */
   readonly unstarted: SizedRequest[];
   readonly settled: number;
   /** Set if the request limiter rejected the frame. All its requests then fail with this error. */
   readonly refusal: QuorateError | undefined;
-  /** The bytes that the request limiter counts until the last reply is written, or 0 if it rejected the frame. */
+  /** The batch's size, counted against the memory limit until its last reply is written. 0 if it was rejected. */
   readonly bytes: number;
-  /** The number of requests without a written reply, plus one until all of the frame's requests have started. */
+  /** A reference count: one per request without a written reply, plus one until all requests have started. */
   unanswered: number;
 }
 
@@ -87,7 +88,7 @@ export class Exchange implements SessionExchange {
   readonly #origin: Origin;
   readonly #replies: SessionReplies;
   readonly #inFlight = new Map<number, InFlight>();
-  /** Frames that still have requests to start. */
+  /** The received batches that still have requests to start. */
   readonly #unread: Frame[] = [];
   #stage: 'first' | 'opening' | 'open' | 'leaving' | 'over' = 'first';
   #session = 0;
@@ -353,7 +354,8 @@ export class Exchange implements SessionExchange {
   #fail(entry: InFlight, error: unknown): void {
     if (error instanceof InvariantError) throw error;
     const known = error instanceof QuorateError ? error : this.#unexpected(error, entry.traceparent);
-    // End the exchange, so that the client logs in again and resends. Failing one write would leave a sequence gap.
+    // On an auth error, end the stream so that the client logs in again and resends. Failing only this write would
+    // leave a gap in the session's write sequence numbers.
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
     this.#parts.stats.refused(known.code);
     const failure = failureOf(known, entry.isWrite, this.#parts.sessions.revision);
@@ -367,7 +369,7 @@ export class Exchange implements SessionExchange {
   }
 
   #written({ number, frame }: InFlight): void {
-    // An earlier reply in this batch may have started a request that closed the exchange, which released all frames.
+    // The request is gone if the stream was closed while the replies before this one were being handled.
     if (!this.#inFlight.delete(number)) return;
     this.#answered(frame);
     this.#proceed();
@@ -434,7 +436,7 @@ export class Exchange implements SessionExchange {
     if (this.#stage !== 'over') this.#endFor(error);
   }
 
-  /** Ends the exchange at once. Requests in flight get no reply. */
+  /** Ends the stream at once, sending the error `goodbye` first if given. Requests in flight get no reply. */
   #end(goodbye: QuorateError | undefined): void {
     if (this.#stage === 'over') return;
     if (goodbye !== undefined) this.#sink.write(goodbyeFrame({ failure: failureOf(goodbye, false) }));

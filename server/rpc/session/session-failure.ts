@@ -1,6 +1,6 @@
 /**
- * Classifies each error code for session requests: whether the write was applied, and whether a retry can succeed. The
- * result describes one attempt. The client combines it with earlier attempts under the same sequence number.
+ * Classifies each error code for session requests: whether the write was applied, and whether a retry can succeed. This
+ * describes one transmission only. The client also accounts for earlier tries of the same write.
  */
 import { type Failure, Outcome } from '@quorate/proto/quorate/v1/session.js';
 import type { ErrorCode, QuorateError } from '../../lib/quorate-error.js';
@@ -40,7 +40,7 @@ export const failures: Readonly<Record<ErrorCode, Classification>> = {
   INVALID_GRANT: permanent,
   GRANT_OWNED: permanent,
   GRANT_NOT_FOUND: permanent,
-  // Not retryable, because the session stores this result for the sequence number. A new request may succeed.
+  // Not retryable: a resent write is deduplicated and gets the same stored error. A new request may succeed.
   TOO_MANY_GRANTS: permanent,
   TOO_MANY_LEASES: permanent,
   FENCED: permanent,

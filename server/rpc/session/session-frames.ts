@@ -1,6 +1,6 @@
 /**
- * Decodes and encodes the frames of session.proto. Decoding also returns the size of each request, because the request
- * size limit applies to each one and not to the frame.
+ * Decodes and encodes the stream messages (frames) of session.proto. A frame holds a batch of requests. Decoding also
+ * returns the size of each request, because the request size limit applies to each one.
  */
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 import {
@@ -95,7 +95,7 @@ export type FramedReply = Reply | { readonly number: number; readonly plain: Pla
 
 /** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */
 export function repliesFrame(replies: readonly FramedReply[], wallTime: number): Buffer {
-  // Replies for the generated encoder are encoded first, because that is how their size is determined.
+  // Encode the replies without a fast path first, because their sizes are needed to allocate the frame.
   const encoded = replies.map((reply) => ('plain' in reply ? undefined : encodeMessage(Reply, reply)));
   const sizes = replies.map((reply, place) =>
     'plain' in reply ? plainReplySize(reply.number, reply.plain) : (encoded[place]?.length ?? 0),
@@ -114,7 +114,7 @@ export function repliesFrame(replies: readonly FramedReply[], wallTime: number):
   return writer.take();
 }
 
-/** The field numbers in Reply of the responses that can be large enough to be encoded in slices. */
+/** The field numbers in Reply of the responses that can be too large to encode without yielding. */
 export const responseField = { range: 3, deleteRange: 5, txn: 6 } as const;
 const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3 } as const;
 const LENGTH_DELIMITED = 2;

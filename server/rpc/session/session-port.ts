@@ -6,7 +6,7 @@
 import type { Origin } from '../../stats/call-stats.js';
 import type { Caller } from '../../state/model/caller.js';
 
-/** The transport's side of an exchange. The member calls it to send frames to the client. */
+/** The transport's side of one client's session stream. The member calls it to send messages to the client. */
 export interface SessionSink {
   /** Sends a frame, and always accepts it. Returns false if the member should wait for `SessionExchange.drained`. */
   write(frame: Buffer): boolean;
@@ -19,20 +19,17 @@ export interface SessionSink {
 
 /** The member's side of an exchange, which is one client's stream of session frames. The transport calls it. */
 export interface SessionExchange {
-  /** Delivers a client frame. The exchange keeps the buffer, so the transport must not reuse it. */
+  /** Delivers one message from the client. The member keeps the buffer, so the transport must not reuse it. */
   receive(frame: Buffer): void;
   /** Reports that the client has sent its last frame and is waiting for its remaining replies. */
   halfClosed(): void;
-  /** Reports that the sink accepts frames again after `write` returned false. */
+  /** Reports that the transport accepts messages again after `SessionSink.write` returned false. */
   drained(): void;
   /** Reports that the client has canceled or disconnected. Idempotent, and unnecessary after `SessionSink.end`. */
   close(): void;
 }
 
 export interface SessionSource {
-  /**
-   * Opens an exchange. `caller` is the authenticated user (default: none); `origin` its address (default: this
-   * process).
-   */
+  /** Opens a session stream for the user `caller` (default: none) at the address `origin` (default: this process). */
   open(sink: SessionSink, caller?: Caller, origin?: Origin): SessionExchange;
 }

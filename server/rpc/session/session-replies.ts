@@ -1,6 +1,7 @@
 /**
- * The queue of replies of one exchange. Small replies that are ready together share a frame. Large replies are encoded
- * in slices, one at a time, and small replies may overtake them. Nothing is encoded while the client is not reading.
+ * The reply queue of one session stream. Small replies that are ready together share a message. Large replies are
+ * encoded incrementally, one at a time, and small ones may overtake them. Encoding waits while the client does not
+ * read.
  */
 import type { Failure } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../../lib/clock.js';
@@ -11,7 +12,7 @@ import { type Content, small } from './reply-content.js';
 import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.js';
 import type { SessionSink } from './session-port.js';
 
-/** A frame is closed once its replies reach this size. The last reply may exceed it. */
+/** A batch of replies is sent once it reaches this many bytes. Its last reply may take it over the limit. */
 const frameBytesTarget = 64 * 1024;
 /** After encoding this many bytes of small replies, the queue yields to the event loop. */
 const turnBytesTarget = 512 * 1024;
@@ -19,7 +20,7 @@ const turnBytesTarget = 512 * 1024;
 export interface PendingReply {
   readonly number: number;
   readonly content: Content;
-  /** Called when the reply has been written to the sink. */
+  /** Called when the reply has been handed to the transport. */
   readonly written: () => void;
 }
 
@@ -29,7 +30,7 @@ export interface SessionRepliesParts {
   readonly clock: Pick<Clock, 'defer' | 'wallTime'>;
   /** Called when no reply is queued or being encoded. */
   readonly idle: () => void;
-  /** Called with an unexpected error, after which the exchange cannot continue. */
+  /** Called with an unexpected error, after which the client's stream must end. */
   readonly failed: (error: unknown) => void;
 }
 
@@ -43,14 +44,15 @@ export class SessionReplies {
   readonly #large: PendingReply[] = [];
   /** A large reply that is encoded but not written yet. */
   #encoded: { readonly reply: PendingReply; readonly field: number; readonly response: Buffer } | undefined;
-  /** The latest unsent leadership notification. */
+  /** The latest message about a leader change that has not been sent to the client yet. */
   #notification: Buffer | undefined;
   #encoding: PendingReply | undefined;
   #isBlocked = false;
   #isScheduled = false;
   #isOver = false;
   /**
-   * `#held` is the reply bytes counted against the memory limit. `#unsent` is the part already written to a full sink.
+   * `#held` is the reply bytes counted against the memory limit. `#unsent` is the part of them that was written under
+   * backpressure, and is released when the transport drains.
    */
   #held = 0;
   #unsent = 0;
@@ -75,19 +77,19 @@ export class SessionReplies {
     this.#schedule();
   }
 
-  /** Writes the welcome frame, which precedes all replies. */
+  /** Writes the handshake response (Welcome), which precedes all replies. */
   begin(frame: Buffer): void {
     this.#write(frame, []);
   }
 
-  /** Queues a notification frame. It replaces an earlier notification that has not been sent. */
+  /** Queues a message about a leader change. It replaces an earlier one that has not been sent. */
   notify(frame: Buffer): void {
     this.#notification = frame;
     this.#schedule();
   }
 
   drained(): void {
-    // The sink may report a drain after the exchange has closed.
+    // The transport may report a drain after this queue has been closed.
     if (this.#isOver) return;
     this.#isBlocked = false;
     this.#release(this.#unsent);

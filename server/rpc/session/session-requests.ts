@@ -34,9 +34,7 @@ export interface SessionRequestsParts {
   readonly limits: KvLimits;
 }
 
-/**
- * The session that a write belongs to, and the sequence number up to which its client no longer needs stored replies.
- */
+/** For deduplicating a write: its session ID, and the sequence number up to which stored replies may be dropped. */
 export type Writer = Pick<Stamp, 'session' | 'settled'>;
 
 type WriteRequest =
@@ -45,8 +43,8 @@ type WriteRequest =
 
 const VOID = { kind: 'void' } as const;
 /**
- * The errors that can reject a write before it is proposed, so that its sequence number may still be unused: a member
- * is too old for the command, permission is denied, or an alarm is raised.
+ * The errors that can reject a write before it reaches the Raft log, leaving its session sequence number unused: a
+ * member's release does not support the command, permission is denied, or an alarm is raised.
  */
 const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set(['UNIMPLEMENTED', 'PERMISSION_DENIED', 'NO_SPACE', 'CORRUPT']);
 const noop = (): void => undefined;
@@ -148,7 +146,7 @@ export class SessionRequests {
     const writing = { command: converted.command, stamp, physical: converted.physical ?? false };
     const { answer, abandon } = this.#parts.sessions.write(writing, options);
     const failed = (error: unknown): Content | Promise<Content> => {
-      // The write that closes a session also settles its own sequence number, so SEQUENCE_SETTLED means success.
+      // A session close discards all stored replies, even its own, so SEQUENCE_SETTLED ("discarded") is success.
       const isClose = stamp.settled === SETTLED_WHEN_CLOSED && writing.command.kind === 'void';
       if (isClose && error instanceof QuorateError && error.code === 'SEQUENCE_SETTLED') return writeContent(VOID);
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;
@@ -164,7 +162,7 @@ export class SessionRequests {
     return { answer: answer.then(toContent, failed), abandon };
   }
 
-  /** Adds the current holder to the result of an acquire request that was not granted. */
+  /** If a lock request did not get the lock, adds the holder that blocks it to the result. */
   #withHolder(written: WriteReply, command: SessionWrite, options: RequestOptions): WriteReply {
     if (written.kind !== 'grantAcquire' || command.kind !== 'grantAcquire' || written.answer.token > 0) return written;
     const holder = this.#parts.grants.blockingHolder(command.attempt, options);
@@ -172,9 +170,9 @@ export class SessionRequests {
   }
 
   /**
-   * Proposes a no-op to consume the sequence number of a rejected write. Otherwise all later writes would hit a
-   * sequence gap and have to be resent. If the number was already used, the client gets the stored result instead of
-   * `refusal`.
+   * Proposes a no-op in place of a rejected write. A session's writes must have consecutive sequence numbers, so all
+   * later writes would otherwise fail and be resent. If a write with this number was already applied, the client gets
+   * its stored result instead of `refusal`.
    */
   #consumeSequence(refusal: QuorateError, stamp: Stamp, options: RequestOptions): PendingWrite<Content> {
     const { answer, abandon } = this.#parts.sessions.write({ command: VOID, stamp }, options);

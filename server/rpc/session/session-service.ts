@@ -1,4 +1,4 @@
-/** The gRPC service quorate.v1.Session. It passes frames between a stream and a session exchange without decoding them. */
+/** The gRPC service quorate.v1.Session. It passes each stream's messages undecoded to and from a SessionExchange. */
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';

@@ -1,4 +1,4 @@
-/** Creates one Exchange for each client stream of a member. All exchanges share the request limits and metrics. */
+/** Creates the handler (Exchange) of each client's session stream. All share the request limits and metrics. */
 import type { CallStats, Origin } from '../../stats/call-stats.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';

@@ -1,6 +1,6 @@
 /**
- * Serves one Watch stream with bounded memory. While the client does not read, no output is taken from the watch
- * buffer, and once that buffer holds too many outputs, no further requests are read.
+ * Serves one Watch stream with bounded memory. While the client does not read, events and responses stay queued in the
+ * member, and once too many are queued, no further requests are read.
  */
 import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -96,14 +96,14 @@ export class WatchCall implements StreamReader {
     this.#parts.clock.defer(() => this.#isPaused || this.#call.resume());
   }
 
-  /** Writes one bundle of queued outputs. Returns false if nothing was queued. */
+  /** Writes one batch of queued events and responses. Returns false if nothing was queued. */
   #writeSome(): boolean {
     const { encoder, stats } = this.#parts;
     const bundle = new MessageBundle();
     while (!bundle.isFull) {
       const output = this.#stream.take();
       if (output === undefined) break;
-      // A rejected watcher does not end the stream, so the stream's status would not count this error.
+      // Count a rejected watcher in the metrics here, because its error never becomes the stream's status.
       if ('reason' in output) stats.refused(output.reason === 'tooManyWatchers' ? 'TOO_MANY_REQUESTS' : output.reason);
       if (output.kind === 'events' && output.events.length > sliceEvents && !encoder.knows(output)) {
         this.#write(bundle);
@@ -116,7 +116,7 @@ export class WatchCall implements StreamReader {
     return !bundle.isEmpty;
   }
 
-  /** Encodes a large batch in slices, and yields to the event loop between them. */
+  /** Encodes a large batch of events in steps, starting at index `from`, and yields to the event loop between them. */
   #encodeSliced(output: Extract<WatchOutput, { kind: 'events' }>, from: number): void {
     if (this.#isOver) return;
     const { events, spec } = output;

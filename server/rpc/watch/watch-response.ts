@@ -1,7 +1,7 @@
 /**
- * Encodes watch outputs as WatchResponse messages. Each event is encoded once, however many watchers receive it: the
- * bytes are cached per event object, and per event list for a batch. A watcher's message then only references three
- * buffers: the header, the watch ID and the events.
+ * Encodes WatchResponse messages. Each event is encoded once, however many watchers receive it: the bytes are cached
+ * per event object, and per event list for a batch. A watcher's message then only references three buffers: the header,
+ * the watch ID and the events.
  */
 import { status } from '@grpc/grpc-js';
 import { Event as WireEvent, Event_DeleteCause, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
@@ -78,7 +78,7 @@ export class WatchEncoder {
     }
   }
 
-  /** Returns true if this batch of events is already cached from another watcher. */
+  /** Returns true if this batch of events was already encoded for another watcher and is cached. */
   knows({ events, spec }: WatchBatch): boolean {
     return this.#listsFor(spec).has(events);
   }

@@ -64,7 +64,7 @@ export class AuthTable {
     return [...this.#roles.keys()].sort();
   }
 
-  /** Returns the user of a login, or undefined if the user was deleted or has changed its password since. */
+  /** Returns the user with this login number, or undefined if the user was deleted or has a new password. */
   userOf(login: Caller): UserRecord | undefined {
     return this.#byLogin.get(login);
   }
@@ -100,7 +100,7 @@ export class AuthTable {
       case 'enable':
         return this.#enable(change.tokenKey);
       case 'disable':
-        // No token is revoked here: enabling authentication again sets a new signing key, which invalidates them all.
+        // Disabling authentication revokes no token: enabling it again invalidates all with a new signing key.
         return this.isEnabled ? [this.#next({ isEnabled: false })] : [];
       case 'addUser':
         return this.#addUser(change.name, change.password);

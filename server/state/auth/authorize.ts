@@ -21,7 +21,7 @@ export type Action =
   | ({ readonly kind: 'watch' } & KeyRange)
   /** Reads the holders and waiters of the lock names in this range. */
   | ({ readonly kind: 'readGrants' } & KeyRange)
-  /** Waits for the outcome of an acquire attempt, or for another client to queue for the lock. */
+  /** Waits until the acquire request `attempt` gets or loses its lock, or another client queues for the lock. */
   | { readonly kind: 'awaitGrant'; readonly attempt: string; readonly name: ByteString }
   | { readonly kind: 'renewLease' | 'readLease'; readonly id: bigint }
   | { readonly kind: 'readUser' | 'readRole'; readonly name: string }
@@ -98,7 +98,7 @@ class PermissionCheck {
       case 'void':
       case 'anyUser':
         return true;
-      // These need the root role.
+      // The following actions need the root role.
       case 'compact':
       case 'changeMember':
       case 'changeAuth':
@@ -108,7 +108,7 @@ class PermissionCheck {
       case 'readRole':
       case 'administer':
         return false;
-      // Only members propose these.
+      // Only members propose the following commands.
       case 'publishMember':
       case 'leaseExpire':
       case 'leaseCheckpoint':
@@ -167,7 +167,7 @@ export function keyOf(key: ByteString): KeyRange {
 
 /**
  * Returns the key range `name/...` that etcd's lock and election services use. Permissions on that range also govern
- * Quorate's grants of the name, so one permission covers both kinds of lock.
+ * Quorate's native lock of that name, so one permission covers both kinds of lock.
  */
 export function lockKeysOf(name: ByteString): KeyRange {
   return { key: `${name}/`, rangeEnd: `${name}0` };

@@ -1,6 +1,6 @@
 /**
  * Builds the detail of a PERMISSION_DENIED error, naming the missing permission. Only the member that received the
- * request adds it: sessions store the error texts of apply, so those must be identical in all releases.
+ * request adds it: error texts from apply are replicated in stored replies, so they must not differ between releases.
  */
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import type { TxnOp } from '../model/command.js';

@@ -23,12 +23,12 @@ interface LeaseUse {
   readonly attached: readonly KeyRange[];
 }
 
-/** Returns undefined if the rules allow the action. */
+/** Checks lease ownership and fence permissions before a request is proposed. Returns undefined if it is allowed. */
 export function authorizeAtEntry(state: EntryState, caller: Caller, action: Action): Refusal | undefined {
   const rights = restrictedRightsOf(state.auth, caller);
   if (rights === undefined) return undefined;
   for (const op of operationsOf(action)) {
-    // The outcome of a fence reveals the value of its key.
+    // A fence operation needs read permission too, because its outcome reveals the token stored at its key.
     if (op.kind === 'fence' && !rights.mayRead(keyOf(op.key))) return refuse('PERMISSION_DENIED', '');
     const use = leaseUseOf(op);
     if (use !== undefined && !mayUseLease(state, rights, use)) {
@@ -38,7 +38,7 @@ export function authorizeAtEntry(state: EntryState, caller: Caller, action: Acti
   return undefined;
 }
 
-/** Whether the rules depend on the owner of a lease that this member does not have, perhaps because the member lags. */
+/** Whether a non-root caller uses a lease that this member lacks, perhaps by lag, so that its owner is unknown. */
 export function usesUnknownLease({ auth, leases }: EntryState, caller: Caller, action: Action): boolean {
   if (restrictedRightsOf(auth, caller) === undefined) return false;
   return operationsOf(action)
@@ -46,7 +46,7 @@ export function usesUnknownLease({ auth, leases }: EntryState, caller: Caller, a
     .some((use) => use !== undefined && leases.get(use.id) === undefined);
 }
 
-/** Returns undefined for a caller that the rules do not restrict. */
+/** Returns the caller's key permissions. Undefined for root, an unknown user, or with authentication disabled. */
 function restrictedRightsOf(auth: AuthView, caller: Caller): KeyRights | undefined {
   const user = auth.isEnabled ? auth.userOf(caller) : undefined;
   const rights = user && auth.rightsOf(user);
@@ -67,10 +67,10 @@ function mayUseLease({ auth, leases }: EntryState, rights: KeyRights, { kind, id
   const owner = auth.userWithId(leases.get(id)?.owner ?? 0);
   if (owner === undefined) return true;
   const ownerRights = auth.rightsOf(owner);
-  // Otherwise the owner could no longer use, renew or revoke its lease.
+  // The lease's owner must be able to write all attached keys, or it could no longer use, renew or revoke the lease.
   if (!attached.every((range) => ownerRights.mayWrite(range))) return false;
-  // Such a user can release each of the owner's locks anyway.
+  // A user with all of the lease owner's write permissions can release each of the owner's locks anyway.
   if (rights.includesWritesOf(ownerRights)) return true;
-  // As in etcd: root hands leases out, and a lease with keys is open to users that may write all of them (authorize.ts).
+  // As in etcd, any user may use root's leases, and a lease with keys if it may write them all (see authorize.ts).
   return ownerRights.isRoot || (kind !== 'grantAcquire' && leases.keyCount(id) > 0);
 }

@@ -1,4 +1,4 @@
-/** Stateless validation of acquire requests. A member runs it before proposing, and apply runs it again. */
+/** Stateless validation of lock acquire requests. A member runs it before proposing, and apply runs it again. */
 import type { ByteString } from '../../lib/bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { AcquireRequest } from '../model/grant-entry.js';
@@ -41,7 +41,7 @@ function checkTexts({ attempt, owner, metadata, value }: AcquireRequest): Refusa
   );
 }
 
-/** Rejects an attempt ID that exceeds the length limit, because no grant can have such an ID. */
+/** Rejects an acquire request ID that exceeds the length limit, because no holder or waiter can have it. */
 export function checkAttemptId(attempt: string): Refusal | undefined {
   return tooLong('an attempt id', attempt, ATTEMPT_LENGTH_MAX);
 }

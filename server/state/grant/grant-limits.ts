@@ -1,4 +1,4 @@
-/** Limits on grants. Apply enforces them, so they must be equal on all members and in all releases. */
+/** Limits on locks, semaphores and elections. Apply enforces them, so all members and releases must agree on them. */
 
 /** Maximum number of lock names that have a holder or waiter at the same time. */
 export const GRANT_NAMES_MAX = 100_000;
@@ -11,12 +11,12 @@ export const ENTRIES_PER_NAME_MAX = 10_000;
 export const ENTRIES_PER_LEASE_MAX = 1_000;
 export const ATTEMPT_LENGTH_MAX = 64;
 export const OWNER_LENGTH_MAX = 128;
-/** Applies separately to the `metadata` and the `value` of a grant. */
+/** Size limit of an acquire request's `metadata`, and separately of its `value`. */
 export const GRANT_METADATA_BYTES_MAX = 4_096;
 export const GRANT_CAPACITY_MAX = 1_024;
-/** Maximum fencing tokens reserved by one grant. At 10,000 grants per second, safe integers then last a century. */
+/** Maximum fencing tokens that one acquire reserves. At 10,000 acquires per second, safe integers last a century. */
 export const TOKENS_PER_GRANT_MAX = 256;
 /** Priorities range from minus this value to plus this value. */
 export const GRANT_PRIORITY_MAX = 1_000_000;
-/** One hour of cluster time. */
+/** Maximum time for which a lock stays blocked after its holder loses it: one hour on the replicated clock. */
 export const LOCK_DELAY_MS_MAX = 3_600_000;

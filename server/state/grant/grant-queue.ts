@@ -11,7 +11,7 @@ export class GrantQueue {
   /** The holders, by fencing token. */
   readonly #granted = new Map<number, GrantEntry>();
   readonly #waiting: GrantEntry[] = [];
-  /** For each owner ID, the number of its entries in this queue and how many of them are exclusive. */
+  /** For each owner ID, the number of its holders and waiters of this lock, and how many of them are exclusive. */
   readonly #owners = new Map<string, { entries: number; exclusive: number }>();
   #shared = 0;
   #capacity = 0;
@@ -19,7 +19,7 @@ export class GrantQueue {
   get size(): number {
     return this.#granted.size + this.#waiting.length;
   }
-  /** The granted entries in token order, including lost ones that still block the name during their lock-delay. */
+  /** The holders in fencing token order, including lost holders that still block the lock during their lock-delay. */
   get granted(): readonly GrantEntry[] {
     return [...this.#granted.values()].sort((a, b) => a.token - b.token);
   }
@@ -27,7 +27,7 @@ export class GrantQueue {
   get waiting(): readonly GrantEntry[] {
     return this.#waiting;
   }
-  /** The cluster time at which the oldest current holder was granted, or undefined if there is no holder. */
+  /** When the oldest current holder got the lock, on the replicated clock, or undefined if there is no holder. */
   get heldSinceMs(): number | undefined {
     let since = Infinity;
     for (const { grantedMs } of this.#granted.values()) since = Math.min(since, grantedMs);
@@ -37,29 +37,29 @@ export class GrantQueue {
     return this.#waiting[0];
   }
 
-  /** Returns the current holder of `token`. A holder with several tokens is exclusive, so it is the only one. */
+  /** Returns the current holder of a fencing token. A holder that reserved several tokens is the lock's only holder. */
   held(token: number): GrantEntry | undefined {
     const entry = this.#granted.get(token) ?? this.#granted.values().next().value;
     return entry !== undefined && isHeld(entry) && hasToken(entry, token) ? entry : undefined;
   }
 
-  /** The capacity that the shared entries declare, or undefined while there are none. */
+  /** The semaphore capacity that the shared holders and waiters declare, or undefined while there are none. */
   get capacity(): number | undefined {
     return this.#shared === 0 ? undefined : this.#capacity;
   }
 
-  /** Whether the request could wait for another entry of the same owner, and so deadlock with itself. */
+  /** Whether the request could wait for a holder or waiter with the same owner ID, and so deadlock with itself. */
   wouldSelfDeadlock({ owner, mode }: AcquireRequest): boolean {
     const own = this.#owners.get(owner);
     return own !== undefined && (mode === 'exclusive' || own.exclusive > 0);
   }
 
-  /** Whether the entry can be granted now: no waiter is ahead of it and it is compatible with the holders. */
+  /** Whether `entry` can get the lock now: no waiter is ahead of it and it is compatible with the holders. */
   hasRoom(entry: GrantEntry): boolean {
     return this.#indexOf(entry) === 0 && this.#fits(entry);
   }
 
-  /** Returns the lowest free semaphore slots, one per unit of weight. Empty for exclusive and unlimited entries. */
+  /** Returns the lowest free semaphore slots, one per requested permit. Empty if exclusive or without a capacity. */
   freeSlots({ mode, weight, capacity }: GrantEntry): readonly number[] {
     if (mode === 'exclusive' || capacity === 0) return [];
     const taken = new Set([...this.#granted.values()].flatMap(({ slots }) => slots));

@@ -1,10 +1,10 @@
 /**
- * The holders and waiters of all locks, semaphores and elections. A command that frees a lock (release, end of a lease,
- * forced release, end of a lock-delay) also grants it to the next waiters. So waiters need no retry, and none is
- * granted on a lease that has ended. Only apply may modify the table.
+ * The holders and waiters ("entries") of all locks, semaphores and elections. A command that frees a lock (release, end
+ * of a lease, forced release, end of a lock-delay) also grants it to the next waiters. So waiters need no retry, and
+ * none is granted on a lease that has ended. Only apply may modify the table.
  *
- * Invariants: an entry is in the queue of each of its names. Until it is lost, it is attached to a lease that exists.
- * After each command, no waiter could be granted.
+ * Invariants: an entry is in the queue of each lock that it requested. Until it is lost, it is attached to a lease
+ * that exists. After each command, no waiter could be granted.
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
@@ -33,7 +33,7 @@ import { GrantQueue } from './grant-queue.js';
 /** The reason why a holder or waiter is removed. */
 export type GrantEnd = 'released' | 'leaseRevoked' | 'leaseExpired' | 'forced' | 'lockDelayOver';
 
-/** The effects of one command on the grant table. */
+/** The effects of one command on the holders and waiters of all locks. */
 export interface GrantChanges {
   /** The lock names whose holders or waiters changed, sorted. */
   readonly names: readonly ByteString[];
@@ -54,24 +54,24 @@ export type GrantView = Pick<
 
 export class GrantTable {
   readonly #queues = new SortedKeys<GrantQueue>();
-  /** Holders and waiters by attempt ID, without the lost entries in lock-delay. */
+  /** Holders and waiters by acquire request ID, without lost holders that still block their lock. */
   readonly #attempts = new Map<string, GrantEntry>();
   readonly #leases = new Map<bigint, Map<number, GrantEntry>>();
-  /** Lost entries in their lock-delay, by `place`. */
+  /** Lost holders that still block their lock (lock-delay), by arrival number. */
   readonly #delayed = new Map<number, GrantEntry>();
   #clock: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
-  /** The names that the command being applied has changed so far. */
+  /** The names of the locks that the command being applied has changed so far. */
   readonly #dirty = new Set<ByteString>();
   readonly #changed = new Map<number, GrantEntry | undefined>();
 
   get clock(): GrantClock {
     return this.#clock;
   }
-  /** The number of holders, waiters and lost entries in lock-delay. */
+  /** The number of holders, waiters, and lost holders that still block their lock (lock-delay). */
   get size(): number {
     return this.#attempts.size + this.#delayed.size;
   }
-  /** Whether advancing cluster time to `timeMs` would start or end a lock-delay. */
+  /** Whether advancing the replicated clock to `timeMs` would start or end the delay that blocks a lost lock. */
   needsClusterTime(timeMs: number): boolean {
     for (const { barsUntilMs } of this.#delayed.values()) {
       if (barsUntilMs >= DELAY_STARTING || barsUntilMs <= timeMs) return true;
@@ -79,7 +79,7 @@ export class GrantTable {
     return false;
   }
 
-  /** Returns the queue of a lock name, or undefined if it has no entries. */
+  /** Returns the holders and waiters of a lock, or undefined if it has none. */
   queue(name: ByteString): Pick<GrantQueue, 'size' | 'granted' | 'waiting' | 'capacity' | 'heldSinceMs'> | undefined {
     return this.#queues.get(name);
   }
@@ -109,9 +109,9 @@ export class GrantTable {
   }
 
   /**
-   * Queues a request and grants it if possible. The caller has checked that its lease exists. A retry with a known
-   * attempt ID returns the existing entry. If the request would have to wait and `mayWait` is false, nothing changes
-   * and `entry` is undefined.
+   * Queues an acquire request and grants its locks if possible. The caller has checked that its lease exists. A retry
+   * with a known request ID (`attempt`) returns the existing holder or waiter. If the request would have to wait and
+   * `mayWait` is false, nothing changes and the result's `entry` is undefined.
    */
   acquire(request: AcquireRequest, mayWait: boolean, timeMs: number): Acquired {
     const malformed = checkAcquire(request);
@@ -131,8 +131,8 @@ export class GrantTable {
   }
 
   /**
-   * Removes a holder or waiter, or returns undefined if the attempt is unknown. Unless `to` is '', the holder hands the
-   * lock over to the waiter with that attempt ID.
+   * Removes the holder or waiter with the acquire request ID `attempt`, or returns undefined if there is none. Unless
+   * `to` is '', the holder hands the lock over to the waiter with the request ID `to`.
    */
   release(attempt: string, to: string, timeMs: number): Refusal | GrantChanges | undefined {
     const entry = this.#attempts.get(attempt);
@@ -168,13 +168,13 @@ export class GrantTable {
     return this.#finish(timeMs);
   }
 
-  /** Removes the entries of all these leases, and only then grants the freed locks. */
+  /** Removes the holders and waiters of all these leases, and only then grants the freed locks. */
   endLeases(leases: readonly bigint[], end: 'leaseRevoked' | 'leaseExpired', timeMs: number): GrantChanges {
     for (const lease of leases) for (const entry of this.#leases.get(lease)?.values() ?? []) this.#end(entry, end);
     return this.#finish(timeMs);
   }
 
-  /** Starts and ends lock-delays after cluster time has advanced to `timeMs`. */
+  /** Starts and ends the delays that block lost locks, after the replicated clock has advanced to `timeMs`. */
   advance(timeMs: number): GrantChanges {
     for (const entry of [...this.#delayed.values()]) {
       if (entry.barsUntilMs === DELAY_NOT_STARTED) this.#replace(entry, { ...entry, barsUntilMs: DELAY_STARTING });
@@ -223,7 +223,7 @@ export class GrantTable {
     return undefined;
   }
 
-  /** Whether the entry can be granted now in all of its names. It need not be queued yet. */
+  /** Whether the acquire request `entry` can get all of its locks now. It need not be queued yet. */
   #hasRoom(entry: GrantEntry): boolean {
     return entry.names.every((name) => this.#queues.get(name)?.hasRoom(entry) ?? true);
   }
@@ -236,9 +236,9 @@ export class GrantTable {
   }
 
   /**
-   * Grants every eligible waiter of the changed names, in queue order. A name is checked once, and again after each
-   * grant. An eligible waiter is first in the queues of all its names, so two eligible waiters share no name and
-   * granting one cannot block the other.
+   * Grants each changed lock to its eligible waiters, in queue order. A lock is checked once, and again after each
+   * grant. An eligible waiter is first in the queues of all the locks that it requested, so two eligible waiters share
+   * no lock and granting one cannot block the other.
    */
   #promote(timeMs: number): void {
     const ready = new Heap<GrantEntry>(compareWaiters);
@@ -248,7 +248,7 @@ export class GrantTable {
     };
     for (const name of this.#dirty) check(name);
     for (let next = ready.pop(); next !== undefined; next = ready.pop()) {
-      // A waiter for several names can be in the heap more than once. Skip it if it was granted already.
+      // A waiter for several locks can be a candidate more than once. Skip it if it was granted already.
       if (this.#attempts.get(next.attempt) !== next) continue;
       const token = this.#clock.lastToken + 1;
       this.#clock = { ...this.#clock, lastToken: token + next.tokens - 1 };

@@ -17,7 +17,7 @@ export const LEASE_KEY_BYTES_MAX = REQUEST_WRITE_BYTES_MAX;
 interface Attached {
   readonly keys: Set<ByteString>;
   bytes: number;
-  /** Cache for `everyKey`: all keys passed the check `by`, except those in `since`, which were attached later. */
+  /** Cache for `everyKey`: all keys passed the predicate identified by `by`, except the later ones in `since`. */
   approval?: { readonly by: object; readonly since: Set<ByteString> };
 }
 
@@ -26,7 +26,7 @@ export type LeaseView = Pick<LeaseTable, 'size' | 'get' | 'keyCount' | 'keysOf' 
 
 export class LeaseTable {
   readonly #leases = new Map<bigint, LeaseInfo>();
-  /** Has entries only for leases with keys, to save memory: many leases have none. */
+  /** The attached keys by lease ID. Leases without keys are omitted to save memory. */
   readonly #attached = new Map<bigint, Attached>();
 
   get size(): number {

@@ -2,7 +2,7 @@
 import type { Command } from './command.js';
 
 interface CommandFacts {
-  /** The feature level that introduced the command. */
+  /** The feature level (like etcd's cluster version) that the cluster must reach before the command is used. */
   readonly level: number;
   /** Whether the command may be sent through a session, which applies it exactly once despite retries. */
   readonly isSessionWrite: boolean;

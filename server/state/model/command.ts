@@ -28,7 +28,7 @@ export type Command =
   | ChangeAuthCommand
   | ChangeAlarmCommand;
 
-/** Identifies a write within a session, so that retries are deduplicated. Commands without a stamp are not. */
+/** Identifies a write within a client session, so that retries are deduplicated. Other writes have no stamp. */
 export interface Stamp {
   readonly session: number;
   /** The write's sequence number in its session, starting at 1. */
@@ -136,11 +136,11 @@ export interface SessionOpenCommand {
   readonly kind: 'sessionOpen';
   /** A label for diagnostics only. */
   readonly clientName: string;
-  /** The session expires after this much cluster time without a write. */
+  /** The session expires after this long without a write, measured on the replicated clock. */
   readonly ttlMs: number;
 }
 
-/** Advances cluster time to `ms`, as measured by the leader of `term`. Ignored in a log entry of another term. */
+/** Advances the replicated clock to `ms`, as measured by the leader of `term`. Ignored in an entry of another term. */
 export interface ClusterTimeCommand {
   readonly kind: 'clusterTime';
   readonly term: number;
@@ -152,18 +152,18 @@ export interface VoidCommand {
   readonly kind: 'void';
 }
 
-/** Queues for one or more lock names, and acquires them at once if they are free. See state/grant. */
+/** Queues for one or more locks, and acquires them at once if they are free. See state/grant. */
 export interface GrantAcquireCommand extends AcquireRequest {
   readonly kind: 'grantAcquire';
   /** If false, the command is a try-lock: it changes nothing when the lock is not free. */
   readonly mayWait: boolean;
 }
 
-/** Releases a held lock or cancels a waiting attempt. */
+/** Releases a held lock or cancels a waiting acquire request. */
 export interface GrantReleaseCommand {
   readonly kind: 'grantRelease';
   readonly attempt: string;
-  /** The attempt ID of a waiter to hand the lock to, ahead of the queue. '' keeps the normal order. */
+  /** The acquire request ID of a waiter to hand the lock to, ahead of the queue. '' keeps the normal order. */
   readonly to: string;
 }
 
@@ -219,7 +219,7 @@ export interface RangeQuery {
   readonly rangeEnd: ByteString;
   /** The maximum number of keys to return. 0 or less means unlimited. */
   readonly limit: number;
-  /** 0 or less: the current revision. As in etcd, a txn rejects a negative value below the compacted revision. */
+  /** The revision to read; 0 or less means current. In a txn, as in etcd, a negative value can fail as compacted. */
   readonly revision: number;
   readonly sortOrder: SortOrder;
   readonly sortTarget: SortTarget;

@@ -1,21 +1,21 @@
-/** The state of one attempt to acquire a lock, semaphore or election, from queueing until it is released or lost. */
+/** The state of one request to acquire a lock, semaphore or election, from queueing until it is released or lost. */
 import type { ByteString } from '../../lib/bytes.js';
 
 export type GrantMode = 'exclusive' | 'shared';
 
 /** A client's request to acquire a lock, semaphore permits or leadership of an election. */
 export interface AcquireRequest {
-  /** An ID that the client chooses in advance, so that a retry finds the same entry. */
+  /** The ID of this acquire request. The client chooses it, so that a retry finds the same holder or waiter. */
   readonly attempt: string;
   /** Lock names, sorted and unique, which are granted atomically. Several names require exclusive mode. */
   readonly names: readonly ByteString[];
-  /** Optional owner ID ('' for none). A request that would wait for another entry of the same owner is rejected. */
+  /** Optional owner ID ('' for none). A request that would wait behind its own owner is rejected as a deadlock. */
   readonly owner: string;
   readonly lease: bigint;
   readonly mode: GrantMode;
-  /** The number of permits that a shared grant takes, at least 1. Always 1 for an exclusive grant. */
+  /** The number of semaphore permits that a shared request takes, at least 1. Always 1 in exclusive mode. */
   readonly weight: number;
-  /** The semaphore's total permits, or 0 for unlimited sharing. All shared entries of a name must agree on it. */
+  /** The semaphore's total permits, or 0 for unlimited sharing. All shared requests for a lock must agree on it. */
   readonly capacity: number;
   /** Waiters with a higher priority are granted first. Equal priorities are served in arrival order. */
   readonly priority: number;
@@ -23,7 +23,7 @@ export interface AcquireRequest {
   readonly lockDelayMs: number;
   /**
    * The number of consecutive fencing tokens to reserve, so that a client can pass the lock between local callers
-   * without a round trip. All of them are valid while the grant is held. Always 1 for a shared grant.
+   * without a round trip. All of them are valid while the lock is held. Always 1 in shared mode.
    */
   readonly tokens: number;
   /** Free-form data for diagnostics. */
@@ -33,27 +33,27 @@ export interface AcquireRequest {
 }
 
 export interface GrantEntry extends AcquireRequest {
-  /** The arrival number of the entry, from one counter for all lock names. Never reused. */
+  /** The arrival number of the acquire request, from one counter for all locks. Never reused. */
   readonly place: number;
   /** The previous holder handed the lock to this waiter, so it goes before all priorities. */
   readonly isFirst: boolean;
-  /** The cluster time at which the entry was queued. */
+  /** When the request was queued, in milliseconds on the replicated clock. */
   readonly cameMs: number;
   readonly grantedMs: number;
-  /** The entry's first fencing token, or 0 while it waits. It exceeds the tokens of all earlier grants of any name. */
+  /** The holder's first fencing token, or 0 for a waiter. It exceeds all earlier tokens of any lock. */
   readonly token: number;
   /** The semaphore slots that the entry holds, sorted. Successive holders of one slot have increasing tokens. */
   readonly slots: readonly number[];
   /**
-   * For a lost grant, the cluster time at which its lock-delay ends. 0 for a holder or waiter. After the loss it is
-   * DELAY_NOT_STARTED, and after the next clusterTime command DELAY_STARTING. Only the second such command starts the
-   * delay, because the first may have been proposed before the loss, and the leader proposes the second only after
-   * applying the first.
+   * When a lost holder stops blocking its lock (end of the lock-delay), on the replicated clock. 0 for a holder or
+   * waiter. After the loss it is DELAY_NOT_STARTED, and after the next clusterTime command DELAY_STARTING. Only the
+   * second such command starts the delay, because the first may have been proposed before the loss, and the leader
+   * proposes the second only after applying the first.
    */
   readonly barsUntilMs: number;
 }
 
-/** Creates a waiting entry. It lists each field, because in V8 a spread costs more than the rest of the command. */
+/** Creates a lock waiter. It lists each field, because in V8 a spread costs more than the rest of the command. */
 export function newEntry(request: AcquireRequest, place: number, cameMs: number): GrantEntry {
   return {
     attempt: request.attempt,
@@ -83,7 +83,7 @@ const NO_SLOTS: readonly number[] = [];
 export const DELAY_NOT_STARTED = Number.MAX_SAFE_INTEGER;
 export const DELAY_STARTING = Number.MAX_SAFE_INTEGER - 1;
 
-/** Orders waiters by who is served first. All names share this order, so multi-name requests cannot deadlock. */
+/** Orders waiters by who is served first. All locks share this order, so multi-lock requests cannot deadlock. */
 export function compareWaiters(a: GrantEntry, b: GrantEntry): number {
   if (a.isFirst !== b.isFirst) return a.isFirst ? -1 : 1;
   return b.priority - a.priority || a.place - b.place;

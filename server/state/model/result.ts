@@ -54,11 +54,11 @@ export interface SessionClock {
   readonly lastId: number;
 }
 
-/** The replicated counters that all grants share. They only increase. */
+/** The replicated counters that all locks, semaphores and elections share. They only increase. */
 export interface GrantClock {
   readonly lastPlace: number;
   readonly lastToken: number;
-  /** The number of commands that changed the grant table. Observers use it as a version. */
+  /** The number of commands that changed any lock's holders or waiters. Observers use it as a version. */
   readonly changes: number;
 }
 
@@ -66,11 +66,11 @@ export interface SessionInfo {
   readonly id: number;
   readonly clientName: string;
   readonly ttlMs: number;
-  /** Replies up to this sequence number are dropped, and writes up to it that were not applied never will be. */
+  /** The last sequence number that the client acknowledged. Its replies and unapplied writes up to here are dropped. */
   readonly settled: number;
   /** The highest sequence number applied, or 0 if there is none. */
   readonly applied: number;
-  /** The cluster time at which the session's last command was applied. */
+  /** When the session's last command was applied, in milliseconds on the replicated clock. */
   readonly contactMs: number;
   /** The ID of the user that owns the session, or 0 if it was opened while authentication was disabled. */
   readonly user: number;
@@ -83,7 +83,7 @@ export interface SessionReply extends Pick<SessionInfo, 'settled' | 'contactMs'>
   readonly outcome: SessionOutcome;
   /** The store revision after the write. */
   readonly revision: number;
-  /** On disk only: how many preceding replies this record also represents, each one revision below the next. */
+  /** On disk only: how many preceding replies are folded into this record. They have consecutive revisions. */
   readonly before?: number;
 }
 
@@ -95,16 +95,16 @@ export type CommandResult =
   | { readonly kind: 'publishMember' }
   | { readonly kind: 'leaseGrant'; readonly id: bigint; readonly ttlMs: number }
   | { readonly kind: 'leaseRevoke' }
-  /** `expired` lists the leases that were ended. The others were gone already, or remain due to the size limit. */
+  /** `expired` lists the leases that ended. Other requested leases were gone already, or exceeded the size limit. */
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' }
   | { readonly kind: 'sessionOpen'; readonly id: number; readonly ttlMs: number }
   /** `expired` lists the sessions that were ended. If too many are due, the rest is left to the next command. */
   | { readonly kind: 'clusterTime'; readonly expired: readonly number[] }
   | { readonly kind: 'void' }
-  /** `token` is 0 for a waiter. After a failed try-lock, `place` is 0 too. `change` is the grant table's version. */
+  /** `token` is 0 for a waiter. `place` (arrival number) is 0 for a failed try-lock. `change` versions all locks. */
   | ({ readonly kind: 'grantAcquire'; readonly change: number } & Pick<GrantEntry, 'place' | 'token' | 'slots'>)
-  /** `released` is false if the attempt no longer existed. */
+  /** `released` is false if the holder or waiter no longer existed. */
   | { readonly kind: 'grantRelease'; readonly released: boolean }
   | { readonly kind: 'grantForce' }
   | { readonly kind: 'grantProclaim' }
@@ -171,11 +171,11 @@ export type StateWrite =
   | { readonly kind: 'sessionClock'; readonly clock: SessionClock }
   | { readonly kind: 'putSession'; readonly session: SessionInfo }
   | { readonly kind: 'deleteSession'; readonly id: number }
-  /** Overwrites the reply that is WINDOW_REPLIES sequence numbers older, as in a ring buffer. */
+  /** Stores a session reply, overwriting the one WINDOW_REPLIES sequence numbers older, as in a ring buffer. */
   | { readonly kind: 'putReply'; readonly reply: SessionReply }
   | { readonly kind: 'deleteReply'; readonly session: number; readonly sequence: number }
   | { readonly kind: 'grantClock'; readonly clock: GrantClock }
-  /** Inserts or overwrites the entry stored under `entry.place`. */
+  /** Stores a lock holder or waiter under its arrival number, `entry.place`. */
   | { readonly kind: 'putGrant'; readonly entry: GrantEntry }
   | { readonly kind: 'deleteGrant'; readonly place: number }
   | { readonly kind: 'putAlarm' | 'deleteAlarm'; readonly alarm: Alarm }

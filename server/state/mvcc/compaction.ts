@@ -15,13 +15,13 @@ export interface CompactionSlice {
    * cannot resurrect a deleted key.
    */
   readonly writes: readonly StateWrite[];
-  /** All compactions so far are fully carried out. It stays false while pins hold back some of the work. */
+  /** Whether physical compaction has finished. It stays false while reads in progress need some old versions. */
   readonly done: boolean;
 }
 
 export class Compaction {
   readonly #store: Store;
-  /** Progress is not stored, so after a restart or snapshot the member walks all keys again. */
+  /** The revision up to which old versions are removed. It is not stored, so a restart or snapshot rescans all keys. */
   #removedTo = NEVER_COMPACTED;
   #pass: Pass | undefined;
 
@@ -34,12 +34,12 @@ export class Compaction {
     return this.#removedTo;
   }
 
-  /** The revision below which versions may already be missing, counting the pass in progress. */
+  /** The revision below which versions may already be removed, including by the unfinished scan of the keys. */
   get prunedTo(): number {
     return this.#pass?.bound ?? this.#removedTo;
   }
 
-  /** Whether `step` can make progress now. False while pins block the remaining work. */
+  /** Whether `step` can make progress now. False while reads in progress need the remaining old versions. */
   get hasWork(): boolean {
     return this.#pass !== undefined || this.#store.removableTo > this.#removedTo;
   }

@@ -1,6 +1,6 @@
 /**
- * The fence operation of transactions. Its mark is an ordinary key whose value is the highest fencing token seen so
- * far, in decimal, so it can be read, watched and deleted like any other key.
+ * The fence operation of transactions, which rejects stale fencing tokens. It keeps the highest token seen so far (the
+ * mark) in decimal in an ordinary key, which can be read, watched and deleted like any other key.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { FenceOp, PutCommand } from '../model/command.js';
@@ -16,7 +16,7 @@ export function validateFence(store: Store, { key, token }: FenceOp): Refusal | 
   return Number(mark) <= token ? undefined : refuse('FENCED', `token ${token} came after ${mark}`);
 }
 
-/** Returns the put that stores the token at the fence's key, or undefined if the key already holds that token. */
+/** Returns the put that stores a fence operation's token at its key, or undefined if the key already holds it. */
 export function raiseFence(store: Store, { key, token }: FenceOp): PutCommand | undefined {
   if (markAt(store, key) === String(token)) return undefined;
   const value = String(token);

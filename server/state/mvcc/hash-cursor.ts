@@ -55,7 +55,7 @@ export class HashCursor {
     return ~this.#crc >>> 0;
   }
 
-  /** Releases the pin. It is idempotent, and must be called when a hash is abandoned. */
+  /** Lets compaction proceed past this hash. It is idempotent, and must be called when a hash is abandoned. */
   close(): void {
     this.#pin.release();
   }

@@ -39,7 +39,7 @@ export class KeyHistory {
   #latest: KeyValue;
   #sub: number;
   #older: number[] | ChunkedNumbers | undefined;
-  /** The createRevision of the first entry of #older. */
+  /** The createRevision of the oldest retained version, since compaction may have removed the creating put. */
   #firstCreated = 0;
 
   constructor(latest: KeyValue, sub: number) {
@@ -92,9 +92,9 @@ export class KeyHistory {
   }
 
   /**
-   * Whether a compaction at `bound` keeps this write. It keeps every write at or after `bound`. It also keeps the
-   * newest earlier write, unless that is a tombstone or the key was written at `bound`. A delete at exactly `bound`
-   * stays until the next compaction, so that a watch from `bound` sees it.
+   * Whether a compaction at revision `bound` keeps the write at (main, sub). It keeps every write at or after `bound`.
+   * It also keeps the newest earlier write, unless that is a tombstone or the key was written at `bound`. A delete at
+   * exactly `bound` stays until the next compaction, so that a watch from `bound` sees it.
    */
   keeps({ main, sub }: Revision, bound: number): boolean {
     if (main >= bound) return true;
@@ -108,8 +108,9 @@ export class KeyHistory {
   }
 
   /**
-   * Removes the oldest versions that the compaction rule does not keep, at most `maxVersions` of them. Returns them
-   * oldest first, as `STRIDE` numbers each. If that includes the final tombstone, the caller must discard this history.
+   * Removes up to `maxVersions` of the oldest versions that a compaction at revision `bound` does not keep. Returns
+   * them oldest first, as `STRIDE` numbers each. If they include the final tombstone, the caller must discard this
+   * history.
    */
   compact(bound: number, maxVersions = Infinity, chunkVersions = HISTORY_CHUNK_VERSIONS): readonly number[] {
     const count = Math.min(this.#firstKept(bound), maxVersions);

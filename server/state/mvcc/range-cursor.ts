@@ -15,7 +15,7 @@ import type { RevisionRecord } from './revision.js';
 import { SlicedSort } from './sliced-sort.js';
 import type { Store } from './store.js';
 
-/** Keys per slice. A slice takes well under 1 ms in a small store, and 1 to 2 ms in a store of a million keys. */
+/** Keys that a range read handles per step: well under 1 ms in a small store, 1 to 2 ms with a million keys. */
 export const RANGE_SLICE_KEYS = 2048;
 
 /** What the caller does next. `more`: step(). `missing`: fetch missing() and supply() it. `done`: take result(). */
@@ -44,14 +44,14 @@ export class RangeCursor {
   #pastCount = 0;
   #versions: SelectedVersion[] = [];
   #sort: SlicedSort<SelectedVersion> | undefined;
-  /** The index in #versions at which the fetch or shape phase resumes. */
+  /** The index of the selected version at which fetching old values or building the result resumes. */
   #walked = 0;
   #missing: Missing[] = [];
   readonly #kvs: KeyValue[] = [];
   #more = false;
   #isClosed = false;
 
-  /** Runs the first slice at once, so a small read of current values completes without taking a pin. */
+  /** Runs the first step at once, so a small read of current values completes without holding back compaction. */
   constructor(store: Store, query: RangeQuery, at: Revision, maxKeys: number) {
     this.revision = store.revision;
     this.#store = store;
@@ -83,12 +83,12 @@ export class RangeCursor {
     return this.progress;
   }
 
-  /** Returns the revisions that the caller must fetch from disk, at most one slice's worth. */
+  /** Returns the revisions that the caller must fetch from disk, at most as many as one step handles. */
   missing(): readonly Revision[] {
     return this.#missing.map(({ modRevision, sub }) => ({ main: modRevision, sub }));
   }
 
-  /** Takes the records for missing(), in the same order. They are pinned, so an absent record is a fatal error. */
+  /** Takes the records for missing(), in the same order. Compaction spares them, so an absent one is a fatal error. */
   supply(records: readonly (RevisionRecord | undefined)[]): void {
     assert(records.length === this.#missing.length, 'supplied records do not match missing()', {
       records: records.length,
@@ -108,7 +108,7 @@ export class RangeCursor {
     return { kvs: this.#kvs, more: this.#more, count: this.#count };
   }
 
-  /** Releases the pin. It is idempotent, and required only when the cursor is abandoned before it is done. */
+  /** Lets compaction proceed past this read. Idempotent, and needed only if the cursor is abandoned early. */
   close(): void {
     this.#isClosed = true;
     this.#pin?.release();

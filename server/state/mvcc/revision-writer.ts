@@ -28,7 +28,7 @@ export interface KeyDeletion {
   readonly write: StateWrite;
 }
 
-/** By range operation or lease ID: the deletions of the keys that it had before the command, in key order. */
+/** Deletions allocated before a command is applied, in key order, for each range to delete or lease ID to end. */
 export type PreparedKeys = Map<KeyRange | bigint, readonly KeyDeletion[]>;
 
 export class RevisionWriter {
@@ -38,7 +38,7 @@ export class RevisionWriter {
   readonly #cause: DeleteCause;
   readonly #begin: number;
   readonly #prepared: PreparedKeys | undefined;
-  /** Keys that this request has created, and that prepared ranges therefore lack. */
+  /** Keys that this request has created. The deletions that were allocated before it ran do not cover them. */
   #created: SortedKeys<KeyHistory> | undefined;
 
   /** `cause` is recorded with every delete that this writer performs. */
@@ -121,21 +121,21 @@ export class RevisionWriter {
     return deletions;
   }
 
-  /** Returns the prepared deletions of a range, merged with those of the keys that this request has created in it. */
+  /** Returns the preallocated deletions of a range, plus deletions for the keys that this request created in it. */
   #preparedRange(range: KeyRange): readonly KeyDeletion[] | undefined {
     const prepared = this.#prepared?.get(range);
     if (prepared === undefined) return undefined;
-    // The objects become events, so they must not be used twice.
+    // Use each preallocated deletion only once, because its objects become watch events.
     this.#prepared?.delete(range);
     const created: KeyDeletion[] = [];
     const add = (history: KeyHistory): boolean => created.push(allocateDeletion(history, this.#cause)) > 0;
     this.#created?.scan(range.key, endOf(range), Infinity, add);
     if (created.length === 0) return prepared;
-    // Both lists are sorted, so this sort is one merge.
+    // `prepared` and `created` are each sorted by key, so this sort is a single merge.
     return prepared.concat(created).sort((a, b) => compareByteStrings(a.event.kv.key, b.event.kv.key));
   }
 
-  /** Returns the deleted version, or undefined if an earlier operation of this request has already deleted the key. */
+  /** Deletes a key and returns its last version, or undefined if this request has already deleted the key. */
   #delete({ history, event, write }: KeyDeletion): KeyValue | undefined {
     const prevKv = history.live;
     if (prevKv === undefined) return undefined;
@@ -170,7 +170,7 @@ export class RevisionWriter {
   }
 }
 
-/** The first step of deleting a key. It changes nothing in the store. */
+/** Allocates the watch event and the disk write for deleting a key. It changes nothing in the store. */
 export function allocateDeletion(history: KeyHistory, cause: DeleteCause): KeyDeletion {
   const revision = { main: 0, sub: 0 };
   const kv = tombstone(history.key, 0);

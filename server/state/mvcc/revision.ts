@@ -27,7 +27,7 @@ export function afterAllOf(main: number): Revision {
   return { main, sub: Number.MAX_SAFE_INTEGER };
 }
 
-/** Whether the write (main, sub) is visible at the point `at`. */
+/** Whether a read at the history position `at` sees the write at revision (main, sub). */
 export function isVisibleAt(at: Revision, main: number, sub: number): boolean {
   return main < at.main || (main === at.main && sub <= at.sub);
 }

@@ -107,7 +107,7 @@ export class Store {
     return revision > 0 && revision < this.#compactedRevision ? this.#compacted(revision) : undefined;
   }
 
-  /** Like checkReadable, but for a range in a transaction, where etcd also rejects negative revisions as compacted. */
+  /** Rejects an unreadable revision of a range in a txn, where etcd also rejects negative revisions as compacted. */
   checkReadableInTxn(revision: number): Refusal | undefined {
     if (revision < 0 && revision < this.#compactedRevision) return this.#compacted(revision);
     return this.checkReadable(revision);
@@ -122,8 +122,8 @@ export class Store {
   }
 
   /**
-   * The revision up to which old versions may be removed now. It stays one below the lowest pin, because a read in a
-   * transaction may be positioned between two writes of its revision.
+   * The revision up to which old versions may be removed now. It stays one below the oldest revision being read,
+   * because a read in a transaction may be positioned between two writes of its revision.
    */
   get removableTo(): number {
     return Math.min(this.#compactedRevision, this.pins.lowest() - 1);

@@ -138,7 +138,7 @@ export function validateDeleteRange(
 
 class PutValidation {
   readonly #store: Store;
-  /** An earlier operation deletes all keys from this one on. Other deletes cannot overlap a put (duplicate-key.ts). */
+  /** The start of an earlier open-ended delete in the txn. No other delete can overlap a put (duplicate-key.ts). */
   #deletedFrom: ByteString | undefined;
 
   constructor(store: Store) {

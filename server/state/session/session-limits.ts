@@ -3,11 +3,11 @@
 export const SESSIONS_MAX = 65_536;
 export const CLIENT_NAME_LENGTH_MAX = 128;
 /**
- * A client closes its session by settling up to this number, which drops its replies and refuses all its later writes. Every
- * release applies that alike, so closing does not raise the feature level. The record stays until the session expires.
+ * A client closes its session by acknowledging this sequence number, which drops its replies and refuses later writes.
+ * All releases apply that alike, so closing needs no new feature level. The record stays until the session expires.
  */
 export const SETTLED_WHEN_CLOSED = Number.MAX_SAFE_INTEGER;
-/** One day. */
+/** The maximum TTL of a client session: one day. */
 export const SESSION_TTL_MS_MAX = 86_400_000;
 
 /** Maximum number and bytes of a session's unacknowledged replies. At either limit, its writes are rejected. */
@@ -18,7 +18,7 @@ export const REPLY_BYTES_MAX = 256 * 1024;
 /** Maximum size of the stored replies of all sessions together. */
 export const REPLIES_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The interval at which the leader proposes cluster time, and the most that one command can advance it. */
+/** The interval at which the leader advances the replicated clock, and the most that one command can advance it. */
 export const CLUSTER_TIME_PERIOD_MS = 10_000;
 /** One command expires sessions only up to this total of deleted records. The first session is always expired. */
 export const EXPIRE_RECORDS_TARGET = 8_192;

@@ -1,7 +1,7 @@
 /**
- * The client sessions and cluster time (adr/0008). The table decides whether a session write is new, a retry or
- * invalid, and it expires idle sessions. Its only clock is `advance`, which the log drives. Only apply may modify the
- * table.
+ * The client sessions and cluster time, the replicated clock (adr/0008). The table decides whether a session write is
+ * new, a retry or invalid, and it expires idle sessions. Its time advances only through log commands. Only apply may
+ * modify the table.
  */
 import { assert } from '../../lib/assert.js';
 import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
@@ -65,7 +65,7 @@ export class SessionTable {
   get lastId(): number {
     return this.#lastId;
   }
-  /** The last clusterTime command left some expired sessions for lack of room, so the leader should propose another. */
+  /** Whether the last clusterTime command hit its limit of session expiries, so the leader should propose another. */
   get hasOverdue(): boolean {
     return this.#hasOverdue;
   }
@@ -102,7 +102,7 @@ export class SessionTable {
     return { id, writes: [this.#clockWrite(), { kind: 'putSession', session: session.info }] };
   }
 
-  /** Classifies a session write. `user` is 0 without authentication. After 'apply', call `keep` at once. */
+  /** Classifies a write as new, a retry or invalid. `user` is 0 without auth. Call `keep` right after a new one. */
   admit({ session: id, sequence, settled }: Stamp, user = 0): Admission {
     const session = this.#sessions.get(id);
     if (session === undefined) return refused(refuse('SESSION_EXPIRED', `session ${id}`), []);
@@ -117,7 +117,7 @@ export class SessionTable {
     return refusal === undefined ? { kind: 'apply' } : refused(refusal, writes);
   }
 
-  /** Stores the outcome of the write that was just admitted, and returns its record. */
+  /** Stores the outcome of the new write that `admit` just accepted, for retries. Returns the record to persist. */
   keep({ session: id, sequence }: Stamp, outcome: SessionOutcome, revision: number): StateWrite {
     const session = this.#sessions.get(id);
     assert(session !== undefined, 'reply for an unknown session', { id });
@@ -128,8 +128,8 @@ export class SessionTable {
   }
 
   /**
-   * Advances cluster time and expires idle sessions. Time moves by at most one period per command, so a session's
-   * recorded contact time is at most one period too early, however long the cluster had no leader.
+   * Advances the replicated clock and expires idle sessions. It moves by at most CLUSTER_TIME_PERIOD_MS per command, so
+   * a session's recorded last activity is at most that much too early, however long the cluster had no leader.
    */
   advance({ term, ms }: ClusterTimeCommand, entryTerm: number): { expired: readonly number[]; writes: StateWrite[] } {
     const expired: number[] = [];
@@ -235,7 +235,7 @@ function firstLost(results: readonly TxnOpResult[], compactedRevision: number): 
   return undefined;
 }
 
-/** Whether a read position is compacted. In the compacted revision itself, only the end is still readable. */
+/** Whether a read position is compacted. Of the compacted revision, only the state after its last write remains. */
 function isLost({ main, sub }: Revision, compactedRevision: number): boolean {
   return main < compactedRevision || (main === compactedRevision && sub !== afterAllOf(main).sub);
 }

@@ -73,7 +73,7 @@ export class Session {
     return Array.from({ length: Math.min(this.#applied, WINDOW_REPLIES) }, (_, back) => this.#applied - back);
   }
 
-  /** Whether the session was idle for longer than its TTL plus `marginMs`, the imprecision of its contact time. */
+  /** Whether the session was idle for longer than its TTL plus `marginMs`, the imprecision of the replicated clock. */
   isExpired(timeMs: number, marginMs: number): boolean {
     return timeMs - this.#contactMs > this.#identity.ttlMs + marginMs;
   }

@@ -40,7 +40,7 @@ export function decodeRole(payload: Buffer): RoleRecord {
   return { name, permissions: permissions.map(permissionFromWire) };
 }
 
-/** Indexed by protobuf enum number. */
+/** The access types of a permission, indexed by protobuf enum number. */
 const RIGHTS: readonly Right[] = ['read', 'write', 'readWrite'];
 
 export function permissionToWire({ key, rangeEnd, right }: Permission): log.Permission {

@@ -15,13 +15,15 @@ import type { StateHash } from '../state-hash.js';
 import { StorageCorruptionError } from '../storage-errors.js';
 import { openRecord } from './record.js';
 
-/** The generation of state and log that is in use (see keys.ts), and the entry after which its log starts. */
+/** Which stored copy (generation) of the state and log is in use, and the entry after which its log starts. */
 export interface ActiveGeneration {
   readonly generation: number;
   readonly logStart: SnapshotMeta;
 }
 
-/** The state hash and the divergence marker, which are stored in the same record as the applied point. */
+/**
+ * The replicated state's hash, and whether it diverged from the peers'. Both are stored with the last applied index.
+ */
 export interface StateMark {
   /** Undefined if the state was written by a release that has no state hash. */
   readonly sum: StateHash | undefined;
@@ -53,7 +55,7 @@ export function decodeStored<T>(decode: (payload: Buffer) => T, payload: Buffer,
   }
 }
 
-/** Decodes a state record, and checks that it is stored under the subkey that its content implies. */
+/** Decodes a record of the replicated state, and checks that it is stored under the key that its content implies. */
 export function decodeKeyed<T>(
   name: string,
   subkey: Buffer,
@@ -99,7 +101,7 @@ export function decodeApplied(payload: Buffer): AppliedPoint {
   return { index: safe(index), term: safe(term), conf: confFrom(conf), revision: safe(revision), level };
 }
 
-/** Decodes the state hash and the divergence marker from the applied point's record. */
+/** Decodes the state's hash and the index at which it diverged, if any, from the record of the last applied entry. */
 export function decodeMark(payload: Buffer): StateMark {
   const { sum, refutedIndex } = storageProto.AppliedPoint.decode(payload);
   return { sum: sum && stateHashFrom(sum), divergedIndex: safe(refutedIndex) };
@@ -160,7 +162,7 @@ export function decodeActive(payload: Buffer): ActiveGeneration {
   };
 }
 
-/** The size of the identity record in store format 1, which has no feature level. */
+/** The size of the record with the member and cluster IDs in store format 1, which lacks the feature level field. */
 const FIRST_IDENTITY_BYTES = 20;
 
 export function encodeIdentity({ clusterId, memberId }: MemberIdentity, { format, level }: StoreVersion): Uint8Array {

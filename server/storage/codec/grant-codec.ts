@@ -1,4 +1,4 @@
-/** Encodes and decodes the payloads of grant records. Log entries use the same message for the acquire request. */
+/** Encodes and decodes the stored records of locks, semaphores and elections. Log entries share the request message. */
 import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';

@@ -53,7 +53,7 @@ export const everyKey: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff
 export const everyStateKey: KeyRange = { gte: Buffer.from([STATE_PREFIX]), lt: Buffer.from([STATE_PREFIX + 1]) };
 export const everyLogKey: KeyRange = { gte: Buffer.from([LOG_PREFIX]), lt: Buffer.from([LOG_PREFIX + 1]) };
 
-/** The buffer for keys that are encoded without their record. */
+/** The shared buffer for encoding a key on its own, as opposed to a key together with its value. */
 const writer = new WireWriter();
 
 export const LOG_KEY_BYTES = GENERATION_END + 8;
@@ -74,14 +74,14 @@ export function logIndexOf(key: Buffer): LogIndex {
   return readUint64(key, GENERATION_END);
 }
 
-/** Returns the key range of a generation's log entries from index `first` on. */
+/** Returns the key range of the log entries from index `first` on, in one stored copy (generation) of the log. */
 export function logRange(generation: number, first: LogIndex): KeyRange {
   return { gte: logKey(generation, first), lt: logKey(generation + 1, 0) };
 }
 
 /**
- * Returns the key of a state record without prefix and generation. Checksums and snapshots use this subkey, so a record
- * is valid in every generation and on every member.
+ * Returns the subkey of a state record: its key without the prefix and the number of the state's copy (generation).
+ * Checksums and snapshots use the subkey, so a record is valid in every generation and on every member.
  */
 export function stateSubkey(key: Buffer): Buffer {
   return key.subarray(GENERATION_END);
@@ -155,13 +155,15 @@ export function alarmSubkey(member: NodeId, type: number): Buffer {
   return subkey;
 }
 
-/** A session's replies are stored in a ring of this many keys. It never retains more (WINDOW_REPLIES). */
+/**
+ * The replies cached for a client session's retries use a ring of this many keys. No more are kept (WINDOW_REPLIES).
+ */
 export const REPLY_SLOTS = 1024;
 
 const REPLY_SUBKEY_BYTES = 13;
 export const REPLY_KEY_BYTES = GENERATION_END + REPLY_SUBKEY_BYTES;
 
-/** Writes the full key of a session reply: prefix, generation and subkey. */
+/** Writes the full database key of the reply that is cached for one write of a client session. */
 export function writeReplyKey(to: WireWriter, generation: number, session: number, sequence: number): void {
   to.byte(STATE_PREFIX);
   to.uint32BE(generation);
@@ -183,7 +185,7 @@ function writeReplySubkey(to: WireWriter, session: number, sequence: number): vo
 const REVISION_SUBKEY_BYTES = 13;
 export const REVISION_KEY_BYTES = GENERATION_END + REVISION_SUBKEY_BYTES;
 
-/** Writes the full key of a revision record: prefix, generation and subkey. */
+/** Writes the full database key of the record for one MVCC revision of a key. */
 export function writeRevisionKey(to: WireWriter, generation: number, revision: Revision): void {
   to.byte(STATE_PREFIX);
   to.uint32BE(generation);
@@ -202,7 +204,7 @@ export function revisionSubkey(revision: Revision): Buffer {
   return writer.take();
 }
 
-/** Parses the revision from the subkey at offset `start` of `key`. Returns undefined if it is not a revision subkey. */
+/** Parses the MVCC revision in `key`, whose table byte is at offset `start`. Returns undefined for other records. */
 export function revisionOf(key: Buffer, start = 0): Revision | undefined {
   if (key.length - start !== REVISION_SUBKEY_BYTES || key[start] !== stateTable.revision) return undefined;
   return { main: readUint64(key, start + 1), sub: key.readUInt32BE(start + 9) };
@@ -212,7 +214,7 @@ export function stateRange(generation: number): KeyRange {
   return { gte: stateKey(generation, appliedSubkey), lt: stateKey(generation, Buffer.from([TABLE_END])) };
 }
 
-/** Returns the key range from the start of a generation's state through main revision `upTo`. */
+/** Returns the key range from the start of one stored copy (generation) of the state through MVCC revision `upTo`. */
 export function stateRangeUpTo(generation: number, upTo: number): KeyRange {
   return {
     gte: stateKey(generation, appliedSubkey),
@@ -220,12 +222,14 @@ export function stateRangeUpTo(generation: number, upTo: number): KeyRange {
   };
 }
 
-/** Returns the key range of the records before the revisions: applied point, compacted revision and members. */
+/**
+ * Returns the key range of the records that sort before the key history: applied index, compacted revision, members.
+ */
 export function stateHeadRange(generation: number): KeyRange {
   return stateRangeUpTo(generation, -1);
 }
 
-/** Returns the key range of the main revisions `from` to `upTo`, inclusive. */
+/** Returns the key range of all changes in the MVCC revisions `from` to `upTo`, inclusive. */
 export function revisionRange(generation: number, from: number, upTo: number): KeyRange {
   return {
     gte: stateKey(generation, revisionSubkey({ main: from, sub: 0 })),

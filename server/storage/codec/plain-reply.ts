@@ -10,14 +10,14 @@ const tag = { session: 0x08, sequence: 0x10, settled: 0x18, contactMs: 0x20, rev
 const beforeTag = 0x78;
 const putTag = 0x12;
 
-/** An upper bound on the encoded size of a plain reply, which has only tags and integers. */
+/** An upper bound on the encoded size of the cached reply to a put without `prevKv`: only tags and integers. */
 export const PLAIN_REPLY_BYTES_MAX = 80;
 
 export function isPlain({ outcome }: SessionReply): boolean {
   return outcome.ok && outcome.result.kind === 'put' && outcome.result.prevKv === undefined;
 }
 
-/** Encodes a reply for which `isPlain` is true. */
+/** Encodes the cached reply to a successful put that returns no previous value (`isPlain`). */
 export function writePlainReply(writer: WireWriter, reply: SessionReply): void {
   const { session, sequence, settled, contactMs, revision, before = 0 } = reply;
   if (session > 0) writer.varintField(tag.session, session);

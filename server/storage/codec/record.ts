@@ -15,7 +15,9 @@ const SHORT_BYTES_MAX = 512;
 /** The maximum size of a framed record: the largest configurable request size, plus headroom. */
 export const RECORD_BYTES_MAX = 48 * 1024 * 1024;
 
-/** Prepends the checksum to `payload`. `key` is the subkey for a state record, and the full key otherwise. */
+/**
+ * Prepends the checksum of `key` and `payload`. For a state record, pass the key without its prefix (`stateSubkey`).
+ */
 export function frameRecord(key: Buffer, payload: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(CRC_BYTES + payload.length);
   record.set(payload, CRC_BYTES);

@@ -18,7 +18,7 @@ export class StateOps {
   readonly terms: number[] = [];
   readonly #generation: number;
   readonly #run = new ReplyRun();
-  /** The latest write of the grant counters. Only the last one of a batch needs to be stored. */
+  /** The latest write of the lock counters, such as the last fencing token. Only the last one of a batch is stored. */
   #grantClock: StateWrite | undefined;
 
   constructor(generation: number) {
@@ -29,7 +29,7 @@ export class StateOps {
     for (const write of writes) this.#add(write);
   }
 
-  /** Flushes the pending reply run and grant counters. Call it after the last `add`. */
+  /** Emits the writes held back for merging: cached replies and the lock counters. Call it after the last `add`. */
   end(): void {
     this.#endRun();
     if (this.#grantClock !== undefined) this.ops.push(stateOp(this.#generation, this.#grantClock));
@@ -47,7 +47,7 @@ export class StateOps {
       this.#endRun();
       if (this.#run.add(write.reply)) return;
     } else if (write.kind !== 'putRevision') {
-      // Flush the run first, because this write may delete one of its replies.
+      // Emit the cached replies that were held back for merging first, because this write may delete one of them.
       this.#endRun();
     }
     const op = stateOp(this.#generation, write);
@@ -62,15 +62,15 @@ export class StateOps {
 }
 
 /**
- * Run-length encodes a session's replies to consecutive plain puts. Their sequence numbers and revisions each rise by
- * one and their results are equal, so the last reply and a count represent the whole run in one record. The record
- * stays until a later reply overwrites its slot, and by then the client has acknowledged the whole run.
+ * Run-length encodes the cached replies to a client session's consecutive puts. Their sequence numbers and revisions
+ * each rise by one and their results are equal, so the last reply and a count represent the whole run in one record.
+ * The record stays until a later reply reuses its key, and by then the client has acknowledged the whole run.
  */
 class ReplyRun {
   #last: SessionReply | undefined;
   #before = 0;
 
-  /** Adds the reply to the run. Returns false if it does not continue the run. */
+  /** Adds the reply to this run of consecutive put replies. Returns false if it does not continue the run. */
   add(reply: SessionReply): boolean {
     const last = this.#last;
     if (last === undefined) {
@@ -86,7 +86,9 @@ class ReplyRun {
     return true;
   }
 
-  /** Returns the write that represents the run, and resets the run. Returns undefined if the run is empty. */
+  /**
+   * Returns one write that represents all the collected replies, and clears them. Returns undefined if there are none.
+   */
   take(): StateWrite | undefined {
     const last = this.#last;
     if (last === undefined) return undefined;

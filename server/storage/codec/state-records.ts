@@ -1,4 +1,4 @@
-/** Decodes stored session, grant and auth records, and checks that each matches the key that it is stored under. */
+/** Decodes stored client session, lock and auth records, and checks that each matches the key it is stored under. */
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { AuthRecord } from '../../state/model/auth-records.js';
 import type { SessionRecord } from '../../state/session/session-table.js';

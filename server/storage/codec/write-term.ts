@@ -10,7 +10,7 @@ import { stateSubkey } from './keys.js';
 import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
 
-/** Hash seeds, one for each way of computing a term. */
+/** Seeds for the value that a write adds to the state hash, one for each way of computing that value. */
 const RECORD = 1;
 const DELETED = 2;
 const GRANT_CLOCK = 3;
@@ -18,14 +18,16 @@ const PLAIN_REPLY = 4;
 const REFUSAL = 5;
 const MEMBER = 6;
 
-/** Returns the hash term of a write whose record may differ between members, and undefined for other writes. */
+/**
+ * Returns what a write adds to the state hash if its stored bytes may differ between members, and otherwise undefined.
+ */
 export function hashTermOfWrite(write: StateWrite): number | undefined {
-  // Only a batch's last write of the grant counters is stored, so the others have no record checksum.
+  // Hash the lock counters by value: only a batch's last write of them is stored, so the others have no checksum.
   if (write.kind === 'grantClock') {
     const { lastPlace, lastToken, changes } = write.clock;
     return mixed(mixed(mixed(GRANT_CLOCK, lastPlace), lastToken), changes) >>> 0;
   }
-  // Older releases do not store the lease owner, so it is excluded. Any generation gives the same checksum.
+  // Hash a lease without its owner, which older releases do not store. The checksum ignores the generation, so pass 0.
   if (write.kind === 'putLease' && write.lease.owner !== undefined) {
     return hashTermOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
   }
@@ -47,7 +49,7 @@ function termOfMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberR
   return mixed(MEMBER, crc32(JSON.stringify([`${id}`, ...fields]))) >>> 0;
 }
 
-/** Hashes plain replies by their fields, because they share records, and refusals without their message text. */
+/** Hashes a cached reply by its fields: simple put replies may share one record, and error texts may be reworded. */
 function termOfReply(reply: SessionReply): number | undefined {
   const { session, sequence, settled, contactMs, revision, outcome } = reply;
   if (outcome.ok && !isPlain(reply)) return undefined;

@@ -7,19 +7,19 @@
  */
 import type { NodeId } from '../../raft/types.js';
 
-/** The disk ID of each initial member. */
+/** The random ID that each initial member gave its data directory at bootstrap, by member ID. */
 export type BootstrapDisks = ReadonlyMap<NodeId, string>;
 
-/** The first revision in etcd. A cluster also starts here if one of its initial disks has no timestamp. */
+/** The first revision, as in etcd. It is used unless the disk IDs of all initial members include a creation time. */
 export const FIRST_NUMBER = 1;
 
 const ORIGIN_MS = Date.UTC(2026, 0);
 /**
- * How fast the first revision grows with the bootstrap time. No cluster counts faster: 10,000 grants per second with
- * 256 tokens each use 2,560 numbers per millisecond. The safe integers run out in 2097.
+ * How much a new cluster's first revision and fencing token grow per millisecond of bootstrap time. No cluster counts
+ * faster: 10,000 locks per second with 256 tokens each use 2,560 per millisecond. The safe integers run out in 2097.
  */
 const NUMBERS_PER_MS = 4_000;
-/** The range that stays available if the clock shows a date after 2088. It lasts 14 years at 2,560 numbers per ms. */
+/** Revisions and tokens left for use even if the clock shows a date after 2088: 14 years' worth at the highest rate. */
 const NUMBERS_LEFT_MIN = 2 ** 50;
 
 /** Returns a disk ID that consists of the unique `name` and the creation time. */

@@ -25,7 +25,7 @@ export interface StoredIdentity extends MemberIdentity {
    * - `restoring`: the directory holds part of a backup, and no member may start from it.
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'ready';
-  /** The initial members' disk IDs. Empty if the member bootstrapped alone, joined, or predates disk IDs. */
+  /** The random IDs of the initial members' disks. Empty if the member bootstrapped alone, joined, or predates them. */
   readonly founders: BootstrapDisks;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
   readonly isAlone: boolean;
@@ -77,9 +77,9 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
 }
 
 /**
- * Returns the JSON key for the disk IDs. A release without timestamped disk IDs would bootstrap at revision 1 while its
- * peers start higher. It does not know the key `datedFounders`, so it generates a new disk ID, and the peers notice
- * that change.
+ * Returns the key in identity.json for the initial members' disk IDs. Timestamped IDs, which raise the first revision,
+ * get their own key: an older release would otherwise bootstrap at revision 1 while its peers start higher. It does not
+ * know `datedFounders`, so it generates a new disk ID, and the peers notice that change.
  */
 function foundersField(founders: BootstrapDisks): 'founders' | 'datedFounders' {
   return [...founders.values()].every(isDated) ? 'datedFounders' : 'founders';

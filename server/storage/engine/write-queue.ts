@@ -45,7 +45,9 @@ export class WriteQueue {
   #carried: readonly Batch[] = [];
   #failure: EngineError | undefined;
 
-  /** `mayLose` turns off the carry-over for a bulk load, whose data is not relied on until all of it is fsynced. */
+  /**
+   * `mayLose` turns off the repeating of unsynced batches, for a bulk load that is not relied on until it is fsynced.
+   */
   constructor(write: WriteBatches, mayLose = false) {
     this.#write = write;
     this.#mayLose = mayLose;
@@ -94,7 +96,7 @@ export class WriteQueue {
     const isTooLarge = bytes > CARRIED_BYTES_MAX && !this.#mayLose;
     const mustSync = sync || (hasCarried && fresh.length > 0) || isTooLarge;
     try {
-      // With no new and no carried batch the write can be skipped, because all earlier writes are already durable.
+      // Skip the write if there is no new batch and no unsynced batch to make durable.
       if (fresh.length > 0 || (hasCarried && mustSync)) {
         await this.#write([...this.#carried, ...fresh], mustSync, this.#carried.length);
         this.#carried = mustSync || this.#mayLose ? [] : fresh;

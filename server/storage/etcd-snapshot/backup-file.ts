@@ -50,7 +50,7 @@ export async function openBackupFile(
   }
 }
 
-/** Throws BackupError if `head` starts a known archive format, or, with `needsMeta`, anything but a bbolt database. */
+/** Throws BackupError if the file's first bytes show an archive or, with `needsMeta`, anything but a bbolt database. */
 export function refuseOtherFormat(head: Buffer, needsMeta: boolean): void {
   if (openMeta(head) !== undefined) return;
   const format = FORMATS.find(([at, signature]) => head.toString('hex', at).startsWith(signature));

@@ -18,7 +18,7 @@ import { appliedElement, OWN_BUCKET, ownElement } from './own-state.js';
 
 const SLICE_RECORDS = 512;
 
-/** Locates one generation of the state in the files of an open engine. */
+/** Locates the current copy (generation) of the replicated state in the files of an open engine. */
 export interface BackupSource {
   readonly engine: EngineName;
   readonly location: string;
@@ -64,7 +64,7 @@ export async function openBackupOf(engine: Engine, generation: () => number, hos
   }
 }
 
-/** Builds a backup from two iterators, and closes them if it rejects. `spare` is a buffer pool (see `boltFileOf`). */
+/** Builds a backup from two iterators over the same state, and closes them if it rejects. `spare` is a buffer pool. */
 export async function openBackup(iterators: readonly EngineIterator[], spare?: Buffer[]): Promise<BackupReader> {
   const close = async (): Promise<void> => {
     await Promise.all(iterators.map((iterator) => iterator.close()));
@@ -120,7 +120,9 @@ async function* slices<T>(
   }
 }
 
-/** Yields grants and counters. Sessions are dropped, since their writes after the backup would be unknown. */
+/**
+ * Yields the lock records and counters. Client sessions are dropped: their writes after the backup would be unknown.
+ */
 async function* ownSlices(next: () => Promise<readonly (SessionRecord | GrantRecord)[]>): Slices {
   for (;;) {
     const records = await next();

@@ -9,7 +9,7 @@ import { assert } from '../../lib/assert.js';
 import { type BranchElement, ELEMENT_BYTES, HEADER_BYTES, type LeafElement } from './bolt-page.js';
 import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.js';
 
-/** The fan-out of a branch. With revision keys, one more child would fill the page. */
+/** The most children of a branch page. With etcd's revision keys, one more child would fill the page. */
 const CHILDREN_MAX = 119;
 /** A leaf ends once at most this share of its pages is unused, so that large values waste little space. */
 const EMPTY_SHARE_MAX = 1 / 16;

@@ -57,8 +57,8 @@ const writer = new WireWriter();
 const keyWriter = new WireWriter();
 
 /**
- * A fast `revisionElement` for an undecoded record. A put has the same fields in both formats, so they are only
- * reordered. With `isSizingPass`, the payload is returned as it is, because only its length matters and that is equal.
+ * Converts a stored revision record to etcd's format without decoding it: a put has the same fields in both, so they
+ * are only reordered. With `isSizingPass`, the payload is returned as it is, because only its (equal) length matters.
  */
 export function packedElement(packed: PackedRevision, isSizingPass: boolean): LeafElement {
   const { revision, record } = packed;
@@ -95,7 +95,7 @@ export function revisionFrom({ key, value }: LeafElement<Buffer>): {
 } {
   const tombstone = key.length === REVISION_BYTES + 1 && key[REVISION_BYTES] === TOMBSTONE;
   const isRevision = (tombstone || key.length === REVISION_BYTES) && key[8] === SEPARATOR;
-  // No request makes 2^32 changes, so the upper half of the sub revision must be zero.
+  // No request makes 2^32 changes, so the upper 32 bits of the change's number within its revision must be zero.
   if (!isRevision || key.readUInt32BE(9) !== 0) throw new RangeError('its key is not a revision');
   const revision = { main: safeInteger(key.readBigUInt64BE()), sub: key.readUInt32BE(13) };
   if (value.length === 0) return { revision };
@@ -159,7 +159,7 @@ export function userElement({ name, password, roles }: UserRecord): LeafElement 
   };
 }
 
-/** Decodes etcd's user, and assigns it the given `id` and `login`. */
+/** Decodes etcd's user. `id` is its new user ID, and `login` the ID that its auth tokens will contain. */
 export function userFrom({ value }: LeafElement<Buffer>, id: number, login: number): UserRecord {
   const { name, password, roles } = User.decode(value);
   return { name: name.toString(), id, login, password: password.toString(), roles: [...new Set(roles)].toSorted() };

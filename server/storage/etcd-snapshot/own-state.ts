@@ -1,6 +1,6 @@
 /**
- * Stores the records that etcd has no equivalent for, such as grants, in an extra bucket of the backup. etcd ignores
- * that bucket, so both systems can restore the same file.
+ * Stores the records that etcd has no equivalent for, such as held locks, in an extra bucket of the backup. etcd
+ * ignores that bucket, so both systems can restore the same file.
  */
 import type { GrantClock, SessionClock } from '../../state/model/result.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
@@ -17,7 +17,7 @@ import type { LeafElement } from './bolt-page.js';
 
 export const OWN_BUCKET = 'quorate';
 
-/** Returns the bucket's first entry: the applied point, which identifies the state that the other entries belong to. */
+/** Returns the first entry of Quorate's bucket: the last applied log position, to which the other entries belong. */
 export function appliedElement(applied: AppliedPoint): LeafElement {
   return elementOf(statePut(0, appliedSubkey, encodeApplied(applied)));
 }

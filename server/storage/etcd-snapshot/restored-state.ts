@@ -32,7 +32,7 @@ export interface RestoreOptions {
 
 export interface RestoredState {
   readonly revision: number;
-  /** 0 if nothing is compacted. The caller writes this record, because it sorts before all the others. */
+  /** The compacted revision, or 0 if none. The caller writes its record, which sorts before all the restored ones. */
   readonly compactedRevision: number;
   /** A summary of the backup's content. */
   readonly found: {
@@ -45,9 +45,11 @@ export interface RestoredState {
   readonly warnings: readonly string[];
 }
 
-/** The minimum default bump, in case this machine's clock is behind or shows 1970. */
+/** The least that a restore adds to the revision by default, in case this machine's clock is behind or shows 1970. */
 const BUMP_MIN = 1_000_000_000;
-/** The minimum bump of fencing tokens and IDs: four days at the highest rate. It allows thousands of restores. */
+/**
+ * The least that a restore adds to fencing tokens and IDs: four days at the highest rate. Thousands of restores fit.
+ */
 const COUNTERS_BUMP_MIN = 1_000_000_000_000;
 /** The highest counter after a restore. It exceeds any bootstrap revision, and leaves 2^49 numbers for later use. */
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
@@ -183,7 +185,9 @@ class RestoredHistory {
     return [write];
   }
 
-  /** Yields the orphaned keys without their leases, to overwrite the records that were written before. */
+  /**
+   * Yields writes that detach the keys whose lease is missing or has too many keys. They overwrite the earlier records.
+   */
   *orphans(): Generator<StateWrite> {
     for (const { write } of this.#orphans.values()) yield write;
   }
@@ -192,7 +196,10 @@ class RestoredHistory {
     return { revision: Math.max(this.#last.main, this.#compacted, FIRST_REVISION), compacted: this.#compacted };
   }
 
-  /** Returns whether Quorate's bucket matches the rest of the file. It is stale if etcd has used the file. */
+  /**
+   * Returns whether the backup's extra `quorate` bucket matches the rest of the file. It is stale if etcd used the
+   * file.
+   */
   readonly isCurrent = ({ index, term, revision }: { index: number; term: number; revision: number }): boolean =>
     index === this.#meta.index && term === this.#meta.term && revision === this.finish().revision;
 
@@ -207,12 +214,12 @@ class RestoredHistory {
 
 interface OwnStateParts {
   readonly leases: ReadonlySet<bigint>;
-  /** Returns the bumped value of a counter. */
+  /** Returns a counter from the backup, raised above any value that the old cluster may have issued since. */
   readonly bumped: (number: number) => number;
   readonly isCurrent: RestoredHistory['isCurrent'];
 }
 
-/** Restores the session and grant counters and the held grants. Returns the number of restored grants. */
+/** Restores the counters of client sessions and locks, and the held locks. Returns the number of restored holders. */
 async function restoreOwnState(
   backup: BoltReader,
   { leases, bumped, isCurrent }: OwnStateParts,
@@ -247,12 +254,14 @@ async function restoreOwnState(
   return locks;
 }
 
-/** Returns whether to restore a grant: it is held under a live lease, or is in its lock-delay. Waiters must retry. */
+/**
+ * Returns whether to restore a lock request: it holds under a live lease, or is in its lock-delay. Waiters must retry.
+ */
 function shouldRestore({ token, lease, barsUntilMs }: GrantEntry, leases: ReadonlySet<bigint>): boolean {
   return barsUntilMs > 0 || (token > 0 && leases.has(lease));
 }
 
-/** Clears the owner, so that the former holder can acquire again. The grant blocks the lock until its lease ends. */
+/** Clears a restored lock's owner ID, so that the former holder can queue again. It stays held until its lease ends. */
 function withoutOwner(entry: GrantEntry): GrantEntry {
   return { ...entry, owner: '' };
 }

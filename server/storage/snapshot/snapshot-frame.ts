@@ -17,7 +17,7 @@ const MAGIC = 0x51_52_53_31;
 const CRC_OFFSET = 13;
 const FRAME_BYTES = 17;
 const RECORD_HEAD_BYTES = 6;
-/** The most that the length field can hold. The subkey of a user or role contains its name. */
+/** The longest record key that the 16-bit length field allows. The key of a user or role contains its name. */
 const SUBKEY_BYTES_MAX = 0xff_ff;
 
 /** Larger chunks are rejected without being parsed. The peer transport must allow messages of this size. */

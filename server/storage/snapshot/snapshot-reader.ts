@@ -1,6 +1,6 @@
 /**
  * Streams a snapshot of the replicated state to a peer that is far behind. A single engine iterator supplies both the
- * data and, as its first record, the applied point. So the snapshot's index always matches its content.
+ * data and, as its first record, the last applied log index. So the snapshot's index always matches its content.
  */
 import { crc32 } from 'node:zlib';
 import type { SnapshotMeta } from '../../raft/types.js';
@@ -45,7 +45,7 @@ export class EngineSnapshotReader implements SnapshotReader {
     this.#ahead = ahead;
   }
 
-  /** Takes ownership of `iterator`, which must cover one generation's whole state, and closes it on failure. */
+  /** Takes ownership of `iterator`, which must cover the whole replicated state, and closes it on failure. */
   static async open(clusterId: bigint, iterator: EngineIterator): Promise<EngineSnapshotReader> {
     try {
       const ahead = await readRecords(iterator);

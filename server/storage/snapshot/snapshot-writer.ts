@@ -1,6 +1,7 @@
 /**
- * Receives a snapshot into a new generation, next to the live state. It verifies the framing, order and checksums,
- * every record, and the totals in the trailer. It never touches the live generation: the store installs the result.
+ * Receives a snapshot into a separate key range (a new generation), next to the live state. It verifies the framing,
+ * order and checksums, every record, and the totals in the trailer. It never touches the live state: the store installs
+ * the result.
  */
 import { crc32 } from 'node:zlib';
 import { NewerReleaseError } from '../../lib/newer-release-error.js';
@@ -44,7 +45,7 @@ export interface StagedSnapshot {
 
 export interface SnapshotWriterEvents {
   finished(staged: StagedSnapshot): void;
-  /** Called when the snapshot is aborted, so that its generation can be deleted. */
+  /** Called when the snapshot is aborted, so that the key range (generation) that it was written to can be deleted. */
   dropped(generation: number): void;
 }
 
@@ -222,7 +223,9 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   }
 }
 
-/** Validates a record as startup would. Returns the applied point if this is its record, and undefined otherwise. */
+/**
+ * Validates a record as startup would. Returns the last applied log position if the record holds it, else undefined.
+ */
 function decodedRecord(subkey: Buffer, record: Buffer): AppliedPoint | undefined {
   const what = `the record ${subkey.toString('hex')}`;
   try {

@@ -118,11 +118,11 @@ export namespace MemberChange {
   export type UNRECOGNIZED = typeof MemberChange.UNRECOGNIZED;
 }
 
-/** Whether a grant can be held together with other grants of the same name. */
+/** Whether a lock has a single holder or can be shared by several. */
 export const GrantMode = {
   /** EXCLUSIVE - Only one holder at a time. */
   EXCLUSIVE: 0,
-  /** SHARED - Several shared holders at a time, up to the capacity. */
+  /** SHARED - Several holders at a time, as for a read lock or a semaphore, up to the request's `capacity`. */
   SHARED: 1,
   UNRECOGNIZED: -1,
 } as const;
@@ -177,8 +177,8 @@ export interface LogCommand {
   /** The format version, currently 1. */
   version: number;
   /**
-   * Lets the proposing member match the result to the waiting request. Only a RaiseLevelCommand omits it, on purpose:
-   * builds at commit ab26b6b skip unknown commands, but stop at a command without an ID.
+   * Lets the proposing member match the result to the waiting request. Only a RaiseLevelCommand omits it, so that
+   * builds from before feature levels (commit ab26b6b) stop: they skip unknown commands, but not one without an ID.
    */
   id: ProposalId | undefined;
   command:
@@ -210,28 +210,28 @@ export interface LogCommand {
     /** Records the remaining TTLs of leases. */
     { $case: "leaseCheckpoint"; value: LeaseCheckpointCommand }
     | //
-    /** Registers a session. */
+    /** Registers a client session, which deduplicates the client's retried writes. */
     { $case: "sessionOpen"; value: SessionOpenCommand }
     | //
-    /** Advances the replicated clock. */
+    /** Advances the cluster's replicated clock, by which client sessions and lock-delays expire. */
     { $case: "clusterTime"; value: ClusterTimeCommand }
     | //
-    /** A no-op write of a session. */
+    /** A no-op write that keeps a client session alive or takes the place of a canceled write. */
     { $case: "void"; value: VoidCommand }
     | //
     /** Queues an acquire request for a lock, semaphore or election. */
     { $case: "grantAcquire"; value: GrantAcquireCommand }
     | //
-    /** Releases a grant or withdraws a waiting request. */
+    /** Releases a held lock, semaphore permit or leadership, or withdraws a request that is waiting for one. */
     { $case: "grantRelease"; value: GrantReleaseCommand }
     | //
-    /** Forcibly releases a grant. */
+    /** Forcibly releases a lock, semaphore permit or leadership at an operator's request. */
     { $case: "grantForce"; value: GrantForceCommand }
     | //
-    /** Updates the value that observers see for a holder. */
+    /** Updates the value that a lock holder or election leader publishes, such as its address. */
     { $case: "grantProclaim"; value: GrantProclaimCommand }
     | //
-    /** Raises the cluster's feature level. */
+    /** Raises the cluster's feature level: the version that determines which commands the log may contain. */
     { $case: "raiseLevel"; value: RaiseLevelCommand }
     | //
     /** Changes the membership. Requires feature level 2. */
@@ -263,13 +263,13 @@ export interface LogBatch {
   commands: LogCommand[];
 }
 
-/** Identifies a write within a session. A session's writes are applied in sequence order, each at most once. */
+/** Identifies a write within a client session, whose writes are applied in sequence order, each at most once. */
 export interface Stamp {
   /** The session ID. */
   session: bigint;
   /** The write's sequence number, starting at 1. */
   sequence: bigint;
-  /** The sequence number up to which the client has received or abandoned all replies, so they can be dropped. */
+  /** The client has received or abandoned all replies up to this sequence number, so the cached ones can be dropped. */
   settled: bigint;
 }
 
@@ -279,7 +279,7 @@ export interface ProposalId {
   member: bigint;
   /** The member's boot counter, which increases with every restart. */
   boot: bigint;
-  /** The proposal's sequence number within that boot. */
+  /** The proposal's sequence number since the proposing member last started. */
   seq: bigint;
 }
 
@@ -335,14 +335,14 @@ export interface TxnOp {
     /** A nested transaction. Its comparisons see the store as it was before the outermost transaction. */
     { $case: "txn"; value: TxnCommand }
     | //
-    /** Checks a fencing token against a fence key. */
+    /** Records a fencing token in a key, or fails the transaction if that key already holds a higher token. */
     { $case: "fence"; value: FenceCommand }
     | undefined;
 }
 
-/** Stores a fencing token in a fence key, or fails the whole transaction if the key already holds a higher token. */
+/** Stores a fencing token in `key`, or fails the whole transaction if the key already holds a higher token. */
 export interface FenceCommand {
-  /** The fence key, whose value is the highest token so far in decimal. Never empty. */
+  /** The key that stores the highest fencing token seen so far, in decimal. Never empty. */
   key: Buffer;
   /** The fencing token, at least 1. */
   token: bigint;
@@ -458,7 +458,7 @@ export interface LeaseRevokeCommand {
 export interface LeaseExpireCommand {
   /** The proposing leader's term. The command is ignored if its log entry has a different term. */
   term: bigint;
-  /** The expired leases. Missing ones are skipped. If the first have many keys, the rest are left for a later command. */
+  /** The expired leases. Missing ones are skipped. After deleting many keys, the command leaves the rest to a later one. */
   leases: LeaseGranted[];
 }
 
@@ -488,7 +488,7 @@ export interface LeaseRemaining {
   grantedIndex: bigint;
 }
 
-/** Registers a session. Its ID comes from a counter in the replicated state. */
+/** Registers a client session, which deduplicates retried writes. Its ID comes from a replicated counter. */
 export interface SessionOpenCommand {
   /** The client's display name. */
   clientName: string;
@@ -496,75 +496,75 @@ export interface SessionOpenCommand {
   ttlMs: bigint;
 }
 
-/** Advances the replicated clock (cluster time), and removes the sessions that have expired. */
+/** Advances the cluster's replicated clock (cluster time), and removes the client sessions that have expired. */
 export interface ClusterTimeCommand {
   /** The proposing leader's term. The command is ignored if its log entry has a different term. */
   term: bigint;
-  /** The new time. The clock never goes backward, and advances by a bounded step per command. */
+  /** The replicated clock's new time. It never goes backward, and advances by a bounded step per command. */
   ms: bigint;
 }
 
-/** A no-op write that keeps a session alive or replaces a canceled write. It must have a `stamp`. */
+/** A no-op write that keeps a client session alive or replaces a canceled write. It needs a `LogCommand.stamp`. */
 export interface VoidCommand {
 }
 
-/** Queues an acquire request for one or more names, and grants it immediately if they are available. */
+/** Queues an acquire request for one or more locks, and grants it immediately if they are available. */
 export interface GrantAcquireCommand {
   /** The parameters of the acquire request. */
   wish:
     | GrantWish
     | undefined;
-  /** If false and the grant is not available, the request is not queued. */
+  /** If false and the lock is not available now, the request is not queued. */
   mayWait: boolean;
 }
 
 /** The parameters of an acquire request for a lock, semaphore or election. */
 export interface GrantWish {
-  /** The client-chosen ID of the request. Never empty. */
+  /** The attempt ID: a unique ID that the client chooses for this acquire request. Never empty. */
   attempt: string;
-  /** The names to acquire, sorted and distinct. They are granted together or not at all. */
+  /** The names of the locks to acquire, sorted and distinct. They are granted together or not at all. */
   names: Buffer[];
-  /** The optional owner ID, which is used to reject a request that would wait for its own owner. */
+  /** The optional owner ID. A request for a lock that its owner already holds or awaits would deadlock, and is rejected. */
   owner: string;
-  /** The lease that the request and its grant end with. */
+  /** The lease whose expiry or revocation releases the lock or withdraws the waiting request. */
   lease: bigint;
   /** The lock mode. */
   mode: GrantMode;
-  /** How many units of the capacity a shared grant uses. */
+  /** For a shared lock or semaphore, the number of permits that the request takes out of `capacity`. */
   weight: number;
-  /** The limit on the total weight of the name's shared grants, or 0 for no limit. */
+  /** The semaphore's number of permits, which limits the total `weight` of its holders, or 0 for no limit. */
   capacity: number;
   /** Higher priorities are granted first. */
   priority: number;
-  /** How long the names stay blocked after the holder loses the grant without releasing it. */
+  /** The lock-delay: how long the locks stay blocked after the holder loses them without releasing them. */
   lockDelayMs: number;
   /** Free-form information for operators. */
   metadata: Buffer;
-  /** The value that observers of the name receive. */
+  /** The value that the holder publishes to clients that observe the lock, such as an election leader's address. */
   value: Buffer;
-  /** How many consecutive fencing tokens the grant reserves. 0 means 1. */
+  /** How many consecutive fencing tokens to reserve, so that the client can reuse the lock. 0 means 1. */
   tokens: number;
 }
 
-/** Releases a grant, or withdraws an acquire request that is still waiting. */
+/** Releases a held lock, semaphore permit or leadership, or withdraws an acquire request that is still waiting. */
 export interface GrantReleaseCommand {
-  /** The attempt ID of the acquire request. */
+  /** The client-chosen ID of the acquire request to release or withdraw. */
   attempt: string;
-  /** The attempt ID of a waiter to move to the front of the queue. Empty for the normal queue order. */
+  /** The ID of a waiting acquire request to move to the front of the queue. Empty for the normal queue order. */
   to: string;
 }
 
-/** Forcibly releases a grant at an operator's request. */
+/** Forcibly releases a lock, semaphore permit or leadership at an operator's request. */
 export interface GrantForceCommand {
   /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** The fencing token of the grant to release, so that a newer holder is not affected by mistake. */
+  /** The fencing token of the holder to evict, so that a newer holder is not affected by mistake. */
   token: bigint;
 }
 
-/** Updates the value that observers see for a holder. */
+/** Updates the value that a lock holder or election leader publishes, such as its address. */
 export interface GrantProclaimCommand {
-  /** The attempt ID of the holder's acquire request. */
+  /** The client-chosen ID of the acquire request that holds the lock. */
   attempt: string;
   /** The holder's fencing token. */
   token: bigint;
@@ -572,7 +572,7 @@ export interface GrantProclaimCommand {
   value: Buffer;
 }
 
-/** Records that all members support a feature level, so that later entries may contain its commands. */
+/** Records that all members support a feature level (a version of the command set), so that the log may use it. */
 export interface RaiseLevelCommand {
   /** The new feature level, at least 1. */
   level: number;

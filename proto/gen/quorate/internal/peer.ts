@@ -39,13 +39,13 @@ export const protobufFileName = "quorate/internal/peer.proto";
 export const ForwardRefusal = {
   /** UNSPECIFIED - The zero value, which is never sent. */
   UNSPECIFIED: 0,
-  /** RETRY - The receiver is not the leader of that term. The sender should propose again. */
+  /** RETRY - The receiver is not the leader of the term in `Forward.term`. The sender should propose again. */
   RETRY: 1,
   /** TOO_MANY_REQUESTS - The leader is at its limit of in-flight proposals. */
   TOO_MANY_REQUESTS: 2,
   /** OLD_MEMBERS - Some member does not support the required feature level, or is disconnected. Only for a LeveledForward. */
   OLD_MEMBERS: 3,
-  /** REFUSED - The change failed the leader's safety checks, for example for quorum. Only for a LeveledForward. */
+  /** REFUSED - The proposal failed a safety check, such as a membership change that would lose quorum. Only for a LeveledForward. */
   REFUSED: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -96,7 +96,7 @@ export interface Hello {
   to: bigint;
   /** The stream's channel, such as "control" or "bulk". Separate streams keep heartbeats from waiting behind bulk data. */
   lane: string;
-  /** The highest feature level that the sender's release supports. */
+  /** The highest feature level (version of the log's command set) that the sender's release supports. */
   level: number;
   /** The sender's peer URLs, in case the receiver has not yet learned that the sender joined or moved. */
   peerUrls: string[];
@@ -124,10 +124,10 @@ export interface PeerFrame {
     /** The leader's responses to lease renewals and TTL queries. */
     { $case: "leaseAnswers"; value: LeaseAnswers }
     | //
-    /** Forwarded proposals that require a feature level. */
+    /** Forwarded proposals that all members must be new enough to apply, as stated by a required feature level. */
     { $case: "leveledForward"; value: LeveledForward }
     | //
-    /** A message of the state hash comparison between members. */
+    /** A message with which members compare hashes of their replicated state, to detect divergence. */
     { $case: "stateCheck"; value: StateCheck }
     | undefined;
 }
@@ -142,7 +142,7 @@ export interface RaftMessages {
 export interface Forward {
   /** The term of the intended leader. */
   term: bigint;
-  /** The sender's boot counter. Together with `attempt`, it identifies one forwarding attempt. */
+  /** The sender's restart count. With `ForwardedProposal.attempt`, it identifies one forwarding of a proposal. */
   boot: bigint;
   /** At least one proposal, in submission order. */
   proposals: ForwardedProposal[];
@@ -161,7 +161,7 @@ export interface LeveledForward {
 
 /** One attempt to forward a proposal. */
 export interface ForwardedProposal {
-  /** The attempt number, unique within the sender's boot, so that the leader can ignore duplicated frames. */
+  /** Numbers each forwarding uniquely since the sender started, so that the leader can ignore duplicated frames. */
   attempt: bigint;
   /** An encoded LogCommand. */
   data: Buffer;
@@ -169,9 +169,9 @@ export interface ForwardedProposal {
 
 /** The leader's response to a Forward. */
 export interface ForwardResult {
-  /** The `term` of the Forward. */
+  /** Echoes the `term` of the Forward message that this responds to. */
   term: bigint;
-  /** The `boot` of the Forward. */
+  /** Echoes `Forward.boot`, the follower's restart count. */
   boot: bigint;
   /** The proposals that were appended to the log. */
   accepted: ForwardAccepted[];
@@ -183,7 +183,7 @@ export interface ForwardResult {
 export interface ForwardAccepted {
   /** The `attempt` of the ForwardedProposal. */
   attempt: bigint;
-  /** The index of the proposal's log entry, whose term is that of the Forward. */
+  /** The index of the proposal's log entry. The entry's term is `ForwardResult.term`. */
   index: bigint;
 }
 
@@ -201,7 +201,7 @@ export interface ForwardRefused {
 
 /** Lease renewals and TTL queries that a member forwards to the leader. They are safe to repeat. */
 export interface LeaseQuestions {
-  /** The sender's boot counter. Together with `LeaseQuestion.number`, it identifies a request. */
+  /** The sender's restart count. Together with `LeaseQuestion.number`, it identifies a request. */
   boot: bigint;
   /** The requests, at least one. */
   questions: LeaseQuestion[];
@@ -223,7 +223,7 @@ export interface LeaseQuestion {
 
 /** The leader's responses to lease renewals and TTL queries. */
 export interface LeaseAnswers {
-  /** The `boot` of the LeaseQuestions. */
+  /** Echoes `LeaseQuestions.boot`, the requesting member's restart count. */
   boot: bigint;
   /** The responses. They are only sent once a quorum has confirmed the sender's leadership after the request arrived. */
   answers: LeaseAnswer[];
@@ -247,7 +247,7 @@ export interface StateCheck {
   purpose: StateCheckPurpose;
   /** The applied index that the hash refers to. */
   index: bigint;
-  /** The state hash at `index`: the sender's, or for REFUTE the receiver's. */
+  /** The hash of the replicated state at `index`: the sender's own, or in a REFUTE message the receiver's diverged one. */
   sum: StateSum | undefined;
 }
 
@@ -273,7 +273,7 @@ export interface DescribeReply {
   clusterId: bigint;
   /** All members, including removed ones. Empty if the responding member has no data yet either. */
   members: MemberRecord[];
-  /** The disk IDs of the initial members, or before bootstrap only the responding member's own. */
+  /** The random IDs that identify the initial members' data directories. Before bootstrap, only the responder's own. */
   founders: FoundingDisk[];
 }
 

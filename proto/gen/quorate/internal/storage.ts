@@ -20,7 +20,7 @@ export const protobufFileName = "quorate/internal/storage.proto";
 
 /** Why a key was deleted. The values match mvccpb.Event.DeleteCause. */
 export const DeleteCause = {
-  /** UNSPECIFIED - A put, or a delete by a release that did not record causes. */
+  /** UNSPECIFIED - The record is a put, or a delete written by an older Quorate version that did not record causes. */
   UNSPECIFIED: 0,
   /** DELETE - A DeleteRange request. */
   DELETE: 1,
@@ -56,7 +56,7 @@ export interface AppliedPoint {
     | undefined;
   /** The store revision at `index`. */
   revision: bigint;
-  /** The cluster's feature level at `index`. A release that does not support this level refuses to load the state. */
+  /** The cluster's feature level (command set version) at `index`. A release that lacks it refuses to load the state. */
   level: number;
   /** The state hash at `index`. If absent, an older release wrote this record, and hashing restarts here. */
   sum:
@@ -88,7 +88,7 @@ export interface StoredKeyValue {
   value: Buffer;
   /** The revision at which the key was created, or last re-created after a deletion. */
   createRevision: bigint;
-  /** The revision of this change, without its sub-revision. */
+  /** The store revision of this change. The change's position within that revision (sub-revision) is not included. */
   modRevision: bigint;
   /** The number of puts since `create_revision`, starting at 1. */
   version: bigint;
@@ -130,15 +130,15 @@ export interface StoredLease {
   owner: bigint;
 }
 
-/** The counters that all sessions share. */
+/** The replicated clock and the session ID counter, which all client sessions share. */
 export interface StoredSessionClock {
-  /** The replicated clock (cluster time). */
+  /** The cluster's replicated clock (cluster time), by which client sessions expire. */
   timeMs: bigint;
   /** The highest session ID ever assigned. */
   lastId: bigint;
 }
 
-/** A client session. A StoredReply that was written later may contain newer progress for it. */
+/** A client session. Its `settled`, `applied` and `contact_ms` may be superseded by a later StoredReply record. */
 export interface StoredSession {
   /** The session ID, starting at 1. */
   id: bigint;
@@ -156,15 +156,15 @@ export interface StoredSession {
   user: bigint;
 }
 
-/** The cached reply to a session's write, for retries. The write 1,024 sequence numbers later overwrites it. */
+/** The cached reply to a client's write, returned on a retry. Each session stores them in a ring of 1,024 records. */
 export interface StoredReply {
   /** The session ID. */
   session: bigint;
   /** The write's sequence number. */
   sequence: bigint;
-  /** The session's `settled` value at the time of this write. */
+  /** The sequence number up to which the client no longer needed cached replies, as of this write. */
   settled: bigint;
-  /** The session's `contact_ms` value at the time of this write. */
+  /** The replicated clock's time at this write, which becomes the session's last contact time. */
   contactMs: bigint;
   /** The store revision after the write's log entry. */
   revision: bigint;
@@ -194,12 +194,12 @@ export interface StoredReply {
     /** The result of a release. */
     { $case: "grantRelease"; value: StoredReleased }
     | //
-    /** The result of a Proclaim request. */
+    /** The result of a Proclaim request, which updates the value that a lock holder or election leader publishes. */
     { $case: "grantProclaim"; value: StoredNothing }
     | undefined;
   /**
-   * The number of directly preceding replies that this record also represents. They have the same outcome, and each has
-   * a revision one lower than the next.
+   * Run-length encoding: this record also stands for this many directly preceding replies of the session. They have the
+   * same outcome, and each has a revision one lower than the next.
    */
   before: bigint;
 }
@@ -228,7 +228,7 @@ export interface StoredOpResult {
     /** The result of a delete. */
     { $case: "deleteRange"; value: StoredDeleteResult }
     | //
-    /** The parameters for repeating a read. */
+    /** The parameters of a range read. Its result is not cached, so a retry runs the read again. */
     { $case: "range"; value: StoredRead }
     | //
     /** The result of a transaction. */
@@ -250,15 +250,15 @@ export interface StoredDeleteResult {
   prevKvs: StoredKeyValue[];
 }
 
-/** A read inside a transaction. Its result is not cached: a retry reads the history again at the same position. */
+/** A read inside a transaction. Its result is not cached: a retry reads the key history again at the same revision. */
 export interface StoredRead {
   /** The range query. */
   query:
     | RangeQuery
     | undefined;
-  /** The main revision to read at. */
+  /** The store revision to read at. `at_sub` selects a point among the changes of that revision. */
   atMain: bigint;
-  /** The last sub-revision of `at_main` that the read sees. */
+  /** The position of the last change within revision `at_main` that the read sees. */
   atSub: bigint;
 }
 
@@ -276,15 +276,15 @@ export interface StoredAcquired {
   place: bigint;
   /** The fencing token, or 0 if the request had to wait. */
   token: bigint;
-  /** The capacity slots (permit numbers) that the grant occupies. */
+  /** The numbers of the semaphore permits that the request holds. */
   slots: number[];
-  /** The cluster-wide counter of grant changes after the request. */
+  /** The version of all lock state after the request: the number of commands that have changed any lock's queue. */
   change: bigint;
 }
 
 /** The cached result of a release. */
 export interface StoredReleased {
-  /** False if no acquire request with the attempt ID existed anymore. */
+  /** False if the acquire request to release no longer existed. */
   released: boolean;
 }
 
@@ -294,11 +294,11 @@ export interface StoredGrantClock {
   lastPlace: bigint;
   /** The highest fencing token ever issued. */
   lastToken: bigint;
-  /** The number of commands that have changed any queue. */
+  /** The number of commands that have changed the holders or waiters of any lock. It serves as a version. */
   changes: bigint;
 }
 
-/** An acquire request in a queue, either granted or waiting. */
+/** An acquire request for a lock, semaphore or election, which is either holding or waiting. */
 export interface StoredGrant {
   /** The parameters of the acquire request. */
   wish:
@@ -306,7 +306,7 @@ export interface StoredGrant {
     | undefined;
   /** The request's arrival number, from a cluster-wide counter. */
   place: bigint;
-  /** True if a holder handed its grant to this request, which puts it ahead of all priorities. */
+  /** True if the previous holder handed the lock to this request, which puts it ahead of all priorities. */
   isFirst: boolean;
   /** When the request was queued, by the replicated clock. */
   cameMs: bigint;
@@ -314,9 +314,9 @@ export interface StoredGrant {
   grantedMs: bigint;
   /** The fencing token, or 0 if the request is waiting. */
   token: bigint;
-  /** The capacity slots (permit numbers) that the grant occupies. */
+  /** The numbers of the semaphore permits that the request holds. */
   slots: number[];
-  /** For a lost grant, when its lock-delay ends by the replicated clock. Otherwise 0. */
+  /** If the holder lost the lock without releasing it, the replicated-clock time until which it stays blocked. Else 0. */
   barsUntilMs: bigint;
 }
 

@@ -24,18 +24,18 @@ export const protobufPackage = "quorate.v1";
 export const protobufFileName = "quorate/v1/coordination.proto";
 
 /**
- * The API behind locks, read-write locks, semaphores and elections. Each name has a queue of acquire requests. A client
- * identifies its request by an attempt ID. A request that succeeds holds a grant, which has a fencing token higher than
- * that of every earlier grant.
+ * The API behind locks, read-write locks, semaphores and elections. Each has a name and a queue of acquire requests. A
+ * client identifies its request by an attempt ID that it chooses. A request that succeeds holds a grant (the lock,
+ * permit or leadership), whose fencing token is higher than that of every earlier grant.
  *
  * Compatibility: fields are only added, never renumbered or reused.
  */
 
-/** Whether a grant can be held together with other grants of the same name. */
+/** Whether a lock has a single holder or can be shared by several. */
 export const GrantMode = {
   /** EXCLUSIVE - Only one holder at a time. */
   EXCLUSIVE: 0,
-  /** SHARED - Several shared holders at a time, up to the capacity. */
+  /** SHARED - Several holders at a time, as for a read lock or a semaphore, up to the request's `capacity`. */
   SHARED: 1,
   UNRECOGNIZED: -1,
 } as const;
@@ -48,13 +48,13 @@ export namespace GrantMode {
   export type UNRECOGNIZED = typeof GrantMode.UNRECOGNIZED;
 }
 
-/** The sort order of the names that Describe returns. */
+/** The sort order of the locks that Describe returns. */
 export const GrantOrder = {
   /** NAME - Ascending by name. */
   NAME: 0,
-  /** OLDEST - The longest-held name first. Names without a holder are omitted. */
+  /** OLDEST - The longest-held lock first. Locks without a holder are omitted. */
   OLDEST: 1,
-  /** MOST_AWAITED - The name with the most waiters first. Names without waiters are omitted. */
+  /** MOST_AWAITED - The lock with the most waiters first. Locks without waiters are omitted. */
   MOST_AWAITED: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -72,37 +72,37 @@ export namespace GrantOrder {
 export interface GrantAcquireRequest {
   /** A unique, client-chosen ID of at most 64 bytes. A retry with the same ID resumes the existing request. */
   attempt: string;
-  /** The names to acquire: 1 to 16, of at most 1,024 bytes each. They are granted together or not at all. */
+  /** The names of the locks: 1 to 16, of at most 1,024 bytes each. They are granted together or not at all. */
   names: Buffer[];
   /**
-   * An optional owner ID of at most 128 bytes. To prevent self-deadlock, an owner's second request for a name is
-   * rejected unless both requests are shared.
+   * An optional owner ID of at most 128 bytes. To prevent self-deadlock, an owner's second request for the same lock is
+   * rejected unless both requests are in shared mode.
    */
   owner: string;
-  /** The lease that the request and its grant end with. Required. */
+  /** The lease whose expiry or revocation releases the lock or withdraws the waiting request. Required. */
   lease: bigint;
-  /** The lock mode. A request for several names must be exclusive. */
+  /** The lock mode. A request for several locks must be exclusive. */
   mode: GrantMode;
-  /** How many units of the capacity a shared grant uses. 0 means 1. */
+  /** For a shared lock or semaphore, the number of permits that the request takes out of `capacity`. 0 means 1. */
   weight: number;
   /**
-   * The limit on the total weight of the name's shared grants, at most 1,024, or 0 for no limit. All shared requests
-   * for a name must use the same value.
+   * The semaphore's number of permits, which limits the total `weight` of its holders: at most 1,024, or 0 for no
+   * limit. All shared requests for the same name must use the same value.
    */
   capacity: number;
   /** From -1,000,000 to 1,000,000. Higher priorities are granted first, and equal priorities in arrival order. */
   priority: number;
-  /** How long the names stay blocked after the holder loses the grant without releasing it. At most one hour. */
+  /** How long the locks stay blocked after the holder loses them without releasing them. At most one hour. */
   lockDelayMs: number;
   /** Free-form information for operators, at most 4,096 bytes. */
   metadata: Buffer;
-  /** The value that observers of the name receive, at most 4,096 bytes. */
+  /** The value that the holder publishes to observers, such as an election leader's address. At most 4,096 bytes. */
   value: Buffer;
-  /** If true and the grant is not available now, returns without queuing the request. */
+  /** If true and the lock is not available now, returns without queuing the request. */
   noWait: boolean;
   /**
-   * How many consecutive fencing tokens an exclusive grant reserves, at most 256. 0 means 1. The extra tokens let a
-   * client reuse the lock without releasing it. All of them are valid while the grant is held.
+   * How many consecutive fencing tokens an exclusive lock reserves, at most 256. 0 means 1. The extra tokens let a
+   * client reuse the lock without releasing it. All of them are valid while the lock is held.
    */
   tokens: number;
 }
@@ -113,32 +113,35 @@ export interface GrantAcquireResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** The request's arrival number in the queue, or 0 if `no_wait` was set and the grant was not available. */
+  /** The request's arrival number in the queue, or 0 if `no_wait` was set and the lock was not available. */
   place: bigint;
   /** The fencing token. On a session stream, 0 means that the request is still waiting. */
   token: bigint;
-  /** The capacity slots (permit numbers) that the grant occupies. Successive holders of a slot have increasing tokens. */
+  /** The numbers of the semaphore permits that the request holds. Successive holders of a permit get increasing tokens. */
   slots: number[];
-  /** The cluster-wide counter of grant changes at this response. Pass it to Await or Observe. */
+  /** The version of all lock state at this response. Pass it to Await or Observe, so that they use no older state. */
   change: bigint;
   /**
-   * The attempt ID of a holder that blocks this request. Only set on a session stream, if the request is waiting and
-   * the caller may read the name.
+   * The ID of an acquire request that holds the lock and blocks this one. Only set on the Session stream, if this
+   * request is waiting and the caller has read permission for the lock.
    */
   holder: string;
 }
 
 /** Waits until a queued acquire request is granted. Only available on a session stream. */
 export interface GrantAwaitRequest {
-  /** The attempt ID of the acquire request. */
+  /** The client-chosen ID of the acquire request to wait for. */
   attempt: string;
-  /** One of the names in the acquire request. */
+  /** The name of one of the locks in the acquire request. */
   name: Buffer;
-  /** The `change` from the Acquire response. The member ignores older states, which do not contain the request yet. */
+  /**
+   * The lock state version (`change`) from the Acquire response. The member ignores older states, which lack the
+   * request.
+   */
   change: bigint;
-  /** Wait until the request is lost or released instead, which is reported as the error GRANT_NOT_FOUND. */
+  /** Instead of waiting to acquire the lock, wait until it is lost or released, which is reported as GRANT_NOT_FOUND. */
   untilLost: boolean;
-  /** Wait instead until this request holds the name and another request is waiting for it. */
+  /** Instead of waiting only to acquire the lock, wait until this request holds it and another request is waiting. */
   untilWanted: boolean;
 }
 
@@ -148,26 +151,26 @@ export interface GrantAwaitResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** The fencing token, or 0 if the wait timed out before the grant. */
+  /** The fencing token, or 0 if the wait timed out before the lock was acquired. */
   token: bigint;
-  /** The capacity slots (permit numbers) that the grant occupies. */
+  /** The numbers of the semaphore permits that the request holds. */
   slots: number[];
-  /** The cluster-wide counter of grant changes at this response. */
+  /** The version of all lock state at this response: a cluster-wide count of changes to holders and waiters. */
   change: bigint;
-  /** True if this request holds the name and another request is waiting for it. */
+  /** True if this request holds the lock and another request is waiting for it. */
   wanted: boolean;
   /**
-   * The attempt ID of the last holder that blocked this request. Empty if none did, or if the caller may not read the
-   * name.
+   * The ID of the last acquire request that held the lock and blocked this one. Empty if none did, or if the caller has
+   * no read permission for the lock.
    */
   holder: string;
 }
 
-/** Releases a grant, or withdraws a waiting acquire request. */
+/** Releases a held lock, semaphore permit or leadership, or withdraws a waiting acquire request. */
 export interface GrantReleaseRequest {
-  /** The attempt ID of the acquire request. */
+  /** The client-chosen ID of the acquire request to release or withdraw. */
   attempt: string;
-  /** The attempt ID of a waiter to hand the grant to, ahead of all others. Empty for the normal queue order. */
+  /** The ID of a waiting acquire request to hand the lock to, ahead of all others. Empty for the normal queue order. */
   to: string;
 }
 
@@ -177,13 +180,13 @@ export interface GrantReleaseResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** False if no acquire request with this attempt ID existed anymore. */
+  /** False if the acquire request to release no longer existed. */
   released: boolean;
 }
 
-/** Updates the value that observers see for a holder. */
+/** Updates the value that a lock holder or election leader publishes, such as its address. */
 export interface GrantProclaimRequest {
-  /** The attempt ID of the holder's acquire request. */
+  /** The client-chosen ID of the acquire request that holds the lock. */
   attempt: string;
   /** The holder's fencing token. */
   token: bigint;
@@ -197,29 +200,29 @@ export interface GrantProclaimResponse {
   header: ResponseHeader | undefined;
 }
 
-/** Forcibly releases another client's grant. */
+/** Forcibly releases another client's lock, semaphore permit or leadership. */
 export interface GrantForceRequest {
   /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** The fencing token of the grant to release, so that a newer holder is not affected by mistake. */
+  /** The fencing token of the holder to evict, so that a newer holder is not affected by mistake. */
   token: bigint;
   /** Who is forcing the release and why, for the member's log. At most 4,096 bytes. */
   reason: string;
 }
 
-/** Confirms that the grant was released. */
+/** Confirms that the lock was forcibly released. */
 export interface GrantForceResponse {
   /** The responding member, with its store revision and Raft term. */
   header: ResponseHeader | undefined;
 }
 
-/** Selects a page of names to describe. */
+/** Selects a page of locks to describe, by a range of lock names. */
 export interface GrantDescribeRequest {
-  /** The first name of the range. Empty starts at the lowest name. */
+  /** The first lock name of the range. Empty starts at the lowest name. */
   name: Buffer;
   /** As in RangeRequest: empty selects only `name`, "\0" all names from `name` on, and otherwise the exclusive end. */
   rangeEnd: Buffer;
-  /** The maximum number of names to return. 0 and values above 1,000 mean 1,000. */
+  /** The maximum number of locks to return. 0 and values above 1,000 mean 1,000. */
   limit: number;
   /** The sort order. Members of older releases ignore it and sort by name. */
   order: GrantOrder;
@@ -229,32 +232,32 @@ export interface GrantDescribeRequest {
   serializable: boolean;
 }
 
-/** The holders and waiters of the selected names. */
+/** The holders and waiters of the selected locks. */
 export interface GrantDescribeResponse {
   /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** One queue per name, in the requested order. */
+  /** The holders and waiters of each lock, in the requested order. */
   queues: GrantQueue[];
-  /** True if more names match than were returned. */
+  /** True if more locks match than were returned. */
   more: boolean;
-  /** The wait-for graph of the returned names, at most 10,000 edges. */
+  /** The wait-for graph of the returned locks, at most 10,000 edges. */
   waits: GrantWait[];
   /** True if `waits` was truncated. */
   moreWaits: boolean;
   /**
-   * The cursor of the next page for orders other than by name, or empty on the last page. A name whose rank changes
+   * The cursor of the next page for orders other than by name, or empty on the last page. A lock whose rank changes
    * between pages may be repeated or skipped.
    */
   next: Buffer;
 }
 
-/** The holders and waiters of one name. */
+/** The holders and waiters of one lock, semaphore or election. */
 export interface GrantQueue {
   /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** The cluster-wide counter of grant changes when this state was read. */
+  /** The version of all lock state when this queue was read: a cluster-wide count of changes to holders and waiters. */
   change: bigint;
   /** The holders, ordered by fencing token. At most 1,024. */
   granted: GrantEntry[];
@@ -270,67 +273,67 @@ export interface GrantQueue {
 export interface GrantEntry {
   /** The client-chosen ID of the acquire request. */
   attempt: string;
-  /** The requested names, except those that the caller may not read. */
+  /** The names of the requested locks, except those for which the caller has no read permission. */
   names: Buffer[];
   /** The owner ID of the request, if any. */
   owner: string;
-  /** The lease that the request ends with. */
+  /** The lease whose expiry or revocation releases the lock or withdraws the waiting request. */
   lease: bigint;
   /** The lock mode. */
   mode: GrantMode;
-  /** How many units of the capacity a shared grant uses. */
+  /** For a shared lock or semaphore, the number of permits that the request takes out of `capacity`. */
   weight: number;
-  /** The limit on the total weight of the name's shared grants, or 0 for no limit. */
+  /** The semaphore's number of permits, which limits the total `weight` of its holders, or 0 for no limit. */
   capacity: number;
   /** The request's priority. Higher priorities are granted first. */
   priority: number;
   /** Free-form information for operators, from the acquire request. */
   metadata: Buffer;
-  /** The value for observers, from the acquire request or the latest Proclaim. */
+  /** The value that the holder publishes, such as a leader's address. Set by the acquire request or the last Proclaim. */
   value: Buffer;
   /** The request's arrival number, from a cluster-wide counter. */
   place: bigint;
-  /** The grant's first fencing token, or 0 if the request is waiting. */
+  /** The holder's fencing token (the first, if it reserved several), or 0 if the request is waiting. */
   token: bigint;
-  /** The capacity slots (permit numbers) that the grant occupies. */
+  /** The numbers of the semaphore permits that the request holds. */
   slots: number[];
   /** How long the request has been holding or waiting. Measured by the replicated clock, which advances in 10 s steps. */
   ageMs: bigint;
-  /** True if the grant was lost, and only blocks other requests until its lock-delay ends. */
+  /** True if the holder lost the lock without releasing it, and this entry only blocks others for `lock_delay_ms`. */
   isBar: boolean;
-  /** The number of consecutive fencing tokens that the grant reserves, starting at `token`. */
+  /** The number of consecutive fencing tokens that the holder has reserved, starting at `token`. */
   tokens: number;
 }
 
 /** An edge of the wait-for graph: a waiter and a holder that blocks it. */
 export interface GrantWait {
-  /** The contended name. */
+  /** The name of the contended lock. */
   name: Buffer;
-  /** The waiter's attempt ID. */
+  /** The client-chosen ID of the waiting acquire request. */
   attempt: string;
   /** The waiter's owner ID. */
   owner: string;
-  /** The holder's attempt ID. */
+  /** The client-chosen ID of the acquire request that holds the lock. */
   holder: string;
   /** The holder's owner ID. */
   holderOwner: string;
 }
 
-/** Selects the name to observe. */
+/** Selects the lock, semaphore or election to observe. */
 export interface GrantObserveRequest {
   /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** The latest `change` that the client has seen, or 0. The member sends no older state. */
+  /** The latest lock state version (`change`) that the client has seen in a response, or 0. No older state is sent. */
   change: bigint;
 }
 
-/** One state of the observed name. */
+/** One state of the observed lock, semaphore or election. */
 export interface GrantObserveResponse {
   /** The responding member, with its store revision and Raft term. */
   header:
     | ResponseHeader
     | undefined;
-  /** The name's current holders and waiters. */
+  /** The observed lock's current holders and waiters. */
   queue: GrantQueue | undefined;
 }
 
@@ -2226,15 +2229,15 @@ export const GrantObserveResponse: MessageFns<GrantObserveResponse> = {
   },
 };
 
-/** Served by every member. Acquire, Release and Proclaim are also available on a session stream, as is Await. */
+/** Served by every member. Acquire, Release and Proclaim are also available on the Session stream, which adds Await. */
 export type CoordinationDefinition = typeof CoordinationDefinition;
 export const CoordinationDefinition = {
   name: "Coordination",
   fullName: "quorate.v1.Coordination",
   methods: {
     /**
-     * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
-     * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
+     * Queues a request for one or more locks and waits until it holds them. Canceling the call does not dequeue the
+     * request: it stays until it is released or its lease ends, and a retry with the same `attempt` ID resumes it.
      */
     acquire: {
       name: "Acquire",
@@ -2244,7 +2247,7 @@ export const CoordinationDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Releases a grant, or withdraws an acquire request that is still waiting. */
+    /** Releases a held lock, semaphore permit or leadership, or withdraws an acquire request that is still waiting. */
     release: {
       name: "Release",
       requestType: GrantReleaseRequest as typeof GrantReleaseRequest,
@@ -2262,7 +2265,7 @@ export const CoordinationDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
+    /** Forcibly releases a lock, for operators. The fencing token becomes invalid, but the holder's lease stays. */
     force: {
       name: "Force",
       requestType: GrantForceRequest as typeof GrantForceRequest,
@@ -2271,7 +2274,7 @@ export const CoordinationDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
+    /** Lists the holders and waiters of the locks in a range of names, and which holder blocks each waiter. */
     describe: {
       name: "Describe",
       requestType: GrantDescribeRequest as typeof GrantDescribeRequest,
@@ -2281,7 +2284,7 @@ export const CoordinationDefinition = {
       options: {},
     },
     /**
-     * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+     * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
      * the state never goes backward. The client sends exactly one request.
      */
     observe: {
@@ -2295,12 +2298,12 @@ export const CoordinationDefinition = {
   },
 } as const;
 
-/** Served by every member. Acquire, Release and Proclaim are also available on a session stream, as is Await. */
+/** Served by every member. Acquire, Release and Proclaim are also available on the Session stream, which adds Await. */
 export type CoordinationService = typeof CoordinationService;
 export const CoordinationService = {
   /**
-   * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
-   * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
+   * Queues a request for one or more locks and waits until it holds them. Canceling the call does not dequeue the
+   * request: it stays until it is released or its lease ends, and a retry with the same `attempt` ID resumes it.
    */
   acquire: {
     path: "/quorate.v1.Coordination/Acquire" as const,
@@ -2312,7 +2315,7 @@ export const CoordinationService = {
       Buffer.from(GrantAcquireResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantAcquireResponse => GrantAcquireResponse.decode(value),
   },
-  /** Releases a grant, or withdraws an acquire request that is still waiting. */
+  /** Releases a held lock, semaphore permit or leadership, or withdraws an acquire request that is still waiting. */
   release: {
     path: "/quorate.v1.Coordination/Release" as const,
     requestStream: false as const,
@@ -2334,7 +2337,7 @@ export const CoordinationService = {
       Buffer.from(GrantProclaimResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantProclaimResponse => GrantProclaimResponse.decode(value),
   },
-  /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
+  /** Forcibly releases a lock, for operators. The fencing token becomes invalid, but the holder's lease stays. */
   force: {
     path: "/quorate.v1.Coordination/Force" as const,
     requestStream: false as const,
@@ -2344,7 +2347,7 @@ export const CoordinationService = {
     responseSerialize: (value: GrantForceResponse): Buffer => Buffer.from(GrantForceResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): GrantForceResponse => GrantForceResponse.decode(value),
   },
-  /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
+  /** Lists the holders and waiters of the locks in a range of names, and which holder blocks each waiter. */
   describe: {
     path: "/quorate.v1.Coordination/Describe" as const,
     requestStream: false as const,
@@ -2356,7 +2359,7 @@ export const CoordinationService = {
     responseDeserialize: (value: Buffer): GrantDescribeResponse => GrantDescribeResponse.decode(value),
   },
   /**
-   * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+   * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
    * the state never goes backward. The client sends exactly one request.
    */
   observe: {
@@ -2373,20 +2376,20 @@ export const CoordinationService = {
 
 export interface CoordinationServer extends UntypedServiceImplementation {
   /**
-   * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
-   * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
+   * Queues a request for one or more locks and waits until it holds them. Canceling the call does not dequeue the
+   * request: it stays until it is released or its lease ends, and a retry with the same `attempt` ID resumes it.
    */
   acquire: handleUnaryCall<GrantAcquireRequest, GrantAcquireResponse>;
-  /** Releases a grant, or withdraws an acquire request that is still waiting. */
+  /** Releases a held lock, semaphore permit or leadership, or withdraws an acquire request that is still waiting. */
   release: handleUnaryCall<GrantReleaseRequest, GrantReleaseResponse>;
   /** Updates the value that observers see for a holder, such as an election leader's address. */
   proclaim: handleUnaryCall<GrantProclaimRequest, GrantProclaimResponse>;
-  /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
+  /** Forcibly releases a lock, for operators. The fencing token becomes invalid, but the holder's lease stays. */
   force: handleUnaryCall<GrantForceRequest, GrantForceResponse>;
-  /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
+  /** Lists the holders and waiters of the locks in a range of names, and which holder blocks each waiter. */
   describe: handleUnaryCall<GrantDescribeRequest, GrantDescribeResponse>;
   /**
-   * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+   * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
    * the state never goes backward. The client sends exactly one request.
    */
   observe: handleBidiStreamingCall<GrantObserveRequest, GrantObserveResponse>;
@@ -2394,8 +2397,8 @@ export interface CoordinationServer extends UntypedServiceImplementation {
 
 export interface CoordinationClient extends Client {
   /**
-   * Queues a request for one or more names and waits for the grant. Canceling the call does not dequeue the request: it
-   * stays until it is released or its lease ends, and a retry with the same attempt ID resumes it.
+   * Queues a request for one or more locks and waits until it holds them. Canceling the call does not dequeue the
+   * request: it stays until it is released or its lease ends, and a retry with the same `attempt` ID resumes it.
    */
   acquire(
     request: GrantAcquireRequest,
@@ -2412,7 +2415,7 @@ export interface CoordinationClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantAcquireResponse) => void,
   ): ClientUnaryCall;
-  /** Releases a grant, or withdraws an acquire request that is still waiting. */
+  /** Releases a held lock, semaphore permit or leadership, or withdraws an acquire request that is still waiting. */
   release(
     request: GrantReleaseRequest,
     callback: (error: ServiceError | null, response: GrantReleaseResponse) => void,
@@ -2444,7 +2447,7 @@ export interface CoordinationClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantProclaimResponse) => void,
   ): ClientUnaryCall;
-  /** Forcibly releases a grant, for operators. The fencing token becomes invalid, but the holder's lease stays. */
+  /** Forcibly releases a lock, for operators. The fencing token becomes invalid, but the holder's lease stays. */
   force(
     request: GrantForceRequest,
     callback: (error: ServiceError | null, response: GrantForceResponse) => void,
@@ -2460,7 +2463,7 @@ export interface CoordinationClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: GrantForceResponse) => void,
   ): ClientUnaryCall;
-  /** Lists the holders and waiters of a range of names, and which holder blocks each waiter. */
+  /** Lists the holders and waiters of the locks in a range of names, and which holder blocks each waiter. */
   describe(
     request: GrantDescribeRequest,
     callback: (error: ServiceError | null, response: GrantDescribeResponse) => void,
@@ -2477,7 +2480,7 @@ export interface CoordinationClient extends Client {
     callback: (error: ServiceError | null, response: GrantDescribeResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Streams the holders and waiters of one name, first now and then after each change. Rapid changes are coalesced, and
+   * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
    * the state never goes backward. The client sends exactly one request.
    */
   observe(): ClientDuplexStream<GrantObserveRequest, GrantObserveResponse>;

@@ -142,8 +142,8 @@ export interface PeerView {
   /** True if there is a connection to the peer. */
   isConnected: boolean;
   /**
-   * How long an expected message from the peer is outstanding. 0 without a connection: no contact since this member
-   * started.
+   * How long the peer has been silent while a message from it was expected. For a disconnected peer, 0 means that this
+   * member has not reached it since it started.
    */
   silenceMs: bigint;
   /** Round-trip times to the peer in the last minute, excluding disk waits. Not measured between two followers. */
@@ -174,7 +174,7 @@ export interface Timings {
 
 /** Counters for all requests of one method. */
 export interface RequestTotals {
-  /** The gRPC method (/package.Service/Method), or the type of a session request. */
+  /** The gRPC method (/package.Service/Method), or the type of a request on the Session stream. */
   name: string;
   /** The number of completed requests. A stream counts as one. */
   ended: bigint;
@@ -198,7 +198,7 @@ export interface FolderLoad {
 
 /** A request with unusually high latency. Calls that block by design are not recorded. */
 export interface SlowRequest {
-  /** The gRPC method (/package.Service/Method), or the type of a session request. */
+  /** The gRPC method (/package.Service/Method), or the type of a request on the Session stream. */
   method: string;
   /** The latency in milliseconds. */
   ms: number;

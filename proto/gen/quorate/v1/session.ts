@@ -66,7 +66,7 @@ export const protobufFileName = "quorate/v1/session.proto";
 export const Outcome = {
   /** UNSPECIFIED - The zero value, which is never sent. */
   UNSPECIFIED: 0,
-  /** NOT_APPLIED - This attempt was not applied and never will be. */
+  /** NOT_APPLIED - This transmission of the request was not applied and never will be. An earlier one may still be. */
   NOT_APPLIED: 1,
   /** APPLIED - The write was applied, but its reply is no longer available. */
   APPLIED: 2,
@@ -177,13 +177,13 @@ export interface Request {
     /** A no-op write that keeps an idle session from expiring. Needs a sequence number. */
     { $case: "keepSession"; value: Void }
     | //
-    /** Requests a lock. Needs a sequence number. The reply does not wait for the grant: use `grant_await` for that. */
+    /** Requests a lock. Needs a sequence number. The reply does not wait for the lock: use `grant_await` for that. */
     { $case: "grantAcquire"; value: GrantAcquireRequest }
     | //
     /** Releases a lock or withdraws an acquire request. Needs a sequence number. */
     { $case: "grantRelease"; value: GrantReleaseRequest }
     | //
-    /** Updates a holder's value. Needs a sequence number. */
+    /** Updates the value that a lock holder or election leader publishes. Needs a sequence number. */
     { $case: "grantProclaim"; value: GrantProclaimRequest }
     | //
     /** Waits until an acquire request is granted or lost, or until the timeout. The sequence number is 0. */
@@ -271,7 +271,7 @@ export interface Welcome {
     | undefined;
   /** The session expires after this long without a write, measured by the cluster's replicated clock. */
   sessionTtlMs: bigint;
-  /** The maximum number of cached replies above `Requests.settled`. Further writes are rejected. */
+  /** The most replies that the cluster caches for writes after `Requests.settled`. Further writes are rejected. */
   windowReplies: number;
   /** The maximum total size of the session's cached replies. */
   windowBytes: bigint;
@@ -348,7 +348,7 @@ export interface Reply {
     /** The reply to `lease_time_to_live`. */
     { $case: "leaseTimeToLive"; value: LeaseTimeToLiveResponse }
     | //
-    /** The reply to `keep_session`, or to a `void` that canceled its write before it was applied. */
+    /** The reply to `keep_session`, or to a `void` request that canceled a write before that write was applied. */
     { $case: "void"; value: Void }
     | //
     /** The reply to `grant_acquire`. */

@@ -10,7 +10,9 @@ const PAGES_KEPT = 2;
 
 interface SparePiece {
   readonly memory: Buffer;
-  /** The number of the first page of results that may reuse this buffer. */
+  /**
+   * The number of the first page of iterator results that may reuse this buffer. Earlier pages may still point into it.
+   */
   readonly from: number;
 }
 
@@ -20,7 +22,7 @@ export class BlockMemory {
   readonly #spare: SparePiece[] = [];
   #page = 0;
 
-  /** With `isReused`, a page of results is valid only until the second page after it is requested. */
+  /** With `isReused`, buffers are recycled: a page of iterator results is valid only until two more are requested. */
   constructor(isReused: boolean) {
     this.#isReused = isReused;
   }

@@ -45,10 +45,11 @@ export class EngineFiles {
       throw error;
     });
     if (tornTail === undefined) return;
-    // The engines reject most torn edits. Dropping this one is safe: all files of the earlier edits are intact.
+    // Truncate the manifest's torn last edit, which the engine would usually reject. The earlier edits' files are
+    // intact.
     await refuseLocked(tryLock);
     const { path, at, size } = tornTail;
-    // If the file has grown, another process was still writing the edit.
+    // If the manifest has grown, its last edit was not torn: another process was still writing it.
     if ((await ifExists(stat(path)))?.size !== size) return this.check(tryLock);
     await truncate(path, at);
   }
@@ -68,7 +69,9 @@ export class EngineFiles {
     }
   }
 
-  /** Flattens the batches into one write. If `repeated` batches were written before, a marker for them is prepended. */
+  /**
+   * Flattens the batches into one write. If the first `repeated` ones repeat an unsynced write, prepends a marker op.
+   */
   operationsOf(batches: readonly (readonly EngineOp[])[], repeated: number): EngineOp[] {
     // `concat` is many times faster than `flat`.
     const operations = ([] as EngineOp[]).concat(...batches);
@@ -77,7 +80,10 @@ export class EngineFiles {
     return [repeatedOp(batches.slice(0, repeated).flat().length)].concat(operations);
   }
 
-  /** Awaits an engine write of `operations` operations and updates the sync mark. No write may follow a failed one. */
+  /**
+   * Awaits an engine write of `operations` operations and records how far the WAL is fsynced. None may follow a
+   * failure.
+   */
   async write(work: Promise<void>, operations: number, isSynced: boolean): Promise<void> {
     try {
       await work;
@@ -91,7 +97,9 @@ export class EngineFiles {
     this.#mark.set({ operation: this.#synced, isLast: false });
   }
 
-  /** Returns an iterator that reads the table files directly if possible, or else the engine's, `pinned`. */
+  /**
+   * Returns an iterator that reads the table files directly if possible, and otherwise the engine's iterator `pinned`.
+   */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#tables.iterate(range, pinned);
   }
@@ -104,12 +112,13 @@ export class EngineFiles {
     try {
       this.#mark.set({ operation: this.#synced, isLast: true });
     } catch {
-      // If the disk accepts no writes at all, the engine cannot append to its WAL either, so the mark is not needed.
+      // If even the failure cannot be recorded, the engine cannot append garbage to its WAL either, so this is
+      // harmless.
     }
   }
 
   async #check(): Promise<TornTail | undefined> {
-    // Read the sync mark before the WAL. Otherwise a concurrent write by another process could look like a lost one.
+    // Read the last fsynced sequence number before the WAL, or another process's concurrent write could look lost.
     const { path } = this.#folder;
     const synced = await readSyncMark(path);
     const names = await this.#folder.names();
@@ -133,7 +142,7 @@ export class EngineFiles {
     return manifest.tornTail;
   }
 
-  /** Lists the table files. Returns none if they lack a write from before the engine was opened. */
+  /** Lists the table files, or none if a write from before the engine was opened is not in a table yet. */
   async #listTables(): Promise<readonly TableFile[]> {
     const manifest = await this.#folder.readLiveManifest();
     if (manifest === undefined || manifest.lastSequence < this.#openedAt) return [];

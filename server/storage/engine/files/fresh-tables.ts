@@ -8,13 +8,13 @@ import type { EngineOp, KeyRange, Pair } from '../engine.js';
 import type { TableFile } from './table-cursor.js';
 import { TableMerge } from './table-merge.js';
 
-/** Startup writes only a few keys. After this many writes, all reads go through the engine. */
+/** Table files are read directly only until this many keys were written since the open. Startup writes only a few. */
 const WRITTEN_KEYS_MAX = 64;
-/** With more tables than this the engine does the reading, to limit the number of open file descriptors. */
+/** With more table files than this, reads go through the engine, to limit the number of open file descriptors. */
 const TABLES_MAX = 100;
 /** The number of entries that are sampled through the engine to estimate the entry size in a range. */
 const FIRST_ENTRIES = 64;
-/** Above this average entry size the engine does the reading: it decompresses faster, and off the main thread. */
+/** Above this average entry size, the engine beats direct table reads: it decompresses faster, off the main thread. */
 const ENTRY_BYTES_MAX = 1024;
 /** Below this total table size, reading through the engine is faster than opening the tables. */
 const TABLE_BYTES_MIN = 64 * 1024;

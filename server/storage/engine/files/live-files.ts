@@ -12,7 +12,7 @@ import { TableMerge } from './table-merge.js';
 
 /** Each reader keeps all table files open, and client connections need file descriptors too. */
 const TABLES_MAX = 500;
-/** An attempt fails if the engine flushes or compacts meanwhile. It flushes after every 64 MiB of writes. */
+/** Attempts to open the files. One fails if the engine flushes (after every 64 MiB of writes) or compacts meanwhile. */
 const ATTEMPTS_MAX = 20;
 
 export interface LiveFilesOptions {
@@ -43,7 +43,9 @@ export async function openLiveFiles(options: LiveFilesOptions): Promise<readonly
   throw corruptionError(`the files in ${options.path} cannot be read while the engine is running`);
 }
 
-/** Returns undefined if the engine has deleted one of the files meanwhile. */
+/**
+ * Opens the iterators over the table files and the WAL. Returns undefined if the engine has deleted a file meanwhile.
+ */
 async function openReaders(
   folder: EngineFolder,
   manifest: Manifest,

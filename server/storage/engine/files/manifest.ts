@@ -60,7 +60,7 @@ export async function readManifest(path: string): Promise<Manifest> {
   let tornAt: number | undefined;
   const size = await readWalRecords(path, Infinity, (record) => {
     if (record.isGap && !record.isTorn) throw corruptFile(path, tornAt ?? record.at);
-    // A torn edit can leave a gap in each of its blocks. A later edit proves an fsync, and thus corruption.
+    // Only the last edit can be torn, with a gap in each of its blocks. If another edit follows, the gap is corruption.
     if (tornAt !== undefined && (!record.isGap || record.begunAt !== undefined)) throw corruptFile(path, tornAt);
     if (record.isGap) tornAt ??= record.begunAt ?? record.at;
     else if (!takeEdit(draft, record.payload)) throw corruptFile(path, record.at);

@@ -13,7 +13,7 @@ import { crc32 } from 'node:zlib';
 import { ifExists } from '../../files.js';
 
 const FILE = 'synced';
-/** Replaces the space after the sequence number if the next write failed. */
+/** In the sync mark file, replaces the space after the sequence number if the write after that number failed. */
 const LAST = '!';
 /** The mark has a fixed length and fits in one sector, so a power failure leaves either the old or the new content. */
 const TEXT = /^(\d{16})([ !])[0-9a-f]{8}\n$/;
@@ -21,7 +21,7 @@ const TEXT = /^(\d{16})([ !])[0-9a-f]{8}\n$/;
 export interface Synced {
   /** The sequence number of the last fsynced operation. */
   readonly operation: number;
-  /** Whether the next write failed, which makes `operation` the last one that matters. */
+  /** Whether the write after `operation` failed, so that nothing later in the WAL was acknowledged. */
   readonly isLast: boolean;
 }
 
@@ -41,7 +41,7 @@ export class SyncMark {
     const isFirst = this.#descriptor === undefined;
     this.#descriptor ??= openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
     writeSync(this.#descriptor, textOf(synced), 0);
-    // Fsync the first mark, or a power failure could bring back an `isLast` mark from a previous run.
+    // Fsync this run's first mark, or a power failure could bring back an earlier run's mark of a failed write.
     if (isFirst) fdatasyncSync(this.#descriptor);
   }
 
@@ -61,7 +61,7 @@ export async function readSyncMark(folder: string): Promise<Synced | undefined> 
   return text === textOf(synced) ? synced : undefined;
 }
 
-/** Formats the mark. Older releases cannot parse an `isLast` mark, and treat it as missing. */
+/** Formats the sync mark file. Older releases cannot parse one that records a failed write, and treat it as missing. */
 function textOf({ operation, isLast }: Synced): string {
   const digits = String(operation).padStart(16, '0');
   const checked = isLast ? digits + LAST : digits;

@@ -55,7 +55,8 @@ class BlockWalk {
     while (start < this.#end) {
       let end = (await this.#endByIndex(start)) ?? (await this.#endOf(start, start));
       if (end === undefined) {
-        // One offset in 2^32 matches the checksum accidentally, so the previous block may really end later.
+        // No block starts here. The previous block's checksum may have matched by chance (1 in 2^32), so seek a later
+        // end.
         end = last === undefined ? undefined : await this.#endOf(last, start);
         if (end === undefined || last === undefined) return start;
         start = last;

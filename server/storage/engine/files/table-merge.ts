@@ -20,7 +20,7 @@ interface Run {
   entries: readonly TableEntry[];
   /** The index of the next entry in `entries`. At the end of the array, more must be read from the cursor. */
   position: number;
-  /** A lower bound on the keys that this run has yet to return. */
+  /** A lower bound on the keys that this input of the merge has yet to return. */
   key: Buffer;
 }
 
@@ -95,7 +95,10 @@ export class TableMerge implements BindingIterator {
     await run.cursor.close();
   }
 
-  /** Moves the run's next entry, and the following ones below `limit`, to `pairs`, up to `most`. Returns their size. */
+  /**
+   * Moves one input's next entry, and later ones with keys below `limit`, to `pairs`, up to `most`. Returns their
+   * bytes.
+   */
   #take(
     run: Run,
     limit: Buffer | undefined,
@@ -122,7 +125,10 @@ export class TableMerge implements BindingIterator {
   }
 }
 
-/** Orders runs by key. On a tie, a run that must read more comes first, and then the run with the newest entry. */
+/**
+ * Orders merge inputs by next key. On a tie, one with no buffered entry comes first, then the one with the newest
+ * entry.
+ */
 function inOrder(a: Run, b: Run): number {
   return a.key.compare(b.key) || newestOf(b) - newestOf(a);
 }

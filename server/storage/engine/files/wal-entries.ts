@@ -21,7 +21,8 @@ export async function readWalEntries(logs: readonly string[], range: KeyRange): 
   let next: number | undefined;
   for (const log of logs) {
     await readWalRecords(log, Infinity, (record) => {
-      // A torn record may be the write in progress. If it is not the last one, the sequence numbers reveal the loss.
+      // Skip a torn record: it may be the write in progress. If records follow it, their sequence numbers reveal the
+      // loss.
       if (record.isGap && record.isTorn) return;
       if (record.isGap) throw corruptFile(log, record.at);
       const { at, payload } = record;

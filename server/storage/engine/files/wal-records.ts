@@ -23,7 +23,7 @@ export interface WalRecord {
   readonly at: number;
   /** The record's payload, or at least the requested prefix of it. Valid until the next record. */
   readonly payload: Buffer;
-  /** Whether the record follows a gap in the same block, so that the engine skips it. */
+  /** Whether the record follows corrupt or torn bytes in the same 32 KiB block, so that the engine skips it. */
   readonly isSkipped: boolean;
 }
 
@@ -86,7 +86,8 @@ class RecordReader {
     if (fragment.isGap) return this.#gap(at, fragment.isTorn);
     const isBeginning = fragment.type === FULL || fragment.type === FIRST;
     if (isBeginning === (this.#begun !== undefined)) {
-      // Fragments right after a gap belong to that gap. Any other unmatched fragment is corruption.
+      // A continuation fragment is expected right after unreadable bytes. Any other out-of-order fragment is
+      // corruption.
       if (isBeginning || !this.#isBehindGap) this.#gap(at, false);
       if (!isBeginning) return;
     }
@@ -161,7 +162,7 @@ function isTorn(block: Buffer, at: number, isLast: boolean): boolean {
   if (isLast && end > block.length) return true;
   for (let from = at; from < Math.min(end, block.length); ) {
     const sectorEnd = Math.min(from + SECTOR_BYTES - (from % SECTOR_BYTES), block.length);
-    // A zeroed sector was never written. The fragment may have only one byte in its first or last sector.
+    // A zeroed sector was never written, so the write is torn, even if only one byte of the fragment is in that sector.
     if (isZero(block.subarray(from, sectorEnd))) return true;
     from = sectorEnd;
   }

@@ -49,10 +49,14 @@ export class WalSequence {
 
   /** The last fsynced sequence number before a failed write, or Infinity if no failure was recorded. */
   readonly #last: number;
-  /** Set at the first gap after `#last`. Such a gap is not corruption, and the engine reads no further. */
+  /**
+   * Set at the first unreadable bytes after a failed write. They are not corruption, and the engine reads no further.
+   */
   #isOver = false;
 
-  /** `lastSequence` comes from the manifest. `last` comes from the sync mark, if it records a failed write. */
+  /**
+   * `lastSequence` comes from the manifest. `last` is the last fsynced sequence number before a failed write, if any.
+   */
   constructor(lastSequence: number, last = Infinity) {
     this.#end = lastSequence;
     this.#last = last;
@@ -81,7 +85,7 @@ export class WalSequence {
     const { first, operations } = header;
     const lost = Math.max(first - this.#end - 1, this.#gap === undefined ? 0 : 1);
     if (lost > repeatedIn(payload)) throw this.#corruptionError(`writes are missing before byte ${at} of ${file}`);
-    // The engine skips this record, and resumes in the next block.
+    // The engine will not recover this record: after unreadable bytes, it skips the rest of the WAL block.
     if (isSkipped) return;
     this.#end = first + operations - 1;
     this.#gap = undefined;
