@@ -4,9 +4,11 @@
  *   unit          `npm test`: fast tests of single modules, and one smoke test of a cluster. Budget: one minute.
  *   integration   Every other `*.test.ts`: servers on loopback, child processes, large randomized runs, the checkers.
  *   long          `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.
+ *   grpc-js       The conformance suite again, on members that run with `--grpc-server=grpc-js`.
  */
 import { readdirSync } from 'node:fs';
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isExploring } from './test/harness/seed.js';
 
 const longTests = 'test/**/*.long.test.ts';
@@ -28,6 +30,18 @@ const unitTests = readdirSync(new URL('test', import.meta.url), { recursive: tru
   .filter((file) => !slowFiles.some((slow) => slow.test(file)))
   .map((file) => `test/${file}`);
 
+/** Exploratory runs search for races and measure latency, so each file gets the whole machine. */
+const longOptions = { fileParallelism: !isExploring, testTimeout: isExploring ? 3_000_000 : 600_000 };
+
+/** Starts the slowest files first, whatever their project, so that none of them is left running alone at the end. */
+class SlowestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const rank = ({ moduleId, project }: TestSpecification): number =>
+      moduleId.endsWith('/sim.long.test.ts') ? 0 : ['long', 'grpc-js', 'integration', 'unit'].indexOf(project.name) + 1;
+    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
+  }
+}
+
 export default defineConfig({
   // Under this export condition, our packages resolve to their sources.
   ssr: { resolve: { conditions: ['quorate-source', 'node', 'development|production'] } },
@@ -38,6 +52,7 @@ export default defineConfig({
     isolate: false,
     // Vitest's default leaves one core idle.
     maxWorkers: '100%',
+    sequence: { sequencer: SlowestFirst },
     setupFiles: ['test/harness/fast-check-seed.ts'],
     // Timeouts only catch hangs. They are generous, because the machine may be busy.
     expect: { poll: { timeout: 60_000 } },
@@ -49,14 +64,14 @@ export default defineConfig({
         extends: true,
         test: { name: 'integration', include: ['test/**/*.test.ts'], exclude: [longTests, ...unitTests] },
       },
+      { extends: true, test: { ...longOptions, name: 'long', include: [longTests] } },
       {
         extends: true,
         test: {
-          name: 'long',
-          include: [longTests],
-          // Exploratory runs search for races and measure latency, so each file gets the whole machine.
-          fileParallelism: !isExploring,
-          testTimeout: isExploring ? 3_000_000 : 600_000,
+          ...longOptions,
+          name: 'grpc-js',
+          include: ['test/conformance/**/*.long.test.ts'],
+          env: { QUORATE_GRPC_SERVER: 'grpc-js' },
         },
       },
     ],
