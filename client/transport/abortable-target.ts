@@ -14,7 +14,14 @@ class AbortableResolver implements experimental.Resolver {
   constructor({ path }: experimental.GrpcUri, listener: experimental.ResolverListener, options: ChannelOptions) {
     const signal = options[SIGNAL_OPTION] as AbortSignal;
     const withSignal = ({ addresses }: experimental.Endpoint): experimental.Endpoint => ({
-      addresses: addresses.map((address) => ({ ...address, signal })),
+      addresses: addresses.map((address) => ({
+        ...address,
+        // grpc-js makes one pending retry even after the channel is closed. Given a signal that is already aborted,
+        // `net.connect` would connect all the same and leak the socket.
+        get signal() {
+          return signal.aborted ? AbortSignal.timeout(0) : signal;
+        },
+      })),
     });
     this.#dns = experimental.createResolver(
       { scheme: 'dns', path },
