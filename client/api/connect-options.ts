@@ -68,7 +68,10 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
 };
 export const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true };
 
-/** Checks up front the options whose first use would fail later, in a callback that has no caller to reject. */
+/**
+ * Validates `logger`, `name` and `signal` at once. An invalid value would otherwise throw later, in a background
+ * callback from which the error cannot reach the user.
+ */
 export function checkTypes({ logger, name, signal }: ConnectOptions): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);

@@ -1,4 +1,4 @@
-/** Waits that a timeout or an AbortSignal can end early. */
+/** Helpers for waiting on a promise or a delay, with a timeout or an AbortSignal that ends the wait early. */
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';

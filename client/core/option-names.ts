@@ -17,7 +17,10 @@ export function unknownOptionsWarning(
   return `${of} ignores ${names}: its options are ${Object.keys(known).join(', ')}`;
 }
 
-/** Options that programs commonly keep in one object for several calls. A method that has no use for one of them accepts it. */
+/**
+ * Options that every method tolerates, even one that does not use them, because programs often pass one options object
+ * to several calls.
+ */
 const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ...['signal', 'timeout', 'consistency', 'revision', 'limit', 'keysOnly', 'sort', 'pageSize', 'invalid'],
   ...['lease', 'keepLease', 'prevKv', 'physical', 'keys', 'from', 'allowFuture', 'initial'],
@@ -36,13 +39,16 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ],
 ]);
 
-/** Options of other methods that a write rejects, because the caller would expect an expiry, a condition or a limit. */
+/**
+ * Options that are valid for other methods but that a write rejects. Ignoring them would mislead a caller who expects
+ * an expiry, a condition or a limit.
+ */
 export const MISLEADING_IN_WRITES: readonly string[] = ['ttl', 'revision', 'limit'];
 export const CALL_OPTIONS = { signal: true, timeout: true } as const;
 
 /**
- * Throws INVALID_ARGUMENT for an option that is neither `known` nor in SHARED_OPTIONS, and for one of SHARED_OPTIONS
- * that is listed in `misleading`. Undefined and null values, methods and getters are skipped.
+ * Throws INVALID_ARGUMENT if `given` has an option that is not in `known`. SHARED_OPTIONS are tolerated too, except
+ * those listed in `misleading`. Undefined and null values, methods and getters are not checked.
  */
 export function checkOptions(
   method: string,

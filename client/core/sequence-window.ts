@@ -1,9 +1,11 @@
 /**
  * Tracks the sequence numbers of a session's writes. `settled` is the number up to which all writes have ended. The
- * server applies writes in order and caches only a window of replies above `settled`, so no number may exceed it.
+ * server applies writes in order and caches only a window of replies above `settled`, so no write may be numbered
+ * beyond that window.
  *
  * A number is open (no result yet), applied, or a hole (abandoned before it reached the log). For example, with 1 and 2
- * applied, 3 a hole, 4 open and 5 applied, `settled` is 3. The server skips the hole once it receives that value.
+ * applied, 3 a hole, 4 open and 5 applied, `settled` is 3. The server skips the hole once it receives that `settled`
+ * value.
  */
 import { assert } from '../lib/assert.js';
 
@@ -13,7 +15,10 @@ const HOLE = 2;
 
 export class SequenceWindow {
   readonly #size: number;
-  /** The state of each sequence number above `settled`, indexed by the number modulo the window size. */
+  /**
+   * The state of each write after the gapless prefix of finished writes (`settled`), indexed by its sequence number
+   * modulo the window size.
+   */
   readonly #states: Uint8Array;
   #next = 1;
   #settled = 0;
@@ -52,7 +57,10 @@ export class SequenceWindow {
     this.#end(sequence, APPLIED);
   }
 
-  /** Marks a write as abandoned before it reached the log. The next write waits until all earlier writes have ended. */
+  /**
+   * Marks a write as abandoned before it reached the Raft log. That leaves a gap in the sequence numbers, so the next
+   * write must wait until all earlier writes have ended.
+   */
   abandoned(sequence: number): void {
     this.#end(sequence, HOLE);
   }

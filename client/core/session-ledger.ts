@@ -33,13 +33,17 @@ export abstract class LedgerEntry extends WheelEntry {
   /** If a no-op was sent in place of this write, the write's request number, so that its late reply is accepted. */
   replacedNumber = 0;
   place: 'fresh' | 'inFlight' | 'again' | 'over' = 'fresh';
-  /** How many times the request was sent, not counting sends of the no-op that replaced it. */
+  /**
+   * How many times the request was sent. A write can be replaced by a no-op with the same sequence number, and sends of
+   * that no-op do not count.
+   */
   attempts = 0;
   /** The combined outcome of all finished attempts. */
   outcome: Outcome = NOTHING_SENT;
   isVoid = false;
   /**
-   * A retry's error, held back until a no-op proves that no earlier attempt was applied. Unset if the caller gave up.
+   * The error with which a retry of this write was rejected. It is reported only after a no-op with the same sequence
+   * number proves that no earlier attempt was applied. Undefined if the caller gave up on the write.
    */
   refusal: Refusal | undefined;
 
@@ -254,7 +258,10 @@ export class SessionLedger<Entry extends LedgerEntry> {
     }
   }
 
-  /** Handles session expiry: returns the writes whose outcome is lost, and requeues the unapplied ones. */
+  /**
+   * Handles session expiry. Returns the writes whose outcome can no longer be determined, and requeues those that were
+   * certainly not applied.
+   */
   expired(): readonly Entry[] {
     this.streamLost();
     const writes = this.#writeRetries.splice(0);
@@ -384,7 +391,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** Handles a write's non-retryable error. The outcome to report depends on the write's earlier attempts. */
   #refusedPermanently(entry: Entry, refusal: Refusal): Verdict {
     if (entry.isVoid) {
-      // The no-op's error is the write's cached result only if it is marked as applied or repeats the write's error.
+      // The no-op that was sent in place of the write has failed. Its error is the cached result of the original write
+      // only if the outcome is `applied`, or if the code equals that of the write's earlier error.
       const isProof = refusal.outcome === 'applied' || refusal.code === entry.refusal?.code;
       if (isProof && refusal.outcome === 'notApplied') entry.outcome = 'notApplied';
       this.#finish(entry, false);

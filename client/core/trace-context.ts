@@ -5,7 +5,10 @@
 
 const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
 const TRACED_ATTEMPT = /^[0-9a-f]{14}-([0-9a-f]{32})-([0-9a-f]{16})$/;
-/** Random digits in the ID of a traced lock request. With the trace and span IDs, they fill its 64 characters. */
+/**
+ * The number of random hex digits in the ID of a traced lock request. With the trace ID and span ID, they fill the 64
+ * characters that a request ID may have.
+ */
 const RANDOM_DIGITS = 14;
 
 /** Returns `text` if it is a valid `traceparent`, and otherwise undefined. */

@@ -4,7 +4,10 @@ import { slotText } from './schedule-keys.js';
 import type { Slots } from './slots.js';
 import type { Spec } from './spec.js';
 
-/** A run may always start this late. Otherwise, under a frequent rule, the next run could supersede every run. */
+/**
+ * A run may start up to this late even if a newer run is due, unless `startWithin` is shorter. Otherwise, under a
+ * frequent rule, each run could be skipped in favor of the next one.
+ */
 export const LATE_MS = 10_000;
 
 export class Calendar {
@@ -32,7 +35,8 @@ export class Calendar {
   }
 
   /**
-   * Returns the scheduled time plus its jitter (`spread`), which all instances agree on and ends before the next one.
+   * Returns when the run scheduled at `slot` is due: `slot` plus a jitter of up to `spread`. The jitter is the same on
+   * all instances, and never reaches the next scheduled time.
    */
   dueAt(slot: number): number {
     const { spread } = this.#spec;
@@ -52,9 +56,10 @@ export class Calendar {
   }
 
   /**
-   * Returns whether the run scheduled at `slot` may still start: within `startWithin` and, unless `missed` is `{ all
-   * }`, before a newer run is due. A retry passes `decided`, the last scheduled time handled. It is then exempt from
-   * `missed: 'skip'`, and runs up to `decided` are ignored because they were skipped for overlapping with it.
+   * Returns whether the run scheduled at `slot` may still start. It must be at most `startWithin` late. If it is more
+   * than LATE_MS late, the `missed` option decides: `all` allows it, `once` allows it until a newer run is due, and
+   * `skip` does not. For a retry, pass `decided`, the newest scheduled time already handled. `skip` then acts like
+   * `once`, and runs up to `decided` do not count as newer, because they were skipped for overlapping with this run.
    */
   isInTime(slot: number, now: number, decided?: number): boolean {
     const { missed, startWithin } = this.#spec;
@@ -75,8 +80,9 @@ export class Calendar {
         ? this.#triggered
         : undefined;
     let newest = this.#slots.newest(decided, now);
-    // If the newest scheduled time is still within its jitter (`spread`), use the one before it. But if a manual run
-    // was triggered after it, run it now without jitter, because starting the manual run would skip it.
+    // If the random delay (`spread`) of the newest scheduled run has not passed yet, use the run before it. The
+    // exception is when a manual run was triggered later: starting that would skip the scheduled run, so the scheduled
+    // run is due now.
     if (newest !== undefined && this.dueAt(newest) > now && (triggered === undefined || triggered < newest)) {
       newest = this.#slots.newest(decided, newest - 1);
     }

@@ -24,7 +24,10 @@ export interface ClaimParts {
   readonly slot: number;
   /** Additional conditions of the claim transaction. */
   readonly conditions: readonly Condition[];
-  /** When retrying a run, the value that the `last` key must still have. If undefined, it may hold any older time. */
+  /**
+   * When retrying a run, the value that the schedule's `last` key (its newest claimed run) must still have. If
+   * undefined, that key may hold any time before the runs to claim.
+   */
   readonly after: string | undefined;
   /** The next scheduled time, stored only for display. */
   readonly next: number | undefined;
@@ -47,16 +50,17 @@ export class Claim {
   }
 
   /**
-   * Claims the runs for this instance, retrying through outages, and marks each `pending` one with a `live` key on
-   * `lease`. Returns false if another instance won. After a lost lease, call it again with a new lease to resume.
+   * Claims the runs for this instance, retrying through outages. Each `pending` run gets a liveness key attached to
+   * `lease`. Returns false if another instance claimed the runs first. After losing the lease, call it again with a new
+   * one.
    */
   async take(pending: readonly Attempt[], lease: LeaseLike, signal: AbortSignal): Promise<boolean> {
     const { keys, after, conditions, attempts } = this.#parts;
     const lives = pending.map(({ slot }) => put(keys.liveAt(slot), this.id, { lease }));
     const records = attempts.map((attempt) => put(keys.runAt(attempt.slot), this.#record(attempt)));
     const last = cmp(keys.last);
-    // The `last` key must be older than the first run to claim, because another instance may have claimed some
-    // meanwhile.
+    // The `last` key holds the newest scheduled time that any instance has claimed. It must be older than the first run
+    // to claim here, because another instance may have claimed some of these runs meanwhile.
     const [{ slot: oldest }] = attempts;
     let lastCondition = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
     for (let isRepaired = false; ; ) {
@@ -70,7 +74,8 @@ export class Claim {
       } else if (isRepaired || current !== undefined) {
         return false;
       } else {
-        // The `last` key is missing or malformed, so comparing its value could fail forever. Overwrite it once.
+        // The schedule's `last` key (its newest claimed run) is missing or malformed, so comparing its value could fail
+        // forever. Overwrite it once.
         lastCondition = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
         isRepaired = true;
       }
@@ -99,7 +104,10 @@ export class Claim {
     await withRetries(ports, { signal, retriesWhenBusy: true }, (options) => txn.commit(options));
   }
 
-  /** Returns the key ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
+  /**
+   * Returns the key ranges of the run records to delete: those older than the newest `keep` records. `settled` is the
+   * record key of the run that is ending now.
+   */
   async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { ports, keys } = this.#parts;
     const read = ports
@@ -110,11 +118,12 @@ export class Claim {
     const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
     const kept = runs?.entries.filter(isRun).at(-keep)?.key;
     if (runs === undefined || kept === undefined) return [];
-    // Keep all records from the oldest unfinished run on. That run checks for newer runs and still updates its record.
+    // Keep the run records from the oldest unfinished run onward, because that run still checks for newer runs and
+    // updates its own record.
     const live = lives?.entries.find(({ key }) => slotOfKey(keys.live, key) !== undefined);
     const living = live?.key.replace(keys.live, keys.runs);
     const keptFrom = living !== undefined && living < kept ? living : kept;
-    // Delete nothing if the run that is ending is itself older than the records to keep.
+    // Delete no run records if the record of the run that is ending is itself older than those to keep.
     if (keptFrom > settled) return [];
     return spansOf(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
   }

@@ -46,7 +46,10 @@ export class ClusterCron implements AsyncDisposable {
   readonly distributed = true;
   /** Off because the cluster handles overlap. If on, `node-cron` would skip runs without calling `runCoordinator`. */
   readonly noOverlap = false;
-  /** No time limit for a run. A job given as a file runs in a child process and loses Infinity, which identifies it. */
+  /**
+   * No time limit for a run. `node-cron` passes this value back to `shouldRun`. For a job given as a file, which runs
+   * in a child process, Infinity does not survive the transfer, so `shouldRun` can detect and reject such a job.
+   */
   readonly distributedLease = Infinity;
   readonly runCoordinator: RunCoordinator = {
     shouldRun: (key, leaseMs) => {
@@ -68,7 +71,7 @@ export class ClusterCron implements AsyncDisposable {
   readonly #closing = new AbortController();
   /** The newest scheduled time that has come due on this instance. */
   #slot = -Infinity;
-  /** Aborted when a newer run comes due, to stop waiting for the chance to start the previous one. */
+  /** Aborted when a newer run comes due, so that this instance stops waiting to start the previous run. */
   #waiting = new AbortController();
   /** Resolves once this instance knows whether it won the latest run that it competed for. */
   #decided: Promise<void> = Promise.resolve();
@@ -152,7 +155,10 @@ export class ClusterCron implements AsyncDisposable {
     }
   }
 
-  /** Waits until a member's clock also reaches `slot`. Returns false if that is over five minutes away, or on abort. */
+  /**
+   * Waits until the scheduled time `slot` has come on both the local clock and a member's clock. Returns false if that
+   * time is over five minutes away, or if `signal` is aborted.
+   */
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
       if (left > SKEW_MS_MAX) return false;

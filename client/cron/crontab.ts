@@ -59,7 +59,10 @@ function dayFieldsOf(rule: string): readonly string[] {
   return [fields.at(-3) ?? '*', fields.at(-1) ?? '*'];
 }
 
-/** Rewrites `?` as `*` and `5/10` as `5-MAX/10` for node-cron. A start above `max` stays invalid, or it would wrap. */
+/**
+ * Rewrites `?` as `*` and `5/10` as `5-MAX/10` for node-cron. An item whose start exceeds `max` is left unchanged, so
+ * that it is rejected instead of becoming a range that wraps around.
+ */
 function respell(field: string, max: number): string {
   const withEnd = (item: string, start: string, step: string): string =>
     Number(start) > max ? item : `${start}-${max}/${step}`;

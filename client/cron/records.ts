@@ -40,7 +40,8 @@ export interface StoredSpec extends Spec {
   /** When the cron rule was registered. Scheduled times up to then run only if they are listed in `carried`. */
   readonly since: number;
   /**
-   * Scheduled times still pending when the rule changed that match both rules, ascending. Older clients ignore them.
+   * The scheduled times that were still pending when the cron rule changed and that match both the old and the new
+   * rule, in ascending order. Older clients ignore this field.
    */
   readonly carried: readonly number[];
 }

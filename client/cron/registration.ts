@@ -18,7 +18,10 @@ const NEVER = revision(0);
 
 export interface Registration {
   readonly spec: Spec;
-  /** Identifies this instance in the `last` key of a new schedule, so that it gets the first run. */
+  /**
+   * This instance's ID for claiming runs. It is stored in a new schedule's `last` key as if this instance had won the
+   * previous run, so that it gets the first run.
+   */
   readonly claim: string;
   /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */
   readonly now: () => number;

@@ -58,8 +58,9 @@ async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | 
 }
 
 /**
- * Returns whether a newer run has started. One that a live instance has only claimed does not count, as it still needs
- * the caller's lock. A slow cluster always has such a run, and none would start if each yielded to the next.
+ * Returns whether a run with a later scheduled time has started. A run that a live instance has only claimed does not
+ * count, because it still waits for the lock that the caller holds. On a slow cluster there is always such a run, so no
+ * job would ever start if each run gave way to the next.
  */
 async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): Promise<boolean> {
   const read = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
@@ -75,7 +76,10 @@ async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): P
   });
 }
 
-/** Runs `work`, but cancels it and returns null once a newer run is claimed, which then waits for the lock instead. */
+/**
+ * Runs `work`, which acquires a cron run's lock. If a newer run of the schedule is claimed meanwhile, it cancels `work`
+ * and returns null, because the newer run waits for the lock instead.
+ */
 async function whileNewest(
   { ports, keys, newestSlot, signal }: RunLockParts,
   work: (signal: AbortSignal) => Promise<Grant | null>,
@@ -98,7 +102,10 @@ async function whileNewest(
   }
 }
 
-/** Returns whether another run's instance is renewing its lease. If not, it has died and its lock will soon be free. */
+/**
+ * Returns whether another run of the schedule is in progress, meaning that its instance still renews its lease. If not,
+ * that instance has died and the lock will soon be free.
+ */
 async function isUnderWay({ ports, keys, slot }: RunLockParts, signal: AbortSignal): Promise<boolean> {
   const { entries } = await withRetries(ports, { signal }, (options) => ports.kv.list({ prefix: keys.live }, options));
   for (const { key, lease } of entries) {

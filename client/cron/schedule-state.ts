@@ -47,8 +47,8 @@ export function scheduleStateOf(keys: ReadonlyMap<string, KeyValue>, names: Sche
 }
 
 /**
- * Returns the runs to retry from the newest claim (the runs that one instance took together) that was not skipped as
- * overlapping. Older claims get no retries, because runs must start in order. An instance starts each run only after
+ * Returns the runs to retry. Runs must start in order, so only the newest claim (the runs that one instance took
+ * together) is considered, ignoring runs that were skipped for overlapping. An instance starts each run only after
  * recording the end of the previous one, so only the first unfinished run of a claim can have started.
  */
 function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, retriesMax: number): readonly Retry[] {

@@ -65,7 +65,8 @@ export class Schedule implements AsyncDisposable {
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
   #isRegistered = false;
   /**
-   * The ID under which this instance last won a run. While the `last` key has it, the instance claims without delay.
+   * The ID under which this instance last won a run. While the schedule's `last` key holds this ID, the instance is the
+   * latest winner, and competes for the next run without the delay that other instances wait.
    */
   #claim: string;
   #claimDelay = { what: '', at: 0 };
@@ -205,7 +206,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Claims the runs of a step for this instance. Resolves once they are won or lost; jobs continue in the background.
+   * Tries to claim the runs in `step` for this instance. Resolves once this or another instance has claimed them; the
+   * jobs continue in the background.
    */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
     const { ports, name } = this.#parts;
@@ -246,7 +248,8 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Returns the transaction conditions for retrying runs: no instance executes them, and their records are unchanged.
+   * Returns the transaction conditions for retrying runs: no instance is executing the runs, and their records have not
+   * changed since they were read.
    */
   #retryConditions(step: Step): readonly Condition[] {
     if (step.kind !== 'retry') return [];

@@ -46,7 +46,10 @@ function wholeSecond(instant: number): number {
   return Math.floor(instant / SECOND_MS) * SECOND_MS;
 }
 
-/** Finds the run times of a rule with fixed hours. They are in the order of local time, so one lookup suffices. */
+/**
+ * Returns the search for the run times of a rule that restricts the hour. Each matching local time runs once, also
+ * across daylight saving changes, so the runs are in local-time order and one lookup suffices.
+ */
 function oncePerTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     const local =

@@ -21,7 +21,8 @@ interface Started {
    */
   execution: object | undefined;
   /**
-   * An error that `node-cron` logged without naming a job, presumed to be this job's because its context is unknown.
+   * An error that `node-cron` logged without naming a job. It is attributed to this job because the job had not called
+   * `runOf`, so its errors could not be read from `execution`.
    */
   thrown: { readonly error: unknown } | undefined;
 }
@@ -30,7 +31,7 @@ export class StartedJobs {
   readonly #bySlot = new Map<number, Started>();
   readonly #onOther: (error: unknown) => void;
 
-  /** `onOther` receives a logged error that was attributed to a job but turned out to have another source. */
+  /** `onOther` receives an error that `node-cron` logged and that was wrongly presumed to come from a job. */
   constructor(onOther: (error: unknown) => void) {
     this.#onOther = onOther;
   }

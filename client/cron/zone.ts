@@ -44,7 +44,8 @@ export class Zone {
   }
 
   /**
-   * Returns the highest local time reached up to `instant`. Just after clocks are set back, it exceeds the local time.
+   * Returns the highest local time that the zone's clocks have shown up to `instant`. Just after clocks are set back,
+   * that is later than the local time at `instant`.
    */
   latestShown(instant: number): number {
     const shown = instant + this.offsetAt(instant);
@@ -54,7 +55,10 @@ export class Zone {
     return Math.max(shown, beforeChange + this.offsetAt(beforeChange));
   }
 
-  /** Returns the first instant whose local time is `local`, or the instant of the jump if `local` is skipped. */
+  /**
+   * Returns the first instant whose local time is `local`. If a clock change (as for daylight saving time) skips
+   * `local`, returns the instant of that change.
+   */
   reaches(local: number): number {
     const [from, to] = [local - DAY_MS, local + DAY_MS];
     const early = local - this.offsetAt(from);

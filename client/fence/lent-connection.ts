@@ -39,7 +39,7 @@ export async function lend<Connection extends object, Result>(
           const error = refusal(property, args[0]);
           if (error !== undefined) return Promise.reject(error);
           const answer: unknown = Reflect.apply(value, target, args);
-          // A prepared statement can execute without the connection object, so it needs the same proxy.
+          // A prepared statement can execute without the connection object, so wrap it in the same guarding Proxy.
           return property === 'prepare' && answer instanceof Promise ? answer.then(guarded) : answer;
         };
       },

@@ -55,8 +55,8 @@ export class MysqlTransaction implements SqlTransaction {
   }
 
   /**
-   * Starts the transaction with autocommit off. After a deadlock rolls it back, the callback may keep writing without
-   * the fence's row lock. With autocommit off, those writes are never committed.
+   * Starts the transaction with autocommit off. If a deadlock rolls the transaction back, the user's callback may keep
+   * writing without the lock on the fencing token's row. With autocommit off, those writes are never committed.
    */
   async begin(): Promise<void> {
     if (this.#hasAutocommit) {

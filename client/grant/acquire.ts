@@ -1,7 +1,7 @@
 /**
  * Acquires a grant: a lock, semaphore permits or leadership. The client picks the request's ID, so retries are
- * idempotent. A failed request is released. If that fails too, its lease gets no new users, and takes the request with
- * it when it ends.
+ * idempotent. After a failed acquire, the client releases the request. If the release fails too, the client stops using
+ * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
 import type { Lease } from '../api/lease.js';
 import type { Caller } from '../calls/caller.js';
@@ -260,7 +260,8 @@ async function awaitGrant(
           cause: error,
         });
       }
-      // A timeout without a detail means that the lock was still held. The next iteration reports that.
+      // DEADLINE_EXCEEDED with an empty `detail` means that the wait ran out while another holder still had the lock.
+      // The next loop iteration throws an error that says so.
       if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;
     }
   }

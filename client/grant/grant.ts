@@ -152,7 +152,8 @@ export class Grant implements AsyncDisposable {
   }
 
   /**
-   * @internal Releases to the waiter whose acquire ID is `to`. If there is none: GRANT_NOT_FOUND, and nothing changes.
+   * @internal Releases the lock and hands it to the waiter whose acquire request ID is `to`. If there is no such
+   * waiter, it rejects with GRANT_NOT_FOUND and changes nothing.
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
     checkOptions('term.resign', options, { to: true, ...CALL_OPTIONS });

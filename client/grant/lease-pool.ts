@@ -17,7 +17,10 @@ interface Shared {
   readonly granted: Promise<Lease>;
   lease: Lease | undefined;
   users: number;
-  /** True if a failed cleanup may have left a lock or key on the lease. It gets no new users and ends with the last. */
+  /**
+   * True if a failed cleanup may have left a lock or key on the lease. The pool no longer hands the lease out, and
+   * revokes it when its last reference is dropped.
+   */
   isRetired: boolean;
   idle: Timer | undefined;
 }
@@ -27,7 +30,10 @@ export interface LeaseUse {
   readonly lease: Lease;
   /** True if a failed cleanup may have left a lock or key on the lease, which should therefore end soon. */
   readonly isRetired: boolean;
-  /** Drops the reference. Pass false if a lock or key may remain: the lease then gets no new users. Idempotent. */
+  /**
+   * Drops this reference to the lease. Pass false if a lock or key may remain on the lease, so that the pool stops
+   * handing it out. Idempotent.
+   */
   end(isClean: boolean): void;
 }
 

@@ -24,16 +24,18 @@ export function release(
   return underLease(lease, options.signal, (signal) =>
     withRetries(ports, { ...options, signal, retriesWhenBusy: true }, async (callOptions, isInDoubt) => {
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
-      // If an earlier release had an unknown outcome, assume that it succeeded and that nothing was left to release.
+      // If an earlier attempt had an unknown outcome and this one finds nothing to release, assume that the earlier
+      // attempt released the lock.
       return (await ports.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
     }),
   );
 }
 
 /**
- * Releases an abandoned acquire request. If that fails, its lease gets no new users and is revoked after the last.
- * Never rejects. Waiting for the lease to expire is not enough, because other locks of this client may keep it alive
- * forever. A session applies writes in order, so the acquire request cannot be applied after this release.
+ * Releases an abandoned acquire request, and never rejects. If the release fails, no further lock may use the request's
+ * lease, which is revoked once its current locks are released. Waiting for the lease to expire is not enough, because
+ * other locks of this client may keep it alive forever. A session applies writes in order, so the acquire request
+ * cannot be applied after this release.
  */
 export async function releaseAbandoned(ports: ReleasePorts, attempt: string, use: LeaseUse): Promise<void> {
   const isGone = await release(ports, attempt, use).then(

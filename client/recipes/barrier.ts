@@ -125,7 +125,7 @@ export class Barrier {
       () => true,
       () => false,
     );
-    // If the delete failed, the shared lease gets no new users, and the key is deleted when the lease ends.
+    // If deleting the participant's key failed, the pool stops reusing its lease, so the key goes when the lease ends.
     use.end(isGone);
   }
 

@@ -216,7 +216,9 @@ export class Election {
     }
   }
 
-  /** Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` after the term is lost. */
+  /**
+   * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after leadership is lost.
+   */
   #settled<Result>(work: Promise<Result>, term: Term, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
     const { clock } = this.#ports;
     return new Promise((resolve, reject) => {

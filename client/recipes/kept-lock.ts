@@ -95,7 +95,8 @@ export class KeptLock {
     const [name] = names;
     if (kept.count >= KEPT_MAX || name === undefined) return undefined;
     kept.count += 1;
-    // The lock has just been acquired over the network, which counts as a yield to the event loop.
+    // Acquiring the lock over the network has just yielded to the event loop, so restart the time until `#yieldIfBusy`
+    // must yield.
     this.#yieldedAt = clock.now();
     const ended = new AbortController();
     const lastToken = token + TOKENS_KEPT - 1;

@@ -30,7 +30,10 @@ const HANDSHAKE_TIMEOUT_STEP_MS = 1_000;
 export const HANDSHAKE_TIMEOUT_MS_MAX = 10_000;
 /** How long an established connection may take to send its last frames after `close`. */
 const LINGER_MS = 1_000;
-/** The limit of connection attempts per channel. Its abort signal can keep their closed sockets in memory. */
+/**
+ * A channel is replaced after this many connection attempts, because its AbortSignal can keep the closed socket of each
+ * attempt in memory.
+ */
 export const DIALS_MAX = 16;
 const PROXY_FAILED = 'the proxy did not connect to it';
 
@@ -94,7 +97,9 @@ export class GrpcChannel {
     return { ...converted, text: this.#closeReason ?? (isProxyDown ? PROXY_FAILED : converted.text) };
   }
 
-  /** Closes the channel if it has dialed `DIALS_MAX` times and is between two connections. */
+  /**
+   * Closes the channel if it is idle and has made `DIALS_MAX` connection attempts, whose sockets it may keep in memory.
+   */
   closeIfSpent(): void {
     if (this.#dials < DIALS_MAX || this.#state !== connectivityState.IDLE) return;
     this.#closeReason = 'the connection was closed';
@@ -125,8 +130,8 @@ export class GrpcChannel {
     this.client.getChannel().watchConnectivityState(state, Infinity, () => this.#followState());
   }
 
-  // Only the first dial starts the TCP connect timeout. grpc-js dials repeatedly, so a restarted one would never
-  // expire.
+  // Only the first connection attempt starts the TCP connect timeout. grpc-js retries repeatedly, so a timeout that
+  // restarted with each attempt would never expire.
 
   #onDial(): void {
     this.#dials += 1;

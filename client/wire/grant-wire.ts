@@ -32,7 +32,7 @@ export interface AcquireFields {
 }
 
 export interface AcquireResponse {
-  /** The request's entry number in the lock queue, or 0 if the lock was busy and `mayWait` was false. */
+  /** The request's arrival number, from a cluster-wide counter, or 0 if the lock was busy and `mayWait` was false. */
   readonly place: number;
   /** The fencing token, or 0 if the request was not granted yet. */
   readonly token: number;
@@ -105,7 +105,10 @@ export function grantAwait(
   };
 }
 
-/** Returns a request that releases the acquire request `attempt`. Its result is false if that no longer existed. */
+/**
+ * Returns a request that releases the lock held, or awaited, by the acquire request with the ID `attempt`. The result
+ * is false if the cluster no longer had that acquire request.
+ */
 export function grantRelease(attempt: string, to = ''): Request<boolean> {
   return {
     kind: 'grantRelease',

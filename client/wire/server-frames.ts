@@ -65,8 +65,8 @@ export function serverFrame(bytes: Uint8Array): ServerFrame {
       return { kind: 'leadership', leadership: leadershipOf(frame.value) };
     case 'goodbye':
       return { kind: 'goodbye', refusal: failureOf(frame.value.failure) };
-    // A frame with replies is recognized by its first byte before decoding. Ignore any that gets here, and unknown
-    // ones.
+    // Reply frames are detected by their first byte and decoded elsewhere. Ignore one that still arrives here, and
+    // ignore unknown frame types.
     case 'replies':
     case undefined:
       return { kind: 'other' };

@@ -27,7 +27,7 @@ export interface WatchSpec {
   /** The first revision to deliver, or undefined to deliver only future changes. */
   readonly from: number | undefined;
   readonly prevKv: boolean;
-  /** True if `from` was derived from a cluster response. By default it is user input that may be in the future. */
+  /** True if `from` came from a cluster response. Otherwise it is user input, and may be a future revision. */
   readonly isKnown?: boolean;
   /** Wait for a `from` that the cluster has not reached, instead of resyncing. */
   readonly allowFuture?: boolean;

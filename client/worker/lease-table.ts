@@ -8,7 +8,10 @@ import type { Moment } from '../core/lease-deadline.js';
 /** The maximum number of leases per client with `leaseRenewer: 'worker'`. */
 export const LEASES_MAX = 4_096;
 
-/** The cells of each slot: version, send time (monotonic microseconds), send time (wall-clock ms) and TTL (ms). */
+/**
+ * The number of shared-memory cells per lease: a seqlock version, the send time of the last renewal on the monotonic
+ * clock (microseconds) and on the wall clock (ms), and the TTL (ms).
+ */
 const FIELDS = 4;
 const TICK = LEASES_MAX * FIELDS;
 

@@ -51,7 +51,10 @@ export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number):
 
 interface Goal {
   readonly revision: number;
-  /** The key's mod revision. Undefined if the key does not exist, in which case only progress reports mark the end. */
+  /**
+   * The key's current mod revision, at which reading its history can stop. Undefined if the key does not exist; then
+   * only the watch's progress notifications show that the history is complete.
+   */
   readonly lastChange: number | undefined;
 }
 

@@ -16,7 +16,7 @@ const SCHEDULE_KEY = /^(.+)cron\/[^/]+\/(?:spec|last)$/s;
 export interface ScheduleList {
   /** Schedules outside the selected namespace have their full name, such as `orders/cron/report`. */
   readonly schedules: readonly ScheduleInfo[];
-  /** Why some namespaces may be missing. */
+  /** Why the schedules of some namespaces may be missing from the list, or undefined if the list is complete. */
   readonly gap: string | undefined;
 }
 
@@ -81,8 +81,9 @@ export async function scanNamespaces(
 }
 
 /**
- * Returns the ranges left to scan for schedules after a page of keys from `first` to `last`. If one prefix fills the
- * page, its `cron/` keys and the keys after it become separate ranges, so that it does not use up the page limit.
+ * Returns the ranges left to scan for schedules after a page of keys from `first` to `last`. The rest is split at
+ * `PREFIX/cron/` and at the end of `PREFIX/`, the page's common prefix, so that one prefix with many keys cannot use up
+ * the scan's limited number of pages.
  */
 function remainingRanges(first: Buffer, last: Buffer, rangeEnd: Buffer): readonly WireRange[] {
   const common = last.subarray(

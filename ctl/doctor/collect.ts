@@ -21,7 +21,10 @@ export async function collectClusterView(cluster: Cluster): Promise<ClusterView>
   return { collectedAt, members, foreignEndpoints, queues, deadlocks: findDeadlocks(queues ?? []), leases };
 }
 
-/** Reads all queues from one member's local state. Returns undefined on failure, such as missing permissions. */
+/**
+ * Reads the holders and waiters of all locks from one member's local state. Returns undefined on failure, such as
+ * missing permissions.
+ */
 async function knownQueues(admin: Admin): Promise<readonly Queue[] | undefined> {
   return readGrants(admin, undefined, true).then(
     ({ queues }) => queues,

@@ -105,7 +105,7 @@ export const HIDDEN = '(hidden)';
 /** Masks the password in `user:password` and the credentials in endpoint URLs. */
 export function maskSecrets(name: string, value: string): string {
   if (name === 'user') return value.replace(/:.*/s, `:${HIDDEN}`);
-  // Up to the last @, because a password may contain commas and @.
+  // Mask everything up to the last @, because a password may contain commas and @.
   return name === 'endpoints' ? value.replace(/^(\w+:\/\/)?.*@/s, `$1${HIDDEN}@`) : value;
 }
 

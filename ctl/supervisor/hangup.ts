@@ -17,8 +17,9 @@ export function onForwardedSignal(
 }
 
 /**
- * Infers nohup from stdio without a terminal. Service managers, which send SIGHUP to reload, are told apart by stdout:
- * a socket, or a pipe without a controlling terminal.
+ * Guesses whether this process runs under nohup: none of stdin, stdout and stderr is a terminal. Returns false under a
+ * service manager, which sends SIGHUP to reload. There, stdout is a socket, or it is a pipe and the process has no
+ * controlling terminal.
  */
 function isUnderNohup(): boolean {
   if ([0, 1, 2].some((fd) => isatty(fd))) return false;

@@ -4,7 +4,10 @@
  */
 type Receiver = 'holder' | 'watchdog';
 
-/** How long a signal is held to see if both lock holder and watchdog got it. The holder's copy needs time for IPC. */
+/**
+ * How long the watchdog delays forwarding a signal, to see if both the lock holder and the watchdog received it. The
+ * key is the first receiver. The wait after `watchdog` is longer, because the holder reports its signal over IPC.
+ */
 export const DUPLICATE_WAIT_MS = { holder: 250, watchdog: 1_000 } as const;
 
 export class SignalRelay {

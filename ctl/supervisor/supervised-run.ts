@@ -23,7 +23,7 @@ export interface SupervisedCommand {
 export type SupervisedEnd =
   | (Pick<Ended, 'code' | 'signal'> & { readonly kind: 'ended' })
   | { readonly kind: 'lost' }
-  /** The watchdog died, so the holder terminated the command. */
+  /** The watchdog process died, so this process, which holds the lock, terminated the command itself. */
   | { readonly kind: 'watchdogDied' }
   | { readonly kind: 'notStarted'; readonly code: string; readonly message: string };
 

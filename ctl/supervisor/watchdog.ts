@@ -77,8 +77,8 @@ class Watchdog {
   }
 
   /**
-   * Handles the holder's death. The command may shut down until the kill deadline, because the lease still protects the
-   * lock.
+   * Terminates the command after the parent process, which held the lock, has died. The command has until the SIGKILL
+   * deadline to exit, because the lease protects the lock that long.
    */
   orphaned(): void {
     if (this.#child === undefined) process.exit();
@@ -99,7 +99,8 @@ class Watchdog {
   async #ended(pid: number, code: number | null, signal: NodeJS.Signals | null): Promise<void> {
     const leftBehindUntil = later(instant(), LEFT_BEHIND_MS);
     if (isAlive(pid)) {
-      // Delay SIGTERM to leftover processes: if a SIGTERM to every process ended the command, they already got one.
+      // Delay SIGTERM to the processes that the command left behind. If the command ended because all processes were
+      // sent SIGTERM, as systemd does, they must not get a second one.
       const term = setTimeout(() => {
         if (!this.#wasTerminated && isPast(this.#termCountsUntil)) signalSession(pid, 'SIGTERM');
         signalSession(pid, 'SIGCONT');
@@ -113,14 +114,15 @@ class Watchdog {
     this.#finish({ kind: 'ended', code, signal, at: instant(), wasTerminated: this.#wasTerminated });
   }
 
-  /** Sends the final message to the holder, and exits. */
+  /** Sends the final message to the parent process, which holds the lock, and exits. */
   #finish(message: FromWatchdog): void {
     if (!process.connected) process.exit();
     process.send?.(message, () => process.exit());
   }
 }
 
-// Keeps `pkill node` from hitting the watchdog too, which would look like a signal that the command already got.
+// Rename the process so that `pkill node` misses it. A signal that reaches both the lock holder and the watchdog is
+// assumed to have reached the command too, and is not forwarded.
 process.title = 'lock-watchdog';
 
 let watchdog: Watchdog | undefined;

@@ -88,7 +88,7 @@ async function pollUntilAdded(
         reasons.push(`${url}: ${error instanceof Error ? error.message : String(error)}`);
       }
     }
-    // A cluster's only initial member keeps waiting, or it would bootstrap again without checking with any peer.
+    // With no peer to poll, keep waiting: a cluster's only initial member would otherwise bootstrap a second cluster.
     const isAlone = others.length + descriptions.length === 0;
     if (config.initialClusterState === 'new' && !isAlone && noPeerHasData(descriptions)) return undefined;
     const advice = podAdvice(config.joinsByItself && descriptions.length === 0, reasons);

@@ -1,6 +1,7 @@
 /**
- * Checks members that joined after the bootstrap: they may still have data when all initial members have lost theirs.
- * Such a member responds only after loading its state, so startup waits for each one whose host name exists.
+ * Before a new cluster is bootstrapped, checks the members that joined an earlier one: they may still have its data
+ * when all initial members have lost theirs. Such a member responds only after loading its state, so startup waits for
+ * each one whose host name exists in DNS.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';

@@ -57,7 +57,7 @@ export async function loadMember(
   const { founders } = identity;
   if (found.divergedIndex === undefined) return { loaded: forced, machine, founders };
   if (forced !== found) {
-    // With --force-new-cluster the operator accepts this state, so the divergence mark is cleared.
+    // With --force-new-cluster the operator accepts this member's state, so clear the record that it has diverged.
     await store.markDiverged(0);
     return { loaded: forced, machine, founders };
   }

@@ -99,8 +99,9 @@ export class BootstrapRounds {
   }
 
   /**
-   * Evaluates a round, and returns `ready` only after two equal rounds. One round may mix responses from before and
-   * after a bootstrap; two equal rounds prove that all these disks were empty at one moment.
+   * Evaluates one round of polling the other initial members. Returns `ready` (to bootstrap) only after two consecutive
+   * rounds report the same disk IDs. One round may mix responses from before and after a bootstrap; two equal rounds
+   * prove that all members' disks were empty at the same moment.
    */
   evaluate(answers: Responses): Verdict {
     const verdict = verdictOf(this.#question, answers);
@@ -197,9 +198,9 @@ function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
 }
 
 /**
- * Returns a random id for this data directory. Members that rejoin automatically can bootstrap again unnoticed after
- * losing all disks, so their id includes the time, from which the new cluster derives higher revisions and fencing
- * tokens.
+ * Returns a random ID for this data directory. With `comesBackByItself` (the member rejoins without an operator), the
+ * ID includes the current time. If such members all lose their disks, they bootstrap a new cluster unnoticed, and it
+ * derives from that time revisions and fencing tokens above those of the lost cluster.
  */
 function newDiskId(comesBackByItself: boolean): string {
   const name = randomBytes(8).toString('hex');

@@ -21,9 +21,15 @@ const FREE_SHARE_MIN = 0.01;
 const FREE_FILES_MIN = 32;
 /** The most data that an engine holds in its WAL and memtable, and later writes a second time into a table file. */
 const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
-/** Space checks (2 s apart) before a snapshot is rejected. The sender gives up after 30 s without progress. */
+/**
+ * How many times free disk space is checked, 2 s apart, before an incoming snapshot is rejected for lack of space. The
+ * sender gives up after 30 s without progress.
+ */
 const STATE_TRIES = 10;
-/** After a snapshot did not fit on the disk, new transfers need more free space than it had, for this long. */
+/**
+ * For this long after a snapshot did not fit on the disk, a new transfer requires more free space than the failed
+ * transfer had.
+ */
 const TOO_LITTLE_MS = 600_000;
 
 interface Space {
@@ -62,8 +68,8 @@ export class DiskSpace {
   }
 
   /**
-   * Waits until free space grows. Each open reads all files and a failed one leaves a file behind, so blind retries
-   * would use up the freed space.
+   * Waits until free disk space grows. Each attempt to open the storage engine reads all its files, and a failed
+   * attempt leaves a file behind, so retrying without waiting would use up the freed space.
    */
   async #more(reason: string): Promise<void> {
     // `statfs` fails if the data directory could not even be created.
@@ -110,8 +116,8 @@ export class DiskSpace {
   }
 
   /**
-   * The free bytes that were too few for the last snapshot transfer, or 0 after TOO_LITTLE_MS, because other programs
-   * may have been using the disk.
+   * The free disk space, in bytes, that proved too small for the last snapshot transfer. It becomes 0 after
+   * TOO_LITTLE_MS, because other programs may have been filling the disk at the time.
    */
   get #missed(): number {
     const { bytes, at } = this.#tooLittle;

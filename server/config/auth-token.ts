@@ -3,7 +3,10 @@ export type TokenKind = 'simple' | JwtOptions;
 
 export interface JwtOptions {
   readonly algorithm: JwtAlgorithm;
-  /** Paths of PEM files, or of the HMAC secret. Without a private key, the member issues no tokens. */
+  /**
+   * `publicKey` and `privateKey` are paths of PEM files, or of the HMAC secret. Without a private key, the member
+   * issues no tokens.
+   */
   readonly publicKey: string | undefined;
   readonly privateKey: string | undefined;
   readonly ttlMs: number;

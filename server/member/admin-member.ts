@@ -73,7 +73,8 @@ export class AdminMember implements Admin {
     const { member, type } = change.alarm;
     if (change.change === 'clear') {
       const found = await this.#requests.read(command, LINEARIZABLE, options, () => this.#alarms());
-      // Do not propose clearing an absent alarm: the command would needlessly lock out older releases.
+      // Do not propose clearing an absent alarm: the command would raise the cluster's feature level, after which older
+      // releases cannot be members.
       if (!found.alarms.some((one) => one.member === member && one.type === type)) return { ...found, alarms: [] };
     }
     return this.#requests.propose(command, options, (applied) => ({

@@ -71,7 +71,10 @@ export interface RankedReply extends QueuesReply {
 export interface AwaitRequest {
   readonly attempt: string;
   readonly name: ByteString;
-  /** The lock state version from the acquire response. A member below it may not know the request yet. */
+  /**
+   * The cluster-wide count of lock changes, from the acquire response. A member whose own count is lower may not have
+   * applied the acquire request yet.
+   */
   readonly change: number;
   /** What to wait for: the lock is acquired (`granted`), gets a waiter while held (`wanted`), or is `lost`. */
   readonly until: 'granted' | 'wanted' | 'lost';

@@ -12,7 +12,10 @@ import type { MemberStore, StoredRevision } from '../storage/member-store.js';
 import { LIMITS } from '../node/limits.js';
 import type { RaftNode } from '../node/raft-node.js';
 
-/** Concurrent reads may select one key per this many heap bytes. A key costs about 30, so they get a quarter. */
+/**
+ * All concurrent range reads together may select one key per this many bytes of the heap limit. A selected key takes
+ * about 30 bytes, so reads can use about a quarter of the heap.
+ */
 const HEAP_BYTES_PER_KEY = 128;
 /** The heap limit assumed before the first measurement: the Node.js default on a large machine. */
 const HEAP_BYTES_USUAL = 4 * 1024 ** 3;
@@ -80,7 +83,10 @@ export class RangeReader {
     }
   }
 
-  /** Loads the old key versions that the cursor needs. `count` gets each chunk's bytes and throws above a limit. */
+  /**
+   * Loads from the store the old key versions that the cursor needs. `count` is called with the size of each loaded
+   * chunk, and throws if the read exceeds its memory limit.
+   */
   async #supply(cursor: RangeCursor, machine: StateMachine, count: (bytes: number) => void): Promise<void> {
     await this.#node.written();
     const revisions = cursor.missing();
@@ -96,7 +102,10 @@ export class RangeReader {
     cursor.supply(records);
   }
 
-  /** Limits the keys that reads select. A lone read never gets TOO_MANY_REQUESTS, so a retry can succeed. */
+  /**
+   * Throws if this read, or all concurrent reads together, select too many keys. A read that runs alone never gets
+   * TOO_MANY_REQUESTS, so a retry can succeed.
+   */
   #checkKeys(selected: number): void {
     if (selected > RANGE_KEYS_MAX) {
       const detail = `the read selects at least ${selected} keys, at most ${RANGE_KEYS_MAX}: use a smaller range`;

@@ -113,7 +113,10 @@ export class Requests {
     if (this.#needsFreshState(action, options)) await this.read(action, LINEARIZABLE, options, () => undefined);
   }
 
-  /** Throws unless local state allows `action`. Use it on fresh state, or to recheck a caller after `allow`. */
+  /**
+   * Throws unless this member's local state permits the caller to perform `action`. Unlike `allow`, it does not catch
+   * up with the leader, so use it only when the state is up to date, or to recheck a caller after `allow`.
+   */
   assertAllowed(action: Action, options: RequestOptions | undefined): void {
     const refusal = this.#refusalOf(action, options);
     if (refusal?.code === 'PERMISSION_DENIED') {

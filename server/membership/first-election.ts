@@ -19,8 +19,8 @@ export interface FirstElectionParts {
 
 const POLLS_PER_HEARTBEAT = 4;
 /**
- * Before it campaigns, a member waits up to this many polling intervals (three heartbeats) at random, against split
- * votes.
+ * To avoid split votes, a member waits a random number of polling intervals before it campaigns. This is the upper
+ * bound, which equals three heartbeat intervals.
  */
 const POLLS_RANGE = 12;
 

@@ -37,7 +37,10 @@ export class ClusterStats implements NodeObserver {
   events = 0;
   readonly leases = { granted: 0, revoked: 0, expired: 0, renewed: 0 };
 
-  /** Ended leases by cause. Only the leader counts these and the other public fields up to `promotions`. */
+  /**
+   * Ended leases by cause. Only the leader counts these, `leaseMargins`, `fenceRefusals`, `sessionWindows`, `repeats`
+   * and `promotions`.
+   */
   readonly leaseEnds = { expired: 0, revoked: 0 };
   readonly leaseMargins = new Histogram(SHARES);
   readonly fenceRefusals = { guard: 0, proclaim: 0, write: 0 };

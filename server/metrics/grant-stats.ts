@@ -23,8 +23,9 @@ const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
 };
 const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
 /**
- * Matches a prefix such as `mutex/` at the start of a lock's name or after a separator. It is tried before NAMED_KIND,
- * which would take `leader-election/mutex/a` for an election, but handles a namespace without a trailing separator.
+ * Matches a kind prefix such as `mutex/` at the start of a lock's name or after a separator. It is tried first, because
+ * the looser NAMED_KIND would take `leader-election/mutex/a` for an election. NAMED_KIND is the fallback for a
+ * namespace that does not end with a separator.
  */
 const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
 

@@ -26,7 +26,10 @@ export const LIMITS = {
   pendingWriteBytesMax: 64 * 1024 * 1024,
   /** Compaction deletes per disk batch. A batch is encoded synchronously, and client writes wait behind it. */
   pendingRemovalsMax: 4_000,
-  /** Slowest disk write rate that a leader tolerates. It sets the extra time before a large batch counts as stalled. */
+  /**
+   * The slowest disk that a leader tolerates, in records and in bytes written per ms. A disk batch gets the time that
+   * it would need at these rates as extra time before it counts as stalled.
+   */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,
   /** How long applied state may stay unwritten, in the hope of sharing a disk batch with an urgent write. */

@@ -50,7 +50,10 @@ export type PeerMessage =
 export interface Forward {
   readonly kind: 'forward';
   readonly term: Term;
-  /** How often the sender has started. With `attempt`, it uniquely identifies one forwarding of a proposal. */
+  /**
+   * The sender's boot count, which rises with each restart. Together with a proposal's `attempt` number, it uniquely
+   * identifies one forwarding of that proposal.
+   */
   readonly boot: number;
   /** The feature level that the cluster must reach before these proposals may be appended. */
   readonly level: number;

@@ -101,7 +101,8 @@ export class RaftNode implements PeerReceiver {
       publish: (events) => this.#listeners.forEach(({ applied }) => applied(events)),
       changes: this.stateListeners,
     });
-    // A follower's read takes two round trips. With a shorter retry timeout, a distant leader would always be late.
+    // Retry reads only after a full election timeout. A follower's read takes two round trips, so with a shorter
+    // timeout, a distant leader's response would always arrive too late.
     this.#reads = new Reads(this.#raft, options.electionMs);
     this.#router = new ProposalRouter({
       raft: this.#raft,

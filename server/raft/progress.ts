@@ -50,7 +50,10 @@ export class Progress {
   wasActive = false;
   /** The commit index last sent to this peer. */
   sentCommit: LogIndex = 0;
-  /** The highest index whose commit a request on the peer is waiting for. Other requests may await lower indexes. */
+  /**
+   * The highest log index that a client request on the peer is waiting to see committed. Other requests on the peer may
+   * be waiting for lower indexes.
+   */
   awaitedCommit: LogIndex = 0;
 
   constructor(next: LogIndex, limits: InflightLimits) {

@@ -1,7 +1,7 @@
 /**
- * The first step of a large deletion, run in slices before its command is applied: find the keys, sort those of a
- * lease, and allocate their events and writes. In one event loop iteration this work would delay heartbeats. The store
- * is only read, and the command has the same effect with and without preparation.
+ * Prepares a large deletion in small steps before its command is applied: it finds the keys, sorts them if they belong
+ * to a lease, and allocates their watch events and disk writes. Doing all that in one event loop iteration would delay
+ * heartbeats. The store is only read, and the command has the same effect with and without preparation.
  */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import { checkTxn } from './check-request.js';
@@ -19,7 +19,10 @@ import { WriteSize } from './mvcc/write-size.js';
 type Slices = Generator<void, void>;
 
 export class PreparedDeletion {
-  /** The ranges and leases whose preparation is complete. Apply deletes any others without preparation. */
+  /**
+   * The keys to delete, collected in advance for each range or lease that is fully scanned. For any other range or
+   * lease, the keys are collected when the command is applied.
+   */
   readonly keys: PreparedKeys = new Map();
   readonly #store: Store;
   readonly #revision: number;
@@ -105,7 +108,10 @@ export class PreparedDeletion {
   }
 }
 
-/** Counts the keys in the ranges and leases that `op` may delete, tombstones and both branches included. May stop at `max`. */
+/**
+ * Counts the keys in the ranges and leases that `op` may delete, including tombstones and both branches of a
+ * transaction. Counting may stop early once it reaches `max`.
+ */
 function countKeys(store: Store, op: Command | TxnOp, max: number): number {
   let count = 0;
   if (op.kind === 'txn') count = countBranchKeys(store, op, max);

@@ -109,7 +109,7 @@ export class StateMachine {
     return this.#store.bytes;
   }
 
-  /** The part of `bytes` that the current versions of existing keys take. */
+  /** The estimated disk size of the current versions of existing keys: `bytes` without old versions and tombstones. */
   get liveBytes(): number {
     return this.#store.liveBytes;
   }

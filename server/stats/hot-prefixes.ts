@@ -19,7 +19,10 @@ const SLOTS = 6;
 const PREFIXES_MAX = 512;
 const PREFIX_LENGTH_MAX = 256;
 const SHOWN_MAX = 20;
-/** Beyond this many requests per time slot, one in eight is sampled: counting costs as much as all other call stats. */
+/**
+ * Beyond this many requests per time slot, only one in eight is counted, because counting by key prefix costs as much
+ * CPU time as all other call statistics together.
+ */
 const COUNTED_ALL = 25_000;
 const SAMPLED = 8;
 
@@ -73,7 +76,10 @@ class Slot {
     if (this.counts.size > PREFIXES_MAX) this.#foldRare();
   }
 
-  /** Folds each prefix with less than twice the average count into its parent. At most half of the prefixes remain. */
+  /**
+   * Merges each prefix with less than twice the average request count into its parent prefix. At most half of the
+   * prefixes remain.
+   */
   #foldRare(): void {
     const few = (2 * this.sum) / PREFIXES_MAX;
     const byLength: ByteString[][] = Array.from({ length: PREFIX_LENGTH_MAX + 1 }, () => []);

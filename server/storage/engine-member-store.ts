@@ -42,7 +42,10 @@ export interface OpenedMember extends MemberIdentity {
 /** The most trimmed log entries that one save deletes. A long trim is spread over several saves. */
 const TRIM_ENTRIES_PER_SAVE = 1000;
 const COPIED_ENTRIES_PER_WRITE = 1000;
-/** The highest applied index of a cluster that has only just been bootstrapped. The next entry changes no state. */
+/**
+ * The highest applied index at which the state still counts as that of a newly bootstrapped cluster. The log entry that
+ * follows the bootstrap changes no state.
+ */
 const BOOTSTRAP_INDEX_MAX = 1;
 
 export class EngineMemberStore implements MemberStore {
@@ -72,7 +75,10 @@ export class EngineMemberStore implements MemberStore {
   #staged: StagedSnapshot | undefined;
   #savesInFlight = 0;
   #lastSave: Promise<void> = Promise.resolve();
-  /** The last of the saves queued behind a large save that is encoded in steps. They run one at a time, in order. */
+  /**
+   * The promise of the last queued save. While a large save is encoded in steps, later saves queue behind it and run
+   * one at a time, in order.
+   */
   #lastAfterLarge: Promise<void> | undefined;
 
   constructor(engine: Engine, opened: OpenedMember, host: StateHost = {}) {
@@ -451,9 +457,10 @@ export class EngineMemberStore implements MemberStore {
   }
 
   /**
-   * Returns the initial hash for a state without one: an older release wrote it, or nothing was applied yet. Hashes are
-   * comparable only if their `origin` is equal, and only initial members share origin 0. A joining member knows the
-   * membership before it applies the entries that created it, so it writes fewer records and needs its own origin.
+   * Returns the initial hash for a state that has none, because an older release wrote it or nothing was applied yet.
+   * Hashes are comparable only if their `origin` (the ID of the point where hashing began) is equal, and only the
+   * initial members share origin 0. A member that joins later needs its own origin: it receives the member list up
+   * front, so it writes fewer records when it applies the earlier membership changes.
    */
   #initialHash({ index, conf }: AppliedPoint): StateHash {
     const isInitialMember = index <= BOOTSTRAP_INDEX_MAX && conf.voters.length > 0;
@@ -488,7 +495,8 @@ function refuse(message: string, index: LogIndex): never {
 }
 
 /**
- * Returns the log entries after a received snapshot, or none if the log conflicts with it and so was never committed.
+ * Returns this member's log entries that follow a received snapshot. Returns none if the log lacks the snapshot's last
+ * entry or has another term there, because the later entries were then never committed.
  */
 function entriesAfter({ index, term }: AppliedPoint, { logStart, entries }: LoadedMember): readonly Entry[] {
   const place = index - logStart.index;

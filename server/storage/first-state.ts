@@ -11,8 +11,8 @@ import type { AppliedPoint } from './member-store.js';
 export const FIRST_GENERATION = 1;
 
 /**
- * The log start of a cluster whose initial state is not empty, as after a restore. No log contains entry 1, so the
- * leader must send that state to a new member of any release as a snapshot.
+ * The position at which the Raft log starts in a cluster whose initial state is not empty, as after a restore. No log
+ * then contains entry 1, which forces the leader to send a snapshot to every new member, whatever its release.
  */
 export const SEEDED_LOG_START = { index: 1, term: 0 } as const;
 

@@ -2,9 +2,9 @@
  * The format versions of data directories and snapshots, and the migrations between them. A release reads all older
  * formats and rejects newer ones.
  *
- *   store 1, snapshot 1   written by commit ab26b6b
- *   store 2, snapshot 2   include the cluster's feature level, and a release rejects a level that it does not support.
- *                         Written from level 1 on, so that ab26b6b rejects the data too
+ * Version 1 of both formats is what the build of commit ab26b6b wrote, before feature levels existed. Version 2 adds
+ * the cluster's feature level, and a release rejects a level that it does not support. Version 2 is written from
+ * feature level 1 on, so that builds without feature levels reject the data too.
  *
  * A format change is gated by a feature level like any other feature, because it rules out a downgrade.
  */
@@ -37,7 +37,7 @@ export interface Migration {
   readonly run: (engine: Engine) => Promise<void>;
 }
 
-/** The migrations in order of consecutive formats. The first one would produce format 3. */
+/** The migrations between store formats, oldest first. There are none yet; the first would produce format 3. */
 export const MIGRATIONS: readonly Migration[] = [];
 
 /** Returns the newest store format that a release with these migrations can read. */

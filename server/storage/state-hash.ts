@@ -10,7 +10,10 @@ import type { LogIndex } from '../raft/types.js';
 
 /** The hash of all writes applied up to some log index. */
 export interface StateHash {
-  /** Where hashing began: 0 for bootstrap, otherwise from `newOrigin`. Hashes are comparable only if it is equal. */
+  /**
+   * Identifies the point at which hashing began: 0 for the cluster's bootstrap, otherwise an ID from `newOrigin`. Two
+   * hashes are comparable only if their origins are equal.
+   */
   readonly origin: number;
   readonly sum: number;
 }
@@ -29,7 +32,7 @@ export class StateHashes {
   #origin = 0;
   #sum = 0;
   #index: LogIndex = 0;
-  /** The start of the contiguous range of recorded indexes that ends at `#index`. */
+  /** The oldest log index from which hashes were recorded without a gap up to `#index`. */
   #oldest: LogIndex = 0;
   /** Ring buffers, indexed by log index modulo RECENT. */
   readonly #sums = new Uint32Array(RECENT);
@@ -54,7 +57,10 @@ export class StateHashes {
     return this.#knows(index) ? (this.#revisions[index % RECENT] ?? 0) : 0;
   }
 
-  /** Resets the history to the hash of a state that was loaded from disk or received as a snapshot. */
+  /**
+   * Discards the hashes recorded per log index, and continues from the hash of a state that was loaded from disk or
+   * received as a snapshot.
+   */
   restart(
     { index, revision }: { readonly index: LogIndex; readonly revision: number },
     { origin, sum }: StateHash,
@@ -67,7 +73,8 @@ export class StateHashes {
   }
 
   /**
-   * Adds the applied log entries that end at index `last`. `terms` holds the value that each write adds to the hash.
+   * Adds the writes of newly applied log entries to the state hash. `terms` holds the hash of each write, `ends` marks
+   * where each entry's writes end, and `last` is the index of the last entry.
    */
   add(terms: readonly number[], ends: readonly EntryEnd[], last: LogIndex): void {
     let index = last - ends.length;
@@ -82,7 +89,8 @@ export class StateHashes {
   }
 
   /**
-   * Shifts all local hashes to match a peer's at `index`, if the peer began hashing elsewhere, to make them comparable.
+   * Makes this member's hashes comparable with those of a peer that has a different `origin` (starting point of
+   * hashing). Adopts that origin, and adds to every local hash the difference between the two hashes at `index`.
    */
   follow(index: LogIndex, { origin, sum }: StateHash): void {
     const own = this.at(index);
@@ -103,7 +111,10 @@ export class StateHashes {
   }
 }
 
-/** Returns a unique ID for the starting point of a hash that begins in this run of the member, not at bootstrap. */
+/**
+ * Returns a new origin: the unique ID of the point at which a member starts the state hash, if that is later than
+ * bootstrap. It derives from the member's ID and boot count.
+ */
 export function newOrigin({ memberId, boot }: { readonly memberId: bigint; readonly boot: number }): number {
   return Number(BigInt.asUintN(42, memberId)) * 1024 + 1 + (boot % 1023);
 }

@@ -18,7 +18,7 @@ import { CRC_BYTES, checksumMismatch, isIntact, openRecord } from './codec/recor
 import { decodeAuthRecord, decodeGrantRecord, decodeSessionRecord } from './codec/state-records.js';
 import { StorageCorruptionError } from './storage-errors.js';
 
-/** Records per engine read while reading the head: the records that sort before the revisions. */
+/** Records per engine read for the head of the state: the applied index, the compacted revision and the members. */
 const HEAD_SLICE = 64;
 /** The revision of an empty store. It has no record. */
 const FIRST_REVISION = 1;
@@ -243,7 +243,10 @@ export interface ScanSource extends StateSource {
   readonly head?: EngineIterator;
 }
 
-/** Reads the records before the first revision. Also returns, as `ahead`, the later pairs that were read with them. */
+/**
+ * Reads the records whose keys sort before the MVCC history: the last applied log position, the compacted revision and
+ * the members. `ahead` returns the further key-value pairs that the same engine read delivered.
+ */
 async function readHead(
   iterator: EngineIterator,
 ): Promise<{ readonly head: Head & { applied: AppliedPoint }; readonly ahead: readonly Pair[] }> {
@@ -256,7 +259,10 @@ async function readHead(
   }
 }
 
-/** Decodes the leading pairs that sort before the revisions into `head`, and returns their count. */
+/**
+ * Decodes the applied index, compacted revision and member records at the start of `pairs` into `head`. Stops at the
+ * first MVCC revision record, and returns the number of pairs decoded.
+ */
 function takeHead(head: Head, pairs: readonly Pair[]): number {
   let taken = 0;
   for (const [key, record] of pairs) {

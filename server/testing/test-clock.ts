@@ -9,7 +9,8 @@ interface PendingTimer {
 const { setImmediate } = globalThis;
 const FIRST_DAY = new Date('2000-01-01T00:00:00Z');
 /**
- * Idle event loop iterations after which work counts as finished. A promise may need one that `defer` does not track.
+ * Pending work counts as finished after this many event loop iterations without a `defer` call. The margin is for
+ * promises that wait for a later iteration without using `defer`.
  */
 const IDLE_ITERATIONS = 3;
 

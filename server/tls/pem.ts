@@ -24,7 +24,10 @@ export interface PemKey {
   readonly key: KeyObject;
 }
 
-/** Returns the blocks whose label matches. Throws an Error, whose message follows the file name, if one cannot be used. */
+/**
+ * Returns the PEM blocks whose label matches `labels`. Throws an Error if such a block cannot be used. The error
+ * message is worded so that the caller can prepend the file name.
+ */
 export function pemBlocks(bytes: Uint8Array, labels: RegExp): readonly PemBlock[] {
   // Comments between the blocks may be in any encoding.
   const [, ...parts] = decodeSavedText(bytes, 'replace').split('-----BEGIN ');

@@ -4,7 +4,7 @@
  */
 import { pemBlocks } from './pem.js';
 
-/** DER tags: SEQUENCE, and below UTCTime and GeneralizedTime. */
+/** The DER tag of a SEQUENCE. `TIMES` holds the tags of UTCTime and GeneralizedTime. */
 const SEQUENCE = 0x30;
 const TIMES: readonly number[] = [0x17, 0x18];
 

@@ -1,6 +1,7 @@
 /**
- * An immutable, ordered list of watch events. Watchers that receive the same events share one run, so that derived data
- * such as the wire encoding is computed once. For that, `with` caches the longer run that it returns.
+ * An EventRun is an immutable, ordered list of watch events. Watchers that receive the same events share one EventRun,
+ * so that derived data such as the wire encoding is computed once. To keep it shared as it grows, appending the same
+ * event again with `with` returns the same cached object.
  */
 import type { Event } from '../state/model/result.js';
 

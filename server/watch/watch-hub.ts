@@ -212,7 +212,10 @@ export class WatchHub {
     }
   }
 
-  /** Batches `events` per lagging watcher. Returns the last revision covered: below `to` if a work limit is hit. */
+  /**
+   * Adds the `events` of revisions `from` to `to` to the batches of the lagging watchers that need them. Returns the
+   * last revision processed, which is below `to` if the limit on watcher visits was reached.
+   */
   #collect(from: number, to: number, events: readonly Event[]): number {
     let visits = 0;
     let revision = from;
@@ -247,8 +250,8 @@ export class WatchHub {
     assert(revision === this.#revision + 1, 'revision skipped', { from: this.#revision, to: revision });
     this.#revision = revision;
     if (this.#watchers === 0) {
-      // Without watchers, cache nothing: cached events survive young-generation GC, which is costly. Later watchers
-      // read the disk.
+      // Cache no events while there are no watchers: cached events survive young-generation garbage collection, which
+      // is costly. A watcher that is created later reads these events from disk.
       this.#recent.restart(revision + 1);
       return;
     }

@@ -1,5 +1,8 @@
 export const WATCH_LIMITS = {
-  /** A stream's watchers fall behind when its queue reaches this many batches, or its byte limit. One may overshoot. */
+  /**
+   * Limits of a watch stream's output queue, in event batches and in bytes. Once either is reached, the stream's
+   * watchers fall behind and must catch up later. The last batch queued may exceed the limit.
+   */
   streamBatchesMax: 4_096,
   streamBytesMax: 2 * 1024 * 1024,
   /** Queued batches of one watcher are merged up to this many events and bytes. */

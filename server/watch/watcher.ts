@@ -7,7 +7,10 @@ import type { WatchSpec } from './watch-output.js';
 export interface WaitingBatch {
   run: EventRun;
   bytes: number;
-  /** How many non-event responses the stream had queued before this batch. After another, no events may join it. */
+  /**
+   * How many control responses (created, progress, ...) the stream had queued before this batch. Once it queues
+   * another, no more events may be merged into this batch, because they would overtake that response.
+   */
   readonly controlCount: number;
 }
 

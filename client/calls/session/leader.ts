@@ -17,7 +17,10 @@ export class KnownLeader {
     this.#onEvent = onEvent;
   }
 
-  /** The address of the leader, or undefined if there is none or this client does not use its address. */
+  /**
+   * The leader's client address. Undefined if there is no leader, or if the leader advertises none of the addresses
+   * that this client connects to, as behind a proxy.
+   */
   get address(): string | undefined {
     return this.#address;
   }
@@ -39,8 +42,9 @@ const MISSED_MS = 1_000;
 const MISSED_MS_MAX = 60_000;
 
 /**
- * Decides when a client that is not connected to the leader tries another member. A member without a leader may be
- * partitioned or removed. An unreachable leader is retried too, because writes through a follower take an extra hop.
+ * Decides when a client that is not connected to the leader tries another member. The client leaves a member that has
+ * no leader, because that member may be partitioned or removed. It also keeps retrying a leader that it could not
+ * reach, because writes through a follower take an extra hop.
  */
 export class LeaderTimeout {
   readonly #clock: Clock;

@@ -420,7 +420,8 @@ export class SessionCaller implements Caller {
     const call = this.#ledger.answered(number);
     if (call === undefined) return;
     if (call.isVoid) {
-      // A no-op was sent in place of this write. Without a stored error, its caller gave up and needs no result.
+      // A no-op with the same sequence number was sent in place of this write, either because the write failed with
+      // `call.refusal` or because its caller gave up. In the second case, no result is needed.
       if (call.refusal === undefined) return;
       if (field === VOID_FIELD) {
         call.outcome = 'notApplied';

@@ -123,8 +123,9 @@ export class KeptLease implements HeldLease {
   }
 
   /**
-   * Returns when to fail over if the oldest pending renewal has no response, or Infinity if none is pending.
-   * `timeoutFactor` extends the wait only as far as leaves time to try another member before the lease is lost.
+   * Returns the time at which to fail over if the oldest pending renewal still has no response, or Infinity if none is
+   * pending. `timeoutFactor` multiplies the response timeout, but the extension is capped so that there is still time
+   * to try another member before the lease is lost.
    */
   responseDueAt(timeoutFactor: number): number {
     const oldest = this.#unanswered[0];
@@ -167,7 +168,10 @@ export class KeptLease implements HeldLease {
     this.#unanswered = [];
   }
 
-  /** Handles a renewal response. It is matched to the oldest pending renewal, which can only shorten the deadline. */
+  /**
+   * Handles a renewal response. The lease's deadline is counted from the send time of the oldest unanswered renewal.
+   * That is safe: if the response belongs to a later renewal, the deadline is only too early.
+   */
   answered({ ttlMs, clusterId }: Pick<Renewed, 'ttlMs' | 'clusterId'>): void {
     const sent = this.#unanswered.shift();
     if (sent === undefined || this.#isOver) return;

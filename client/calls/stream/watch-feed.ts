@@ -41,7 +41,10 @@ export class WatchFeed {
    * True if this watch got its position after the cluster ID changed, so the coming `resetHistory` must not move it.
    */
   #isOnNewHistory = false;
-  /** The last revision delivered between a change of the cluster ID and `resetHistory`, which must not repeat it. */
+  /**
+   * The last revision delivered after the cluster ID changed and before `resetHistory` was called, or 0. `resetHistory`
+   * resumes after this revision, so that no event is delivered twice.
+   */
   #deliveredInNewHistory = 0;
   #isOver = false;
   /** The start revision that the user gave, until the cluster is known to have reached it. */

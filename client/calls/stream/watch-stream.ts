@@ -176,7 +176,8 @@ export class WatchStream {
   }
 
   /**
-   * Checks with a linearizable read whether a start revision beyond the member's is in the future or the member lags.
+   * Handles a watch whose start revision `from` is ahead of the member. A linearizable read shows whether the member
+   * only lags. If the whole cluster is behind `from`, the watch resyncs.
    */
   #verifyFrom(feed: WatchFeed, from: number): void {
     const rewind = (newest: Revision): void => {

@@ -85,13 +85,13 @@ export namespace RangeRequest_SortOrder {
 export const RangeRequest_SortTarget = {
   /** KEY - The key, in byte order. */
   KEY: 0,
-  /** VERSION - The version. */
+  /** VERSION - Sort by version. */
   VERSION: 1,
-  /** CREATE - The create revision. */
+  /** CREATE - Sort by create revision. */
   CREATE: 2,
   /** MOD - The mod revision. */
   MOD: 3,
-  /** VALUE - The value, in byte order. */
+  /** VALUE - Sort by value, in byte order. */
   VALUE: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -283,15 +283,15 @@ export namespace Compare_CompareResult {
 
 /** The property of the key to compare. */
 export const Compare_CompareTarget = {
-  /** VERSION - The version. */
+  /** VERSION - Compare the key's version. */
   VERSION: 0,
   /** CREATE - The create revision. */
   CREATE: 1,
   /** MOD - The mod revision. */
   MOD: 2,
-  /** VALUE - The value, in byte order. */
+  /** VALUE - Compare the key's value, in byte order. */
   VALUE: 3,
-  /** LEASE - The lease. */
+  /** LEASE - Compare the ID of the key's lease. */
   LEASE: 4,
   /** GRANT - Quorate extension: whether the lock named `key` is held with a fencing token. Only EQUAL and NOT_EQUAL. */
   GRANT: 1000,

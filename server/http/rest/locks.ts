@@ -156,7 +156,10 @@ function hasForm({ headers }: IncomingMessage): boolean {
 interface Names {
   /** The lock's name with the `mutex/` prefix, as `client.mutex(NAME)` uses it. */
   readonly own: Buffer;
-  /** The lock's name without `mutex/`, as earlier releases used it. It is acquired too, to exclude their holders. */
+  /**
+   * The lock's name without `mutex/`, as earlier releases used it. This name is locked too, for mutual exclusion with
+   * clients that acquired the lock through such a release.
+   */
   readonly legacy: Buffer;
 }
 

@@ -34,7 +34,8 @@ export class RestApi {
     const { clock, leases, messageBytesMax } = parts;
     const read: Serve = (exchange, target, calls) =>
       target.has('list') ? listKeys(exchange, target, calls) : readKey(exchange, target, calls);
-    // Wraps a handler that ignores the body so that it waits for the request's end: an aborted one has no effect.
+    // Makes a handler that ignores the body wait until the whole request has arrived, so an aborted request has no
+    // effect.
     const whenComplete =
       (serve: Serve): Serve =>
       async (exchange, target, calls) => {

@@ -59,7 +59,8 @@ async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> 
     const { header } = await calls.unary(KVDefinition, KVDefinition.methods.range, request);
     return (header?.revision ?? 0n) + 1n;
   };
-  // Try a local read first, which needs no leader. If `from` is ahead, a linearizable read rules out mere lag.
+  // Try a serializable read first, which needs no leader. If `from` is beyond this member's next revision, the member
+  // may only be lagging, so check again with a linearizable read.
   if (from <= (await nextRevision(true))) return { from, needsResync: false };
   const next = await nextRevision(false);
   return from <= next ? { from, needsResync: false } : { from: next, needsResync: true };

@@ -117,7 +117,8 @@ export class NodeAuthMember implements AuthMember {
   async allowLocally(action: Action, options: RequestOptions): Promise<void> {
     if (this.#node.leader !== 0n) {
       const deadline = this.#clock.now() + CATCH_UP_TIMEOUT_MS;
-      // This call only catches up with the leader. `assertAllowed` decides, so errors are ignored here.
+      // This call serves only to bring local auth data up to date. `assertAllowed` below decides, so ignore errors
+      // here.
       await this.#requests.allow(action, { ...options, deadline }).catch(() => undefined);
     }
     this.#requests.assertAllowed(action, options);

@@ -33,7 +33,10 @@ export class Logins {
   readonly #parts: LoginsParts;
   readonly #limits: LoginLimits;
   readonly #log: LogThrottle;
-  /** A random per-process key that signs the keys of the login caches, so they are useless anywhere else. */
+  /**
+   * A random per-process secret. The login caches are keyed by signatures made with it, so their entries are useless
+   * outside this process.
+   */
   readonly #key: string;
   /** Recent successful logins: maps the signature of (user, hash, password) to the time when the entry expires. */
   readonly #valid = new LruMap<string, number>(CACHED_MAX);
@@ -75,7 +78,8 @@ export class Logins {
   /** Verifies a password once for identical concurrent logins, as when a service's clients all reconnect. */
   async #sharedCheck(login: Login, user: UserRecord | undefined, signature: string): Promise<boolean> {
     for (let theirs = this.#checks.get(signature); theirs !== undefined; theirs = this.#checks.get(signature)) {
-      // Another login's password check rejects if its host is rate-limited. The next waiter then runs its own.
+      // The identical login's password check rejects if its client host is rate-limited. One waiting login then runs a
+      // check of its own.
       const isValid = await theirs.catch(() => undefined);
       if (isValid !== undefined) return isValid;
     }

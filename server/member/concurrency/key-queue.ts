@@ -172,7 +172,10 @@ function unchangedSince(key: ByteString, revision: number): Compare {
   return { key, rangeEnd: '', result: 'equal', target: 'mod', operand: revision };
 }
 
-/** Returns a put that changes only the key's mod revision and version. */
+/**
+ * Returns a put that changes only the key's mod revision and version. This marks a lock or election key as reused, so
+ * that the cleanup of an earlier, failed call does not delete it.
+ */
 function markOf(key: ByteString): PutCommand {
   return { ...putOf(key, '', 0n), ignoreValue: true, ignoreLease: true };
 }

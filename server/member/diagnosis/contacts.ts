@@ -50,7 +50,7 @@ export class Contacts {
     const { transport, problemOf, clock, electionMs } = this.#parts;
     const now = clock.now();
     const lastContactAt = this.lastContactAt(peer) ?? -Infinity;
-    // Pin the start of the leader's silence, so that later requests to the leader do not restart it.
+    // Count the leader's silence from its last message, so that later requests to the leader do not restart the count.
     if (isLeader && now - lastContactAt > electionMs / 2 && lastContactAt !== -Infinity)
       this.#expectedSince.set(peer, lastContactAt);
     if (transport.levelOf(peer) === undefined) {

@@ -153,7 +153,10 @@ export class Elections {
     return `no majority has responded to it for ${durationText(electionMs)}`;
   }
 
-  /** Returns the round that a vote request belongs to. A second request to the same peer starts a new round. */
+  /**
+   * Returns the election round (one pre-vote or vote) that an outgoing vote request belongs to. A second request to the
+   * same peer starts a new round.
+   */
   #roundOf(to: NodeId, isPre: boolean, term: Term): Round {
     const known = this.#round;
     if (known?.isPre === isPre && known.term === term && !known.votes.has(to)) return known;

@@ -8,7 +8,10 @@ interface Span {
   to: number;
 }
 
-/** Delay periods kept per cause. Older ones would matter only to a request that outlasted all of these. */
+/**
+ * How many recent periods of delay are kept for each cause of slow requests. Older periods would matter only to a
+ * request that lasted through all the kept ones.
+ */
 const SPANS_MAX = 100;
 /** Delay periods closer together than this are merged, because a slow disk causes many in a row. */
 const GAP_MS = 20;

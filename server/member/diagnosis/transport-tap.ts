@@ -15,7 +15,7 @@ export interface TransportListener {
 }
 
 export class TransportTap implements PeerTransport {
-  /** Must be set before the node starts. */
+  /** Observes the node's traffic with its peers, for diagnosis. Must be set before the node starts. */
   listener: TransportListener | undefined;
   readonly #transport: PeerTransport;
 

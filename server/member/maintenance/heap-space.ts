@@ -13,12 +13,18 @@ import { REQUEST_WRITES_MAX } from '../../state/model/write-limits.js';
 const HEAP_FULL = 0.8;
 /** Heap fraction allowed at the peak of the largest possible delete. A restart replays the delete, so it must fit. */
 const HEAP_FULL_DELETING = 0.9;
-/** Temporary heap per key while a delete runs. KEY_BYTES is a key's permanent overhead beyond its name and value. */
+/**
+ * Estimated heap bytes per key: needed temporarily while the key is being deleted (DELETED_KEY_BYTES), and permanently
+ * in addition to its name and value (KEY_BYTES).
+ */
 const DELETED_KEY_BYTES = 440;
 const KEY_BYTES = 150;
 /** Heap bytes per uncompacted old version of a key: four numbers plus array overhead. Its value is on disk only. */
 const OLD_VERSION_BYTES = 33;
-/** Below this data-to-heap-limit ratio, a full heap is the embedding program's doing, so NOSPACE cannot help. */
+/**
+ * If the stored data takes less than this fraction of the heap limit, a full heap is caused by the program that embeds
+ * the member, so a NOSPACE alarm would not help.
+ */
 const DATA_SHARE_MIN = 0.1;
 /** A full heap or quota counts as full until usage drops below this fraction, so that the alarm does not flap. */
 export const RECOVERED_SHARE = 0.9;

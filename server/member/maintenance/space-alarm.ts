@@ -14,7 +14,7 @@ const CHECK_INTERVAL_MS = 200;
 const WARNED_SHARES = [0.9, 0.75];
 /** Warn when history exceeds both this size and the live data: the operator may not know that history is retained. */
 const HISTORY_BYTES_MIN = 64 * 1024 * 1024;
-/** A low-space warning is logged again only after usage has dropped below this fraction of its threshold. */
+/** A low-space warning is repeated only after usage has dropped below this fraction of the level that triggered it. */
 const FORGOTTEN_SHARE = 0.6;
 const FAILURE_LOG_MS = 60_000;
 /** The leader clears the NOSPACE alarm of a member that is unreachable for this long, so that writes resume. */

@@ -12,11 +12,14 @@ const FREE_BYTES_MIN = 32 * 1024 * 1024;
 const FREE_SHARE_MIN = 0.02;
 /** The most data that a storage engine rewrites at once, however large the store is. */
 const REWRITTEN_BYTES_MAX = 1024 * 1024 * 1024;
-/** A full disk stays full until needed space / free space drops below this, because disk usage fluctuates. */
+/** The disk counts as full until the ratio of needed to free space drops below this, because disk usage fluctuates. */
 const DISK_ENOUGH = 0.5;
 /** The ratio of needed to free disk space at which the storage engine starts to reclaim space. */
 const DISK_TIGHT = 0.7;
-/** Disk space is reclaimed again only after the data size has changed by this fraction of the needed free space. */
+/**
+ * Disk space is reclaimed again only after the size of the stored data has changed by this fraction of the free disk
+ * space that the member needs.
+ */
 const RECLAIM_SHARE = 0.1;
 
 export interface SpaceParts extends HeapSpaceParts {
@@ -41,7 +44,10 @@ export class Space {
   /** The disk usage at the last check. */
   #disk: DiskUsage | undefined;
   #hasChecked = false;
-  /** Set when the needed free space reaches the actual free space. Cleared when their ratio is below DISK_ENOUGH. */
+  /**
+   * Set when free disk space falls to the amount that the member needs. Cleared when needed / free space drops below
+   * DISK_ENOUGH.
+   */
   #isDiskFull = false;
   #isChecking = false;
   #isReclaiming = false;

@@ -44,7 +44,10 @@ export async function* watchOutputs(
   }
 }
 
-/** Maps a watch rejection to an error. Internal watches are valid, so a non-auth one means too many watchers. */
+/**
+ * Converts the rejection of a watch that the member itself created to an error. Such a watch has valid parameters, so
+ * any reason other than an auth error means that the watcher limit was reached.
+ */
 function errorOf(reason: WatchRefusal): QuorateError {
   return isWatchFault(reason) ? new QuorateError('TOO_MANY_REQUESTS', 'too many watchers') : new QuorateError(reason);
 }

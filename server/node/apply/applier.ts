@@ -111,7 +111,10 @@ export class Applier {
     this.#removedRevision = machine.removedRevision;
   }
 
-  /** Whether a compaction step can run now. False while the next disk batch holds its maximum of removals. */
+  /**
+   * Whether an MVCC compaction step can run now. False while the next disk batch already holds the maximum number of
+   * deletes of old key versions.
+   */
   get hasCompactionWork(): boolean {
     return this.#machine.hasCompactionWork && !this.#parts.saveQueue.hasEnoughMaintenance;
   }

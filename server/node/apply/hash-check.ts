@@ -45,8 +45,9 @@ export class HashCheck {
   readonly #parts: HashCheckParts;
   #round: Round | undefined;
   /**
-   * The connected peers, each with the first log index at which its state hash is comparable. A new member gets the
-   * member list before it applies the changes that led to it, so until then it makes fewer writes and its hash differs.
+   * The connected peers, each with the first log index at which its state hash is comparable. A new member receives the
+   * member list before it applies the membership changes in the log. Replaying those changes therefore writes fewer
+   * records than on other members, so its hash is not comparable until it has applied them.
    */
   readonly #connected = new Map<NodeId, LogIndex>();
   /** Connected peers that have not been sent a hash request since they connected. */
@@ -91,7 +92,8 @@ export class HashCheck {
     }
     const isOld = now - round.beganAt >= (options.stateCheckMs ?? LIMITS.stateCheckMs);
     const isDue = isOld || round.compactedRevision !== this.#parts.state().compactedRevision;
-    // Compare anew for a newly connected peer: it lacks the old index's hash. A tie between hashes keeps its timeout.
+    // Start a new comparison for a newly connected peer, which lacks the hash for the old index. If the hashes are
+    // tied, keep the start time, so that the timeout for breaking the tie is not reset.
     if (this.#hasNewlyConnected) this.#begin(now, this.#isTied(round) ? round.beganAt : now);
     // Do not restart a comparison whose hashes differ: that would reset the timeout for breaking a tie.
     else if (isDue && !differs(round)) this.#begin(now);
@@ -113,7 +115,10 @@ export class HashCheck {
     }
   }
 
-  /** Whether a newly connected peer's hash can be compared now. A restart may have loaded corrupt state. */
+  /**
+   * Whether a newly connected peer's state hash can be compared now. Such a peer is checked early, because it may have
+   * restarted and loaded corrupt state.
+   */
   get #hasNewlyConnected(): boolean {
     return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#parts.store.hashes.index));
   }
@@ -142,7 +147,8 @@ export class HashCheck {
     this.#requestMissing(round);
     const diverged = this.#divergedMembers(round);
     this.#reportDiverged(round, diverged);
-    // Compare anew: a diverged peer that still runs missed the stop message and may have dropped the old hash.
+    // Start a new comparison: a diverged peer that is still running missed the message that stops it, and may no longer
+    // have its hash for the old index.
     if (diverged.length > 0) this.#begin(now);
   }
 
@@ -188,7 +194,10 @@ export class HashCheck {
     }
   }
 
-  /** Returns the members with a wrong state hash. Returns none while a missing voter may break a tie, until timeout. */
+  /**
+   * Returns the members whose state hash differs from the majority's. If no majority agrees, returns all members that
+   * reported a hash, or none while a missing voter's hash may still arrive within `stateTieTimeoutMs`.
+   */
   #divergedMembers(round: Round): readonly NodeId[] {
     if (!differs(round)) return [];
     const { hashes, beganAt } = round;

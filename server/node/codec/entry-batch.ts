@@ -26,7 +26,7 @@ export function batchLengths(commands: readonly { readonly data: Uint8Array; rea
       bytes = 0;
     }
     length += 1;
-    // Zero bytes marks a non-batchable command, which the next command must not join.
+    // After a non-batchable command, `bytes` is set to 0, which keeps the next command out of the same log entry.
     bytes = isBatchable ? bytes + data.length : 0;
   }
   if (length > 0) lengths.push(length);

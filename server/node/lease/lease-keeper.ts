@@ -77,7 +77,10 @@ export class LeaseKeeper {
         readonly waiting: Map<bigint, KeeperRequest[]>;
       }
     | undefined;
-  /** Renewals that wait until their lease's checkpoint is cleared. `#clear` is the clearing command in flight. */
+  /**
+   * Renewals, by lease ID, that wait until a log entry has reset the lease's checkpointed remaining TTL. `#clear` is
+   * the command in flight that does this.
+   */
   readonly #clearing = new Map<bigint, KeeperRequest[]>();
   #clear: { readonly index: LogIndex; readonly ids: readonly bigint[] } | undefined;
   /** The checkpoint command in flight. */
@@ -210,7 +213,7 @@ export class LeaseKeeper {
     this.#parts.observer?.renewed(timed.confirmedDeadline - timed.renewedAt, lease.ttlMs);
     timed.deadline = timed.renewedAt + lease.ttlMs;
     timed.confirmedDeadline = timed.deadline;
-    // Keep an equal client address string, so that the lease does not retain each message's copy.
+    // Assign only if the address differs, so that the lease does not retain a new copy of the string from each message.
     if (timed.renewedBy !== caller) timed.renewedBy = caller;
     this.#respond(request, { ttlMs: lease.ttlMs, leftMs: lease.ttlMs });
   }
@@ -234,7 +237,10 @@ export class LeaseKeeper {
     return timed ?? this.#deadlines.add(lease.id, this.#since + (lease.remainingMs || lease.ttlMs));
   }
 
-  /** Extends an unexpired lease when a renewal arrives, since a large entry can delay the leadership check. */
+  /**
+   * Extends an unexpired lease as soon as its renewal arrives, before a quorum confirms this leader. A large log entry
+   * can delay that confirmation.
+   */
   #postponeExpiry(id: bigint): void {
     const lease = this.#parts.leases.get(id);
     if (lease === undefined) return;

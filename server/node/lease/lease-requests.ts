@@ -13,7 +13,10 @@ export interface LeaseWaiter {
 }
 
 interface Pending extends LeaseRequest {
-  /** The request number. Each resend gets a new one, because an earlier response may predate a process pause. */
+  /**
+   * The request number. Each resend gets a new one, so that a response to an earlier send is ignored: it may be stale
+   * after a process pause.
+   */
   number: number;
   /** In monotonic milliseconds. */
   readonly deadline: number;

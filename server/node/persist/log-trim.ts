@@ -45,8 +45,8 @@ export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions
 }
 
 /**
- * Whether a peer is replicating from the log. Trimming past its match index would force another snapshot. Under a new
- * leader, `match` is 0 until the peer responds.
+ * Whether a peer is active and receiving log entries rather than a snapshot. The log is kept from such a peer's match
+ * index, or it would need a snapshot. Under a new leader, that index is 0 until the peer responds.
  */
 function isReplicating({ mode, recentActive, wasActive }: LogView['peers'][number]): boolean {
   return (recentActive || wasActive) && mode !== 'snapshot';

@@ -1,7 +1,8 @@
 /**
  * Deduplicates the proposals that followers forward to the leader. The network may duplicate or delay them, even into a
- * later term. So a proposal is appended only in the term that it was sent for, and only if its sender's boot count and
- * attempt number are new in that term. Also determines when a rejection is certain, because the sender then retries.
+ * later term. So a proposal is appended only in the term that it was sent for, and only if its ID (the sender's restart
+ * count and a send counter) is new in that term. Also determines whether a proposal was certainly never appended: only
+ * then may it be rejected, because the sender retries a rejected proposal.
  */
 import type { NodeId, Term } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
@@ -22,7 +23,10 @@ export interface ForwardKey {
 }
 
 export class SeenForwards {
-  /** The term at startup. In terms up to this one, this member may have led before a restart and appended forwards. */
+  /**
+   * The Raft term at startup. In terms up to this one, this member may have been the leader before its restart, and may
+   * have appended forwarded proposals that it no longer remembers.
+   */
   readonly #startupTerm: Term;
   /** The last term in which this member, as the leader, received a forwarded proposal. */
   #term: Term = 0;
@@ -70,7 +74,10 @@ export class SeenForwards {
     return seq <= sender.highest - LIMITS.forwardWindow || sender.seen.has(seq);
   }
 
-  /** Returns the forwarding follower's record, or undefined if it has restarted since and so awaits no response. */
+  /**
+   * Returns the deduplication state of the follower that forwarded a proposal, or undefined if that follower has
+   * restarted since and so awaits no response.
+   */
   #senderOf(key: ForwardKey): Sender | undefined {
     const known = this.#senders.get(key.from);
     if (known !== undefined && known.boot >= key.boot) return known.boot === key.boot ? known : undefined;

@@ -52,8 +52,9 @@ export class Proposals {
   /** Pending proposals in order of arrival. */
   readonly #bySeq = new Map<number, Proposal>();
   /**
-   * Forwarded proposals by attempt number, in order of `sentAt`. The leader appends each attempt at most once, so a
-   * proposal gets a new number only when the previous attempt certainly failed.
+   * Forwarded proposals in order of `sentAt`, by attempt number, which identifies one forwarding to the leader. The
+   * leader appends each number at most once, so a proposal gets a new one only when its previous forwarding certainly
+   * failed.
    */
   readonly #byAttempt = new Map<number, Proposal>();
   #lastAttempt = 0;
@@ -164,7 +165,10 @@ export class Proposals {
     for (const proposal of this.#refused.splice(0)) if (this.#bySeq.has(proposal.seq)) this.#waiting.add(proposal);
   }
 
-  /** Completes this process's proposal `seq`, if given. Pending proposals of earlier terms are now known to be lost. */
+  /**
+   * Called when an entry of `term` is applied. Completes this process's proposal `seq`, if the entry held one.
+   * Proposals of earlier terms that are still pending are now known to be lost.
+   */
   entryApplied(term: Term, seq: number | undefined, applied: Applied | undefined): void {
     if (term > this.#appliedTerm) this.#endTermsBefore(term);
     if (seq === undefined || applied === undefined) return;

@@ -55,7 +55,10 @@ export class Health {
     else call.fail({ code: codes.NOT_FOUND, details: `${service} is not served` });
   }
 
-  /** The protocol keeps the watch of an unknown service open, because the service could be added later. */
+  /**
+   * Serves Health.Watch. For an unknown service the stream stays open, as the gRPC health protocol requires, because
+   * the service could be added later.
+   */
   #watch(stream: MessageStream, request: Buffer): StreamReader {
     const service = serviceIn(request);
     if (typeof service !== 'string') stream.end(service);

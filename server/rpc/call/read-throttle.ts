@@ -34,7 +34,10 @@ export class ReadThrottle {
     return open > OPEN_MAX && this.#backlog() > OPEN_MAX;
   }
 
-  /** Resolves when a throttled connection may be read again: its backlog shrank, the member idles, or time is up. */
+  /**
+   * Resolves when a throttled connection may be read again: it is no longer behind (`open` counts its pending calls),
+   * the event loop has been idle for IDLE_MS, or WAIT_MS_MAX has passed.
+   */
   async caughtUp(open: () => number): Promise<void> {
     const until = this.#clock.now() + WAIT_MS_MAX;
     const idleUntil = this.#idleMs() + IDLE_MS;

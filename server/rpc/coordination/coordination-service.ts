@@ -133,7 +133,8 @@ async function observe(
 ): Promise<void> {
   const { name: bytes, change } = decodeMessage(GrantObserveRequest, request);
   const name = nameFrom(bytes);
-  // With `change` 0 the client has seen nothing yet, and gets the state at once, even of a lock never used.
+  // `change` is the last lock state version that the client saw. With 0 (none), send the state at once, even if the
+  // lock was never used.
   let last = change === 0n ? -1 : changeFrom(change);
   for (;;) {
     const queue = await grants.next(name, last, options);

@@ -111,7 +111,10 @@ class RelayedStream implements DataReader {
   readonly #stream: Http2Stream;
   readonly #request: ClientHttp2Stream;
   readonly #cancellation: AbortController;
-  /** Waits a PING round trip to detect a canceled request body. Undefined if the body's length is declared. */
+  /**
+   * Delays the end of the request by one PING round trip, because a canceling Node.js client sends END_STREAM before
+   * RST_STREAM. Undefined if the request declares its content length.
+   */
   readonly #roundTrips: RoundTrips | undefined;
   #pendingEnd: Timer | undefined;
   #hasBody = false;
@@ -158,7 +161,8 @@ class RelayedStream implements DataReader {
   }
 
   ended(): void {
-    // A canceling Node.js client sends an empty END_STREAM frame, then RST_STREAM. Wait a round trip for that.
+    // A Node.js client cancels with an empty END_STREAM frame followed by RST_STREAM. Delay the end of the request by
+    // one round trip, so that the reset can arrive first.
     if (this.#roundTrips !== undefined && this.#hasBody && this.#stream.wasLastDataEmpty) {
       this.#pendingEnd = this.#roundTrips.start(() => this.#request.end());
     } else this.#request.end();

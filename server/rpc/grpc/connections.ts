@@ -85,7 +85,10 @@ export class GrpcConnections {
   readonly #log: CloseLog;
   #isDraining = false;
 
-  /** `relay` passes grpc-js an in-memory connection with those requests of `client` that this server cannot serve. */
+  /**
+   * Requests of `client` that this server cannot serve are forwarded over an in-memory connection. `relay` hands that
+   * connection to grpc-js.
+   */
   constructor(options: GrpcServerOptions, relay: (connection: Duplex, client: Socket) => void) {
     this.#options = options;
     this.#relay = relay;

@@ -80,7 +80,10 @@ export class Http2Connection implements StreamTransport {
   readonly #streams = new Map<number, Http2Stream>();
   /** Streams with data that could not be sent yet, in round-robin order. */
   readonly #waiting = new Set<Http2Stream>();
-  /** The pending calls that the read throttle counts: streams whose request ended since the last throttling. */
+  /**
+   * The calls that count toward throttling this connection's reads: open streams whose request has fully arrived since
+   * the connection was last throttled.
+   */
   readonly #unanswered = new Set<Http2Stream>();
   #preface: Buffer | undefined = NOTHING;
   #arriving: ArrivingHeaders | undefined;
@@ -181,7 +184,10 @@ export class Http2Connection implements StreamTransport {
 
   // Incoming frames.
 
-  /** Processes received bytes. With `throttle`, it stops when its time is up and keeps the other frames for later. */
+  /**
+   * Processes received bytes. With `throttle`, it stops once this event loop iteration's time budget for reading is
+   * used up, and keeps the remaining frames for the next call.
+   */
   #read(chunk: Buffer, throttle?: ReadThrottle): void {
     if (this.#isClosed) return;
     this.#keepalive.noteActivity();

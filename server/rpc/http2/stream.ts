@@ -90,7 +90,7 @@ export class Http2Stream {
     return this.#wasLastDataEmpty;
   }
 
-  // The methods for the call handler.
+  // The methods that the handler of a gRPC call uses.
 
   /** Sends headers encoded by `encodeHeaders`. With `endsStream`, they are the end of the response. */
   respond(headers: Buffer, endsStream = false): void {
@@ -148,7 +148,7 @@ export class Http2Stream {
     this.#reportEnd();
   }
 
-  // The methods for the connection.
+  // The methods that the HTTP/2 connection calls.
 
   setReader(reader: DataReader | undefined): void {
     this.#reader = reader;

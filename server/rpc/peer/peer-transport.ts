@@ -119,7 +119,10 @@ export class GrpcPeerTransport implements PeerTransport {
     this.update(this.#peers, this.#removed);
   }
 
-  /** Applies a membership change. Streams from the members in `removed` are rejected with the REMOVED text. */
+  /**
+   * Applies a membership change. Streams from the members in `removed` are rejected with an error that reports their
+   * removal.
+   */
   update(peers: PeerUrls, removed: ReadonlySet<bigint>): void {
     this.#peers = peers;
     this.#removed = removed;

@@ -57,7 +57,10 @@ interface Frame {
   readonly settled: number;
   /** Set if the request limiter rejected the frame. All its requests then fail with this error. */
   readonly refusal: QuorateError | undefined;
-  /** The batch's size, counted against the memory limit until its last reply is written. 0 if it was rejected. */
+  /**
+   * The size of this batch of requests, which counts against the memory limit until its last reply is written. 0 if the
+   * batch was rejected.
+   */
   readonly bytes: number;
   /** A reference count: one per request without a written reply, plus one until all requests have started. */
   unanswered: number;

@@ -95,7 +95,7 @@ export type FramedReply = Reply | { readonly number: number; readonly plain: Pla
 
 /** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */
 export function repliesFrame(replies: readonly FramedReply[], wallTime: number): Buffer {
-  // Encode the replies without a fast path first, because their sizes are needed to allocate the frame.
+  // First encode the replies that have no fast-path encoder, because their sizes are needed to allocate the frame.
   const encoded = replies.map((reply) => ('plain' in reply ? undefined : encodeMessage(Reply, reply)));
   const sizes = replies.map((reply, place) =>
     'plain' in reply ? plainReplySize(reply.number, reply.plain) : (encoded[place]?.length ?? 0),

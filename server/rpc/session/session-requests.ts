@@ -146,7 +146,8 @@ export class SessionRequests {
     const writing = { command: converted.command, stamp, physical: converted.physical ?? false };
     const { answer, abandon } = this.#parts.sessions.write(writing, options);
     const failed = (error: unknown): Content | Promise<Content> => {
-      // A session close discards all stored replies, even its own, so SEQUENCE_SETTLED ("discarded") is success.
+      // Closing a session discards all its stored replies, including the reply to the close. So for a close,
+      // SEQUENCE_SETTLED (the reply was discarded) means success.
       const isClose = stamp.settled === SETTLED_WHEN_CLOSED && writing.command.kind === 'void';
       if (isClose && error instanceof QuorateError && error.code === 'SEQUENCE_SETTLED') return writeContent(VOID);
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;

@@ -64,7 +64,10 @@ export class AuthTable {
     return [...this.#roles.keys()].sort();
   }
 
-  /** Returns the user with this login number, or undefined if the user was deleted or has a new password. */
+  /**
+   * Returns the user that `login` (the caller number in tokens and log entries) identifies, or undefined if the user
+   * was deleted or has changed its password since.
+   */
   userOf(login: Caller): UserRecord | undefined {
     return this.#byLogin.get(login);
   }

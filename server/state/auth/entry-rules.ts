@@ -16,7 +16,9 @@ interface EntryState {
   readonly leases: LeaseView;
 }
 
-/** One use of a lease, with the key ranges that it attaches. */
+/**
+ * An operation that names a lease. `attached` holds the keys, or the locks' key ranges, that it attaches to the lease.
+ */
 interface LeaseUse {
   readonly kind: 'put' | 'grantAcquire' | 'leaseRevoke';
   readonly id: bigint;
@@ -38,7 +40,10 @@ export function authorizeAtEntry(state: EntryState, caller: Caller, action: Acti
   return undefined;
 }
 
-/** Whether a non-root caller uses a lease that this member lacks, perhaps by lag, so that its owner is unknown. */
+/**
+ * Whether a non-root caller's action uses a lease that is missing from this member's state. The member may only be
+ * lagging, and cannot check the lease's owner until it catches up.
+ */
 export function usesUnknownLease({ auth, leases }: EntryState, caller: Caller, action: Action): boolean {
   if (restrictedRightsOf(auth, caller) === undefined) return false;
   return operationsOf(action)
@@ -71,6 +76,7 @@ function mayUseLease({ auth, leases }: EntryState, rights: KeyRights, { kind, id
   if (!attached.every((range) => ownerRights.mayWrite(range))) return false;
   // A user with all of the lease owner's write permissions can release each of the owner's locks anyway.
   if (rights.includesWritesOf(ownerRights)) return true;
-  // As in etcd, any user may use root's leases, and a lease with keys if it may write them all (see authorize.ts).
+  // As in etcd, any user may use a lease of root. A user may also use a lease that has keys, except to acquire a lock;
+  // authorize.ts checks that the user may write all of those keys.
   return ownerRights.isRoot || (kind !== 'grantAcquire' && leases.keyCount(id) > 0);
 }

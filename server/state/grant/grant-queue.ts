@@ -59,7 +59,10 @@ export class GrantQueue {
     return this.#indexOf(entry) === 0 && this.#fits(entry);
   }
 
-  /** Returns the lowest free semaphore slots, one per requested permit. Empty if exclusive or without a capacity. */
+  /**
+   * Returns the lowest unused permit numbers of a semaphore, one per requested permit. Empty for an exclusive request,
+   * and for a shared lock without a permit limit.
+   */
   freeSlots({ mode, weight, capacity }: GrantEntry): readonly number[] {
     if (mode === 'exclusive' || capacity === 0) return [];
     const taken = new Set([...this.#granted.values()].flatMap(({ slots }) => slots));

@@ -57,7 +57,10 @@ export class GrantTable {
   /** Holders and waiters by acquire request ID, without lost holders that still block their lock. */
   readonly #attempts = new Map<string, GrantEntry>();
   readonly #leases = new Map<bigint, Map<number, GrantEntry>>();
-  /** Lost holders that still block their lock (lock-delay), by arrival number. */
+  /**
+   * Former holders that lost their lock without releasing it and block it until their lock-delay ends. Keyed by the
+   * arrival number of their acquire request.
+   */
   readonly #delayed = new Map<number, GrantEntry>();
   #clock: GrantClock = { lastPlace: 0, lastToken: 0, changes: 0 };
   /** The names of the locks that the command being applied has changed so far. */
@@ -174,7 +177,10 @@ export class GrantTable {
     return this.#finish(timeMs);
   }
 
-  /** Starts and ends the delays that block lost locks, after the replicated clock has advanced to `timeMs`. */
+  /**
+   * Starts and ends lock-delays, after the replicated clock has advanced to `timeMs`. A lock-delay keeps a lock
+   * unavailable for a while after its holder has lost it.
+   */
   advance(timeMs: number): GrantChanges {
     for (const entry of [...this.#delayed.values()]) {
       if (entry.barsUntilMs === DELAY_NOT_STARTED) this.#replace(entry, { ...entry, barsUntilMs: DELAY_STARTING });

@@ -17,7 +17,10 @@ export const LEASE_KEY_BYTES_MAX = REQUEST_WRITE_BYTES_MAX;
 interface Attached {
   readonly keys: Set<ByteString>;
   bytes: number;
-  /** Cache for `everyKey`: all keys passed the predicate identified by `by`, except the later ones in `since`. */
+  /**
+   * Cached result of `everyKey`: all attached keys passed the predicate that `by` identifies, except those in `since`,
+   * which were attached later and are not checked yet.
+   */
   approval?: { readonly by: object; readonly since: Set<ByteString> };
 }
 

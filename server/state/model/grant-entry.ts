@@ -42,7 +42,10 @@ export interface GrantEntry extends AcquireRequest {
   readonly grantedMs: number;
   /** The holder's first fencing token, or 0 for a waiter. It exceeds all earlier tokens of any lock. */
   readonly token: number;
-  /** The semaphore slots that the entry holds, sorted. Successive holders of one slot have increasing tokens. */
+  /**
+   * The numbers of the semaphore permits that this holder has, sorted. Successive holders of one permit have increasing
+   * fencing tokens.
+   */
   readonly slots: readonly number[];
   /**
    * When a lost holder stops blocking its lock (end of the lock-delay), on the replicated clock. 0 for a holder or

@@ -66,7 +66,10 @@ export interface SessionInfo {
   readonly id: number;
   readonly clientName: string;
   readonly ttlMs: number;
-  /** The last sequence number that the client acknowledged. Its replies and unapplied writes up to here are dropped. */
+  /**
+   * The last sequence number that the client acknowledged. Cached replies up to this number are dropped, and writes up
+   * to it that were not applied never will be.
+   */
   readonly settled: number;
   /** The highest sequence number applied, or 0 if there is none. */
   readonly applied: number;
@@ -83,7 +86,10 @@ export interface SessionReply extends Pick<SessionInfo, 'settled' | 'contactMs'>
   readonly outcome: SessionOutcome;
   /** The store revision after the write. */
   readonly revision: number;
-  /** On disk only: how many preceding replies are folded into this record. They have consecutive revisions. */
+  /**
+   * Set only on disk, where one record can stand for several replies: the number of the session's preceding replies
+   * that this record also represents. Their revisions are consecutive.
+   */
   readonly before?: number;
 }
 
@@ -95,14 +101,20 @@ export type CommandResult =
   | { readonly kind: 'publishMember' }
   | { readonly kind: 'leaseGrant'; readonly id: bigint; readonly ttlMs: number }
   | { readonly kind: 'leaseRevoke' }
-  /** `expired` lists the leases that ended. Other requested leases were gone already, or exceeded the size limit. */
+  /**
+   * `expired` lists the leases that ended. The command's other leases no longer existed, or deleting their keys would
+   * have exceeded the size limit of one write.
+   */
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' }
   | { readonly kind: 'sessionOpen'; readonly id: number; readonly ttlMs: number }
   /** `expired` lists the sessions that were ended. If too many are due, the rest is left to the next command. */
   | { readonly kind: 'clusterTime'; readonly expired: readonly number[] }
   | { readonly kind: 'void' }
-  /** `token` is 0 for a waiter. `place` (arrival number) is 0 for a failed try-lock. `change` versions all locks. */
+  /**
+   * `token` (fencing token) is 0 for a waiter. `place` (arrival number) is 0 for a failed try-lock. `change` is the
+   * version of the cluster's lock state after the command.
+   */
   | ({ readonly kind: 'grantAcquire'; readonly change: number } & Pick<GrantEntry, 'place' | 'token' | 'slots'>)
   /** `released` is false if the holder or waiter no longer existed. */
   | { readonly kind: 'grantRelease'; readonly released: boolean }

@@ -11,7 +11,7 @@ export class ChunkedNumbers {
   readonly #chunks: (readonly number[])[] = [];
   /** The numbers after the full chunks. */
   #tail: number[] = [];
-  /** The position of the first number, counted from the beginning of `#chunks`. */
+  /** The offset of the list's first element from the beginning of `#chunks`. Numbers before it have been removed. */
   #start = 0;
 
   /** `firstChunk` holds the first numbers. Its length, at least 1, becomes the length of every chunk. */

@@ -34,7 +34,7 @@ export class Compaction {
     return this.#removedTo;
   }
 
-  /** The revision below which versions may already be removed, including by the unfinished scan of the keys. */
+  /** The revision below which compaction may already have removed key versions, counting the pass in progress. */
   get prunedTo(): number {
     return this.#pass?.bound ?? this.#removedTo;
   }

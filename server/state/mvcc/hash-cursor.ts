@@ -17,7 +17,10 @@ export class HashCursor {
   readonly compactedRevision: number;
   readonly #store: Store;
   #crc = CRC_START;
-  /** Keeps later compactions from changing the in-memory histories, which `add` uses to skip compacted records. */
+  /**
+   * Blocks later compactions from changing the in-memory key histories while the hash is computed. `add` reads those
+   * histories to skip the disk records that are already compacted.
+   */
   readonly #pin: Pin;
   #lastMain = 0;
   #lastSub = -1;
@@ -55,7 +58,10 @@ export class HashCursor {
     return ~this.#crc >>> 0;
   }
 
-  /** Lets compaction proceed past this hash. It is idempotent, and must be called when a hash is abandoned. */
+  /**
+   * Releases the revision that this hash computation pins against compaction. Idempotent, and must be called when the
+   * computation is abandoned.
+   */
   close(): void {
     this.#pin.release();
   }

@@ -134,7 +134,10 @@ export class KeyHistory {
     return (this.#older?.length ?? 0) / STRIDE;
   }
 
-  /** Returns the index of the first version that a compaction at `bound` keeps, counting #older and then #latest. */
+  /**
+   * Returns the index of the oldest version that a compaction at revision `bound` keeps. Versions are indexed oldest
+   * first: those in #older, then #latest.
+   */
   #firstKept(bound: number): number {
     const isLatestBefore = this.#latest.modRevision < bound;
     const before = this.#countUntil((main) => main < bound) + (isLatestBefore ? 1 : 0);

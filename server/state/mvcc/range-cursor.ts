@@ -88,7 +88,10 @@ export class RangeCursor {
     return this.#missing.map(({ modRevision, sub }) => ({ main: modRevision, sub }));
   }
 
-  /** Takes the records for missing(), in the same order. Compaction spares them, so an absent one is a fatal error. */
+  /**
+   * Takes the disk records of the revisions that `missing()` listed, in the same order. Compaction keeps the records
+   * that an open read needs, so an absent one is a fatal error.
+   */
   supply(records: readonly (RevisionRecord | undefined)[]): void {
     assert(records.length === this.#missing.length, 'supplied records do not match missing()', {
       records: records.length,
@@ -108,13 +111,19 @@ export class RangeCursor {
     return { kvs: this.#kvs, more: this.#more, count: this.#count };
   }
 
-  /** Lets compaction proceed past this read. Idempotent, and needed only if the cursor is abandoned early. */
+  /**
+   * Releases the revision that this read pins against compaction. Idempotent, and needed only if the cursor is
+   * abandoned early.
+   */
   close(): void {
     this.#isClosed = true;
     this.#pin?.release();
   }
 
-  /** Runs the current phase on up to `max` keys, advancing it when finished. Returns the keys processed. */
+  /**
+   * Runs the read's current phase (select, sort, fetch or shape) on up to `max` keys, and moves to the next phase when
+   * it is finished. Returns the number of keys processed.
+   */
   #run(max: number): number {
     switch (this.#phases[this.#phase]) {
       case 'select':

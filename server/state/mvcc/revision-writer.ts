@@ -38,7 +38,10 @@ export class RevisionWriter {
   readonly #cause: DeleteCause;
   readonly #begin: number;
   readonly #prepared: PreparedKeys | undefined;
-  /** Keys that this request has created. The deletions that were allocated before it ran do not cover them. */
+  /**
+   * Keys that this request has created. A large range deletion collects its keys before the request runs (`#prepared`),
+   * so it must also delete any of these that are in its range.
+   */
   #created: SortedKeys<KeyHistory> | undefined;
 
   /** `cause` is recorded with every delete that this writer performs. */
@@ -121,7 +124,10 @@ export class RevisionWriter {
     return deletions;
   }
 
-  /** Returns the preallocated deletions of a range, plus deletions for the keys that this request created in it. */
+  /**
+   * Returns the deletions for `range` that were prepared before this request ran, plus deletions for the keys that the
+   * request has since created in that range.
+   */
   #preparedRange(range: KeyRange): readonly KeyDeletion[] | undefined {
     const prepared = this.#prepared?.get(range);
     if (prepared === undefined) return undefined;

@@ -138,7 +138,10 @@ export function validateDeleteRange(
 
 class PutValidation {
   readonly #store: Store;
-  /** The start of an earlier open-ended delete in the txn. No other delete can overlap a put (duplicate-key.ts). */
+  /**
+   * The start key of an earlier delete without an upper bound in this transaction. Only such a delete may overlap a
+   * put; duplicate-key.ts rejects all others.
+   */
   #deletedFrom: ByteString | undefined;
 
   constructor(store: Store) {
@@ -163,7 +166,10 @@ class PutValidation {
     return undefined;
   }
 
-  /** Rejects ignoreValue or ignoreLease on a key that is missing or, where etcd panics, deleted by this txn. */
+  /**
+   * Rejects a put with ignoreValue or ignoreLease if its key does not exist, or if this transaction has deleted the
+   * key. etcd panics in the second case.
+   */
   #checkKey(put: PutCommand): Refusal | undefined {
     const isDeleted = this.#deletedFrom !== undefined && put.key >= this.#deletedFrom;
     return needsKey(put) && isDeleted ? keyNotFound(put) : checkKeyExists(this.#store, put);

@@ -3,8 +3,9 @@
 export const SESSIONS_MAX = 65_536;
 export const CLIENT_NAME_LENGTH_MAX = 128;
 /**
- * A client closes its session by acknowledging this sequence number, which drops its replies and refuses later writes.
- * All releases apply that alike, so closing needs no new feature level. The record stays until the session expires.
+ * A client closes its session by acknowledging this sequence number. The cluster then drops the session's cached
+ * replies and rejects its later writes. Older releases do the same, so closing needs no new feature level. The
+ * session's record stays until the session expires.
  */
 export const SETTLED_WHEN_CLOSED = Number.MAX_SAFE_INTEGER;
 /** The maximum TTL of a client session: one day. */

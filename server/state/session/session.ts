@@ -68,7 +68,10 @@ export class Session {
     return this.#bytes;
   }
 
-  /** Returns the sequence numbers that may have a record on disk. Acknowledged replies stay there until overwritten. */
+  /**
+   * Returns the sequence numbers of the writes whose cached reply may still be on disk. A reply that the client has
+   * acknowledged stays there until a newer reply overwrites it.
+   */
   storedSequences(): readonly number[] {
     return Array.from({ length: Math.min(this.#applied, WINDOW_REPLIES) }, (_, back) => this.#applied - back);
   }

@@ -45,7 +45,10 @@ export const metaKey = {
   identity: Buffer.from('mIdentity'),
   hardState: Buffer.from('mHardState'),
   boot: Buffer.from('mBoot'),
-  /** Holds the active generation and the start of its log in one record, so that they change atomically. */
+  /**
+   * Holds the number of the state's active copy (generation) and the start of its Raft log. They share one record so
+   * that they change atomically.
+   */
   active: Buffer.from('mActive'),
 } as const;
 
@@ -156,7 +159,8 @@ export function alarmSubkey(member: NodeId, type: number): Buffer {
 }
 
 /**
- * The replies cached for a client session's retries use a ring of this many keys. No more are kept (WINDOW_REPLIES).
+ * The number of database keys per client session for the replies that are cached for retries. The keys are reused as a
+ * ring buffer, which suffices because a session caches at most this many replies (WINDOW_REPLIES).
  */
 export const REPLY_SLOTS = 1024;
 

@@ -29,7 +29,10 @@ export class StateOps {
     for (const write of writes) this.#add(write);
   }
 
-  /** Emits the writes held back for merging: cached replies and the lock counters. Call it after the last `add`. */
+  /**
+   * Appends to `ops` the writes that were deferred so that several could share one record: cached session replies and
+   * the lock counters. Call it after the last `add`.
+   */
   end(): void {
     this.#endRun();
     if (this.#grantClock !== undefined) this.ops.push(stateOp(this.#generation, this.#grantClock));
@@ -47,7 +50,8 @@ export class StateOps {
       this.#endRun();
       if (this.#run.add(write.reply)) return;
     } else if (write.kind !== 'putRevision') {
-      // Emit the cached replies that were held back for merging first, because this write may delete one of them.
+      // First emit the cached session replies that were deferred to share one record, because this write may delete one
+      // of them.
       this.#endRun();
     }
     const op = stateOp(this.#generation, write);

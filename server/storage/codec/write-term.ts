@@ -10,7 +10,10 @@ import { stateSubkey } from './keys.js';
 import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
 
-/** Seeds for the value that a write adds to the state hash, one for each way of computing that value. */
+/**
+ * Hash seeds that distinguish the kinds of write in the state hash: stored record, deletion, lock counters, cached put
+ * reply, cached error reply and member record.
+ */
 const RECORD = 1;
 const DELETED = 2;
 const GRANT_CLOCK = 3;
@@ -19,15 +22,18 @@ const REFUSAL = 5;
 const MEMBER = 6;
 
 /**
- * Returns what a write adds to the state hash if its stored bytes may differ between members, and otherwise undefined.
+ * Returns the value that a write adds to the state hash, for writes whose stored bytes may differ between members.
+ * Returns undefined for all other writes, whose stored record is hashed instead.
  */
 export function hashTermOfWrite(write: StateWrite): number | undefined {
-  // Hash the lock counters by value: only a batch's last write of them is stored, so the others have no checksum.
+  // Hash the values of the lock counters instead of their record's checksum. A disk batch stores only its last write of
+  // the counters, so the earlier writes have no record.
   if (write.kind === 'grantClock') {
     const { lastPlace, lastToken, changes } = write.clock;
     return mixed(mixed(mixed(GRANT_CLOCK, lastPlace), lastToken), changes) >>> 0;
   }
-  // Hash a lease without its owner, which older releases do not store. The checksum ignores the generation, so pass 0.
+  // Hash a lease without its owner, which older releases do not store. The record's checksum does not depend on which
+  // copy of the state (generation) holds it, so pass generation 0.
   if (write.kind === 'putLease' && write.lease.owner !== undefined) {
     return hashTermOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
   }
@@ -49,7 +55,10 @@ function termOfMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberR
   return mixed(MEMBER, crc32(JSON.stringify([`${id}`, ...fields]))) >>> 0;
 }
 
-/** Hashes a cached reply by its fields: simple put replies may share one record, and error texts may be reworded. */
+/**
+ * Hashes a cached error or simple put reply by its fields, not its stored bytes: several put replies may share one
+ * record, and a later release may reword error texts. Returns undefined for other replies.
+ */
 function termOfReply(reply: SessionReply): number | undefined {
   const { session, sequence, settled, contactMs, revision, outcome } = reply;
   if (outcome.ok && !isPlain(reply)) return undefined;

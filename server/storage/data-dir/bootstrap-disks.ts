@@ -10,7 +10,10 @@ import type { NodeId } from '../../raft/types.js';
 /** The random ID that each initial member gave its data directory at bootstrap, by member ID. */
 export type BootstrapDisks = ReadonlyMap<NodeId, string>;
 
-/** The first revision, as in etcd. It is used unless the disk IDs of all initial members include a creation time. */
+/**
+ * A new cluster's first revision, as in etcd. If the data directory IDs of all initial members include a creation time,
+ * the first revision is derived from the newest of those times instead.
+ */
 export const FIRST_NUMBER = 1;
 
 const ORIGIN_MS = Date.UTC(2026, 0);
@@ -37,7 +40,10 @@ export function isDated(disk: string): boolean {
   return createdMsOf(disk) !== undefined;
 }
 
-/** Returns the cluster's first revision. All members that know the same disks compute the same number. */
+/**
+ * Returns a new cluster's first revision, derived from the creation times in the initial members' data directory IDs.
+ * All members that know the same IDs compute the same number.
+ */
 export function firstNumberOf(founders: BootstrapDisks): number {
   const made = [...founders.values()].map(createdMsOf);
   const newest = Math.max(...made.map((ms) => ms ?? Infinity));
@@ -45,7 +51,10 @@ export function firstNumberOf(founders: BootstrapDisks): number {
   return numberAt(newest);
 }
 
-/** Returns a number above any revision or token issued by time `ms`, unless the issuing cluster's clock was ahead. */
+/**
+ * Returns the first revision and fencing token for a cluster created at Unix time `ms`. It exceeds all that an earlier
+ * cluster had issued by then, unless that cluster's clock was ahead.
+ */
 export function numberAt(ms: number): number {
   const number = (ms - ORIGIN_MS) * NUMBERS_PER_MS;
   return Math.min(Math.max(FIRST_NUMBER, number), Number.MAX_SAFE_INTEGER - NUMBERS_LEFT_MIN);

@@ -95,7 +95,10 @@ subdirectory of it as the data directory`;
   }
 }
 
-/** Rejects engine data without an identity file. Such a member would look new, and might get another engine. */
+/**
+ * Rejects a directory that has storage engine data but no identity file. The member would otherwise start as a new one,
+ * possibly with a different storage engine.
+ */
 async function refuseLostIdentity(directory: string): Promise<void> {
   if ((await readSmallFile(join(directory, IDENTITY_FILE))) !== undefined) return;
   for (const engine of ENGINES_ON_DISK) {

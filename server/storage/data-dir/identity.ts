@@ -77,9 +77,10 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
 }
 
 /**
- * Returns the key in identity.json for the initial members' disk IDs. Timestamped IDs, which raise the first revision,
- * get their own key: an older release would otherwise bootstrap at revision 1 while its peers start higher. It does not
- * know `datedFounders`, so it generates a new disk ID, and the peers notice that change.
+ * Returns the key under which identity.json stores the IDs of the initial members' data directories. IDs with a
+ * timestamp raise the cluster's first revision, and use the key `datedFounders`, which older releases do not know. An
+ * older release then generates a new ID, which its peers notice, instead of bootstrapping at revision 1 while they
+ * start higher.
  */
 function foundersField(founders: BootstrapDisks): 'founders' | 'datedFounders' {
   return [...founders.values()].every(isDated) ? 'datedFounders' : 'founders';

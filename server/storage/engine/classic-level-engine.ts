@@ -14,7 +14,7 @@ import { bytesOfOp, fillBatch, isOneSlice } from './slices.js';
 
 type Database = ClassicLevel<Buffer, Buffer>;
 
-/** The memtable size. It yields fewer, larger table files, and bounds how much WAL is replayed at startup. */
+/** The memtable size. A large memtable yields fewer, larger table files. It also bounds the WAL replayed at startup. */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
 /** The block cache can be small: the current state is in memory, so only startup and old revisions read the engine. */
 const CACHE_BYTES = 32 * 1024 * 1024;

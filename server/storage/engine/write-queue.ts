@@ -20,7 +20,10 @@ type WriteBatches = (batches: readonly Batch[], sync: boolean, repeated: number)
 
 /** The size limit for merging batches. The binding copies a write on the main thread, at about 1 ms per MiB. */
 const GROUP_BYTES_MAX = 1024 * 1024;
-/** A larger unsynced write is fsynced at once, because writing it twice would cost more than the fsync. */
+/**
+ * The largest batch that is written without fsync. The next write must repeat an unsynced batch for crash safety, and
+ * above this size that would cost more than an immediate fsync.
+ */
 const CARRIED_BYTES_MAX = 64 * 1024;
 
 interface WaitingBatch {
@@ -46,7 +49,8 @@ export class WriteQueue {
   #failure: EngineError | undefined;
 
   /**
-   * `mayLose` turns off the repeating of unsynced batches, for a bulk load that is not relied on until it is fsynced.
+   * By default, the next write repeats each unsynced batch, so that a power failure cannot lose that batch and keep a
+   * later one. `mayLose` turns this off, for a bulk load that is not relied on until it is fsynced.
    */
   constructor(write: WriteBatches, mayLose = false) {
     this.#write = write;

@@ -34,7 +34,10 @@ export interface BackupFile {
   close(): Promise<void>;
 }
 
-/** Opens a backup. `isChecked: false` skips the hash, which etcd's snap/db lacks. Rejects with BackupError. */
+/**
+ * Opens a backup. `isChecked: false` skips verifying the trailing SHA-256, which a copy of etcd's `snap/db` file lacks.
+ * Rejects with BackupError.
+ */
 export async function openBackupFile(
   file: FileHandle,
   { isChecked }: { readonly isChecked: boolean },

@@ -121,7 +121,8 @@ async function* slices<T>(
 }
 
 /**
- * Yields the lock records and counters. Client sessions are dropped: their writes after the backup would be unknown.
+ * Yields the backup's records of lock holders, waiters and lock counters. Client sessions are omitted, because a
+ * restored cluster could not know which of their writes were applied after the backup.
  */
 async function* ownSlices(next: () => Promise<readonly (SessionRecord | GrantRecord)[]>): Slices {
   for (;;) {

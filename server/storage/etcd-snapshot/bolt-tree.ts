@@ -14,7 +14,10 @@ const CHILDREN_MAX = 119;
 /** A leaf ends once at most this share of its pages is unused, so that large values waste little space. */
 const EMPTY_SHARE_MAX = 1 / 16;
 const LEAF_PAGES_MAX = 16;
-/** A branch is written once this many children are pending, so that the last branch of a level gets at least two. */
+/**
+ * A full branch page is written only once this many children are pending. Two are then left over, so the last branch
+ * page of a tree level has the two children that etcd requires.
+ */
 const WAITING_MAX = CHILDREN_MAX + 2;
 
 /** Returns the buffer for the next `pages` pages of the file. */

@@ -22,7 +22,7 @@ export interface RestoreOptions {
   readonly nowMs: number;
   /** The log index that the restored state is attributed to. */
   readonly startIndex: number;
-  /** User IDs up to this one are reserved. */
+  /** The highest ID that is reserved for built-in callers. Restored users get IDs above it. */
   readonly lastReservedId: number;
   /** Generates a key for signing auth tokens. */
   readonly newKey: () => ByteString;
@@ -32,7 +32,10 @@ export interface RestoreOptions {
 
 export interface RestoredState {
   readonly revision: number;
-  /** The compacted revision, or 0 if none. The caller writes its record, which sorts before all the restored ones. */
+  /**
+   * The compacted revision, or 0 if none. The caller must store it: its database key sorts before the keys of all
+   * restored records.
+   */
   readonly compactedRevision: number;
   /** A summary of the backup's content. */
   readonly found: {
@@ -48,10 +51,14 @@ export interface RestoredState {
 /** The least that a restore adds to the revision by default, in case this machine's clock is behind or shows 1970. */
 const BUMP_MIN = 1_000_000_000;
 /**
- * The least that a restore adds to fencing tokens and IDs: four days at the highest rate. Thousands of restores fit.
+ * The minimum that a restore adds to the counters of fencing tokens and IDs. The fastest possible cluster needs four
+ * days to issue this many, and thousands of restores still fit in the safe integers.
  */
 const COUNTERS_BUMP_MIN = 1_000_000_000_000;
-/** The highest counter after a restore. It exceeds any bootstrap revision, and leaves 2^49 numbers for later use. */
+/**
+ * The highest revision, fencing token or ID that a restore may produce. It exceeds the first revision of any new
+ * cluster, and leaves 2^49 safe integers for later use.
+ */
 const NUMBER_MAX = Number.MAX_SAFE_INTEGER - 2 ** 49;
 const FIRST_REVISION = 1;
 /** The most leases, users or roles in a backup. etcd has no such limit, but a member keeps each kind in one Map. */
@@ -197,8 +204,8 @@ class RestoredHistory {
   }
 
   /**
-   * Returns whether the backup's extra `quorate` bucket matches the rest of the file. It is stale if etcd used the
-   * file.
+   * Returns whether the log position and revision in the backup's extra `quorate` bucket match the rest of the file.
+   * The bucket is stale if etcd has since run on the file.
    */
   readonly isCurrent = ({ index, term, revision }: { index: number; term: number; revision: number }): boolean =>
     index === this.#meta.index && term === this.#meta.term && revision === this.finish().revision;
@@ -255,7 +262,8 @@ async function restoreOwnState(
 }
 
 /**
- * Returns whether to restore a lock request: it holds under a live lease, or is in its lock-delay. Waiters must retry.
+ * Returns whether to restore an acquire request: true if it holds its lock under an existing lease, or still blocks the
+ * lock during its lock-delay. Waiting requests are dropped, so their clients must retry.
  */
 function shouldRestore({ token, lease, barsUntilMs }: GrantEntry, leases: ReadonlySet<bigint>): boolean {
   return barsUntilMs > 0 || (token > 0 && leases.has(lease));

@@ -64,13 +64,13 @@ export namespace SortOrder {
 export const SortTarget = {
   /** KEY - The key, in byte order. */
   KEY: 0,
-  /** VERSION - The version. */
+  /** VERSION - Sort by version. */
   VERSION: 1,
   /** CREATE - The create revision. */
   CREATE: 2,
   /** MOD - The mod revision. */
   MOD: 3,
-  /** VALUE - The value, in byte order. */
+  /** VALUE - Sort by value, in byte order. */
   VALUE: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -177,8 +177,9 @@ export interface LogCommand {
   /** The format version, currently 1. */
   version: number;
   /**
-   * Lets the proposing member match the result to the waiting request. Only a RaiseLevelCommand omits it, so that
-   * builds from before feature levels (commit ab26b6b) stop: they skip unknown commands, but not one without an ID.
+   * Lets the proposing member match the result to the waiting request. Only a RaiseLevelCommand omits the ID, to stop
+   * builds that predate feature levels (commit ab26b6b): those builds skip unknown commands, but fail on a command
+   * without an ID.
    */
   id: ProposalId | undefined;
   command:

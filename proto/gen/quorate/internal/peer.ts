@@ -189,7 +189,7 @@ export interface ForwardAccepted {
 
 /** A forwarded proposal was not appended, and never will be. */
 export interface ForwardRefused {
-  /** The `attempt` of the ForwardedProposal. */
+  /** Identifies the accepted proposal: echoes `ForwardedProposal.attempt`, the number of that forwarding. */
   attempt: bigint;
   /** Why the proposal was rejected. */
   reason: ForwardRefusal;

@@ -72,11 +72,11 @@ export interface AppliedPoint {
  */
 export interface StateSum {
   /**
-   * 0 if the hash covers all writes since bootstrap. Otherwise a random ID, chosen by the member that started hashing
-   * later. Hashes of the same state with different origins differ by a constant.
+   * Identifies where hashing began: 0 if the hash covers all writes since bootstrap, otherwise a random ID chosen by a
+   * member that began hashing later. Hashes of the same state with different origins differ by a constant.
    */
   origin: bigint;
-  /** The sum of the hashes of all writes since the origin. */
+  /** The sum of the hashes of all state writes since hashing began, at the starting point that `origin` identifies. */
   sum: number;
 }
 
@@ -198,8 +198,8 @@ export interface StoredReply {
     { $case: "grantProclaim"; value: StoredNothing }
     | undefined;
   /**
-   * Run-length encoding: this record also stands for this many directly preceding replies of the session. They have the
-   * same outcome, and each has a revision one lower than the next.
+   * Run-length encoding: the number of directly preceding replies of the session that this record also represents. All
+   * have the same outcome, and their revisions are consecutive, ending at this record's.
    */
   before: bigint;
 }

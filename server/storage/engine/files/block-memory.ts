@@ -11,7 +11,8 @@ const PAGES_KEPT = 2;
 interface SparePiece {
   readonly memory: Buffer;
   /**
-   * The number of the first page of iterator results that may reuse this buffer. Earlier pages may still point into it.
+   * The iterator returns its results in numbered pages. This is the first page that may reuse the buffer; until then,
+   * results already returned may still point into it.
    */
   readonly from: number;
 }
@@ -41,7 +42,10 @@ export class BlockMemory {
     return first.memory;
   }
 
-  /** Returns buffers to the pool. The current page of results must be the last one that refers to them. */
+  /**
+   * Returns buffers to the pool. Only the iterator's current batch of results (page) and earlier ones may still refer
+   * to them.
+   */
   release(pieces: readonly Buffer[]): void {
     if (!this.#isReused) return;
     const from = this.#page + PAGES_KEPT;

@@ -36,8 +36,9 @@ export class EngineFiles {
   }
 
   /**
-   * Verifies all files, and rejects with EngineError CORRUPTION, naming the file. `tryLock` is an open of the engine
-   * that always fails. If it fails with LOCKED, another process is changing the files, and LOCKED is reported instead.
+   * Verifies all files, and rejects with EngineError CORRUPTION, naming the corrupt file. `tryLock` tests the engine's
+   * directory lock with an open call that always fails. If that call fails with LOCKED, another process is changing the
+   * files, and LOCKED is reported instead of CORRUPTION.
    */
   async check(tryLock: () => Promise<void>): Promise<void> {
     const tornTail = await this.#check().catch(async (error: unknown) => {
@@ -45,8 +46,8 @@ export class EngineFiles {
       throw error;
     });
     if (tornTail === undefined) return;
-    // Truncate the manifest's torn last edit, which the engine would usually reject. The earlier edits' files are
-    // intact.
+    // A crash left the manifest's last edit incomplete, which the engine would usually reject, so truncate that edit.
+    // The files that the earlier edits list are intact.
     await refuseLocked(tryLock);
     const { path, at, size } = tornTail;
     // If the manifest has grown, its last edit was not torn: another process was still writing it.
@@ -70,7 +71,8 @@ export class EngineFiles {
   }
 
   /**
-   * Flattens the batches into one write. If the first `repeated` ones repeat an unsynced write, prepends a marker op.
+   * Flattens the batches into one write. The first `repeated` batches were already written without fsync. If there are
+   * any, prepends a marker operation that records how many operations are duplicates, for the WAL check at startup.
    */
   operationsOf(batches: readonly (readonly EngineOp[])[], repeated: number): EngineOp[] {
     // `concat` is many times faster than `flat`.
@@ -81,8 +83,8 @@ export class EngineFiles {
   }
 
   /**
-   * Awaits an engine write of `operations` operations and records how far the WAL is fsynced. None may follow a
-   * failure.
+   * Awaits `work`, an engine write of `operations` operations, and records how far the WAL is fsynced. After a failed
+   * write, the caller must not write again.
    */
   async write(work: Promise<void>, operations: number, isSynced: boolean): Promise<void> {
     try {
@@ -112,13 +114,14 @@ export class EngineFiles {
     try {
       this.#mark.set({ operation: this.#synced, isLast: true });
     } catch {
-      // If even the failure cannot be recorded, the engine cannot append garbage to its WAL either, so this is
-      // harmless.
+      // The error is harmless: a disk that rejects this small write also keeps the engine from appending garbage to its
+      // WAL.
     }
   }
 
   async #check(): Promise<TornTail | undefined> {
-    // Read the last fsynced sequence number before the WAL, or another process's concurrent write could look lost.
+    // Read the last fsynced sequence number first and the WAL second. In the other order, a write that another process
+    // makes in between would appear to be missing from the WAL.
     const { path } = this.#folder;
     const synced = await readSyncMark(path);
     const names = await this.#folder.names();
@@ -137,12 +140,15 @@ export class EngineFiles {
     if (synced !== undefined) sequence.checkEnd(synced.operation);
     this.#operations = sequence.end;
     this.#openedAt = sequence.end;
-    // When it opens, the engine writes all that it recovers to new, fsynced files.
+    // Everything in the WAL counts as synced, because the engine rewrites it to new, fsynced files when it opens.
     this.#synced = sequence.end;
     return manifest.tornTail;
   }
 
-  /** Lists the table files, or none if a write from before the engine was opened is not in a table yet. */
+  /**
+   * Lists the table files. Returns an empty list if some data written before the engine was opened is still only in the
+   * WAL.
+   */
   async #listTables(): Promise<readonly TableFile[]> {
     const manifest = await this.#folder.readLiveManifest();
     if (manifest === undefined || manifest.lastSequence < this.#openedAt) return [];

@@ -21,7 +21,10 @@ const TABLE_BYTES_MIN = 64 * 1024;
 
 export class FreshTables {
   readonly #list: () => Promise<readonly TableFile[]>;
-  /** The table list, cached at first use. Tables are immutable, and later ones add only writes made since the open. */
+  /**
+   * The engine's table files, cached at first use. The list needs no refresh: table files are immutable, and newer ones
+   * add only keys written since the engine was opened, which `#writtenKeys` tracks.
+   */
   #tables: Promise<readonly TableFile[]> | undefined;
   readonly #loadedValue: (stored: Buffer) => Buffer;
   /** The keys written since the engine was opened, or undefined once there are more than WRITTEN_KEYS_MAX. */
@@ -40,7 +43,10 @@ export class FreshTables {
     else this.#writtenKeys.push(...operations.map(({ key }) => key));
   }
 
-  /** Returns an iterator over `range` that falls back to the engine's iterator, `pinned`, when necessary. */
+  /**
+   * Returns an iterator that reads `range` directly from the table files. It uses the engine's own iterator, `pinned`,
+   * if the range was written since the engine opened or if the engine would be faster.
+   */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#haveAllOf(range) ? new FreshIterator(pinned, (gte) => this.#open({ ...range, gte })) : pinned;
   }

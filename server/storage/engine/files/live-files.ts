@@ -12,7 +12,10 @@ import { TableMerge } from './table-merge.js';
 
 /** Each reader keeps all table files open, and client connections need file descriptors too. */
 const TABLES_MAX = 500;
-/** Attempts to open the files. One fails if the engine flushes (after every 64 MiB of writes) or compacts meanwhile. */
+/**
+ * Maximum attempts to open the engine's files. An attempt fails if the engine flushes its memtable (after every 64 MiB
+ * of writes) or compacts meanwhile.
+ */
 const ATTEMPTS_MAX = 20;
 
 export interface LiveFilesOptions {

@@ -60,7 +60,8 @@ export async function readManifest(path: string): Promise<Manifest> {
   let tornAt: number | undefined;
   const size = await readWalRecords(path, Infinity, (record) => {
     if (record.isGap && !record.isTorn) throw corruptFile(path, tornAt ?? record.at);
-    // Only the last edit can be torn, with a gap in each of its blocks. If another edit follows, the gap is corruption.
+    // Only the manifest's last edit can be torn, and it yields one gap (unreadable bytes) per block that it spans. If
+    // another edit starts after a gap, the file is corrupt.
     if (tornAt !== undefined && (!record.isGap || record.begunAt !== undefined)) throw corruptFile(path, tornAt);
     if (record.isGap) tornAt ??= record.begunAt ?? record.at;
     else if (!takeEdit(draft, record.payload)) throw corruptFile(path, record.at);

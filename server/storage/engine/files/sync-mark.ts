@@ -13,9 +13,15 @@ import { crc32 } from 'node:zlib';
 import { ifExists } from '../../files.js';
 
 const FILE = 'synced';
-/** In the sync mark file, replaces the space after the sequence number if the write after that number failed. */
+/**
+ * In the file that stores the last fsynced sequence number, this character follows the number instead of a space if the
+ * next write failed.
+ */
 const LAST = '!';
-/** The mark has a fixed length and fits in one sector, so a power failure leaves either the old or the new content. */
+/**
+ * The content of the file that records the last fsynced WAL sequence number: that number, a flag and a CRC. It has a
+ * fixed length and fits in one sector, so a power failure leaves either the old or the new content.
+ */
 const TEXT = /^(\d{16})([ !])[0-9a-f]{8}\n$/;
 
 export interface Synced {
@@ -34,14 +40,16 @@ export class SyncMark {
   }
 
   /**
-   * Writes the mark. This process must have the engine open. The write is synchronous: the acknowledgment of the data
-   * waits for it, and using the thread pool would cost more than writing these few bytes.
+   * Writes the last fsynced sequence number to the sync mark file. This process must have the engine open. The write is
+   * synchronous: the acknowledgment of the data waits for it, and the thread pool would cost more than writing these
+   * few bytes.
    */
   set(synced: Synced): void {
     const isFirst = this.#descriptor === undefined;
     this.#descriptor ??= openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
     writeSync(this.#descriptor, textOf(synced), 0);
-    // Fsync this run's first mark, or a power failure could bring back an earlier run's mark of a failed write.
+    // Fsync the first write of the file after opening the engine. Otherwise a power failure could restore its older
+    // content, which may state that a write failed and nothing later was acknowledged.
     if (isFirst) fdatasyncSync(this.#descriptor);
   }
 
@@ -51,8 +59,9 @@ export class SyncMark {
 }
 
 /**
- * Reads the sync mark. Returns undefined if there is none: an older release wrote the data, or a crash came before the
- * first mark. A corrupt mark counts as missing, because it holds no data that is not also in the WAL.
+ * Reads the sync mark, the file that holds the last fsynced sequence number. Returns undefined if there is none: an
+ * older release wrote the data, or a crash came before the file's first write. A corrupt file counts as missing,
+ * because it holds no data that is not also in the WAL.
  */
 export async function readSyncMark(folder: string): Promise<Synced | undefined> {
   const text = await ifExists(readFile(join(folder, FILE), 'latin1'));
@@ -61,7 +70,10 @@ export async function readSyncMark(folder: string): Promise<Synced | undefined> 
   return text === textOf(synced) ? synced : undefined;
 }
 
-/** Formats the sync mark file. Older releases cannot parse one that records a failed write, and treat it as missing. */
+/**
+ * Formats the sync mark, the file that holds the last fsynced sequence number. Older releases cannot parse a mark that
+ * also records a failed write, and treat it as missing.
+ */
 function textOf({ operation, isLast }: Synced): string {
   const digits = String(operation).padStart(16, '0');
   const checked = isLast ? digits + LAST : digits;

@@ -55,8 +55,8 @@ class BlockWalk {
     while (start < this.#end) {
       let end = (await this.#endByIndex(start)) ?? (await this.#endOf(start, start));
       if (end === undefined) {
-        // No block starts here. The previous block's checksum may have matched by chance (1 in 2^32), so seek a later
-        // end.
+        // No valid block starts here. The previous block may really be longer, if its checksum matched too early by
+        // chance (1 in 2^32), so search for a later end of that block.
         end = last === undefined ? undefined : await this.#endOf(last, start);
         if (end === undefined || last === undefined) return start;
         start = last;
@@ -74,7 +74,10 @@ class BlockWalk {
     return block && start + block.length;
   }
 
-  /** Returns the end of the block at `start` by scanning for its checksum. Ignores matches before `after`. */
+  /**
+   * Returns the end of the block at offset `start`, by scanning for a trailer whose checksum matches the bytes so far.
+   * Trailers before offset `after` are ignored.
+   */
   async #endOf(start: number, after: number): Promise<number | undefined> {
     let state = CRC_START;
     for (let at = start; at + TRAILER_BYTES <= this.#end; ) {

@@ -22,7 +22,7 @@ export interface TableFooter {
 }
 
 interface Kind {
-  /** The fixed bytes before and after the two block handles. */
+  /** `before` and `after` are the constant bytes that precede and follow the footer's two block handles. */
   readonly before: Buffer;
   readonly after: Buffer;
   readonly hasLengths: boolean;

@@ -96,8 +96,8 @@ export class TableMerge implements BindingIterator {
   }
 
   /**
-   * Moves one input's next entry, and later ones with keys below `limit`, to `pairs`, up to `most`. Returns their
-   * bytes.
+   * Moves entries of the sorted input `run` to `pairs`: its next entry, and the following ones whose keys are below
+   * `limit`. It stops at the entry count or size in `most`, and returns the bytes moved.
    */
   #take(
     run: Run,
@@ -126,8 +126,8 @@ export class TableMerge implements BindingIterator {
 }
 
 /**
- * Orders merge inputs by next key. On a tie, one with no buffered entry comes first, then the one with the newest
- * entry.
+ * Orders the inputs of a merge by their next key. For equal keys, an input that has no entry buffered yet comes first,
+ * then the input whose entry has the highest sequence number.
  */
 function inOrder(a: Run, b: Run): number {
   return a.key.compare(b.key) || newestOf(b) - newestOf(a);

@@ -21,8 +21,8 @@ export async function readWalEntries(logs: readonly string[], range: KeyRange): 
   let next: number | undefined;
   for (const log of logs) {
     await readWalRecords(log, Infinity, (record) => {
-      // Skip a torn record: it may be the write in progress. If records follow it, their sequence numbers reveal the
-      // loss.
+      // Skip a torn record: it may be the write in progress. If it is a lost write instead, the sequence number check
+      // fails on the next record.
       if (record.isGap && record.isTorn) return;
       if (record.isGap) throw corruptFile(log, record.at);
       const { at, payload } = record;

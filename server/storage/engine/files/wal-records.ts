@@ -38,7 +38,10 @@ export interface WalGap {
 
 type Visit = (record: WalRecord | WalGap) => void;
 
-/** Calls `visit` for each gap and record, with at least `payloadBytes` of the payload. Returns the file size. */
+/**
+ * Calls `visit` for each record of a WAL file, and for each gap (torn or corrupt bytes). A record's payload may be cut
+ * off, but not before `payloadBytes`. Returns the file size.
+ */
 export function readWalRecords(path: string, payloadBytes: number, visit: Visit): Promise<number> {
   return FileWindow.over(path, async (file) => {
     const records = new RecordReader(payloadBytes, visit);

@@ -1,8 +1,8 @@
 /**
- * Checks that the sequence numbers in an engine's WAL files have no gaps, since a gap means a lost write. One gap is
- * harmless: a power failure may lose an unsynced write while the next write reaches the disk. That next write repeats
- * the lost operations and carries a marker with their count (see write-queue.ts). After a failed write, the WAL may end
- * with arbitrary bytes (see sync-mark.ts).
+ * Checks that the sequence numbers in an engine's WAL files have no gaps, since a gap means a lost write. One kind of
+ * gap is harmless. After a write without fsync, the write queue copies that write's operations into the next write,
+ * with a marker that holds their count (see write-queue.ts). If a power failure loses the first write but not the
+ * second, no data is lost. After a failed write, the WAL may end with arbitrary bytes (see sync-mark.ts).
  */
 import type { EngineOp } from '../engine.js';
 import { corruptFile, corruptionError } from './corruption.js';
@@ -19,8 +19,8 @@ export function readHeader(write: Buffer): { readonly first: number; readonly op
 }
 
 /**
- * The marker that starts a write with repeated operations is a delete of this key, which is never written and so
- * affects no read. The last four bytes of the key hold the number of repeated operations.
+ * A write batch that repeats the operations of the previous, unsynced batch starts with a marker: a delete of this key.
+ * The key is never put, so the delete affects no read. Its last four bytes hold the number of repeated operations.
  */
 const REPEATED_KEY = Buffer.from([0xff, 0x72, 0, 0, 0, 0]);
 const REPEATED_AT = 2;
@@ -29,7 +29,10 @@ const REPEATED_PREFIX = Buffer.from([0, REPEATED_KEY.length, ...REPEATED_KEY.sub
 const REPEATED_START = HEADER_BYTES + REPEATED_PREFIX.length;
 const REPEATED_END = REPEATED_START + 4;
 
-/** Returns the marker for a write whose next `operations` operations repeat an earlier, unsynced write. */
+/**
+ * Returns the operation that starts a write batch to mark its next `operations` operations as copies of an earlier,
+ * unsynced write.
+ */
 export function repeatedOp(operations: number): EngineOp {
   const key = Buffer.from(REPEATED_KEY);
   key.writeUInt32BE(operations, REPEATED_AT);
