@@ -106,7 +106,7 @@ export class AdminRpc {
     const { signal, deadlineAt, endpoint = this.#parts.rotation.current } = this.#checked(options);
     const method: RpcMethod = service.methods[name];
     for (let mayRetry = true; ; mayRetry = false) {
-      await this.#cancelable(signal, (own) => this.#login(own, deadlineAt));
+      await this.#cancelable(signal, (own) => this.#login(own, deadlineAt, endpoint));
       try {
         for await (const bytes of this.#receive(endpoint, `/${service.fullName}/${method.name}`, start, signal)) {
           mayRetry = false;
@@ -174,6 +174,8 @@ export class AdminRpc {
           throw error;
         errors.set(error.member, error);
         round.add(error.member);
+        // Move on after every retryable error: another member may not be overloaded or lagging.
+        if (error.member !== undefined) rotation.failed(error.member);
       }
       if (round.has(rotation.current) || this.#needsLogin) {
         round.clear();
@@ -189,7 +191,7 @@ export class AdminRpc {
   async #attempt(call: Call, endpoint?: string): Promise<[Uint8Array, string]> {
     const { rotation } = this.#parts;
     for (let mayRetry = true; ; mayRetry = false) {
-      await this.#login(call.signal, call.deadlineAt);
+      await this.#login(call.signal, call.deadlineAt, endpoint);
       const member = endpoint ?? rotation.current;
       const timeoutMs = Math.min(this.#msUntil(call.deadlineAt), call.isWrite || endpoint ? 2 ** 31 : READ_ATTEMPT_MS);
       const [status, bytes] = await this.#send(call, member, timeoutMs);
@@ -267,15 +269,11 @@ export class AdminRpc {
     }
   }
 
-  async #login(signal: AbortSignal, deadlineAt: number): Promise<void> {
+  async #login(signal: AbortSignal, deadlineAt: number, endpoint: string | undefined): Promise<void> {
     if (!this.#needsLogin) return;
     const { clock, tokens } = this.#parts;
-    await withTimeout(
-      clock,
-      { signal, timeout: this.#msUntil(deadlineAt) },
-      tokens.refresh(),
-      'no response to the login',
-    );
+    const timeout = this.#msUntil(deadlineAt);
+    await withTimeout(clock, { signal, timeout }, tokens.refresh(endpoint), 'no response to the login');
     this.#needsLogin = false;
   }
 

@@ -29,7 +29,8 @@ export class Authenticator implements Tokens {
   readonly #rotation: MemberRotation;
   readonly #connectionTo: (address: string) => Connection;
   #metadata: Metadata = {};
-  #refreshing: Promise<void> | undefined;
+  /** The logins in flight, by preferred member. */
+  readonly #logins = new Map<string | undefined, Promise<void>>();
 
   constructor(credentials: Credentials, rotation: MemberRotation, connectionTo: (address: string) => Connection) {
     this.#credentials = credentials;
@@ -42,11 +43,12 @@ export class Authenticator implements Tokens {
   }
 
   /** Fetches a new token. Concurrent calls share one Authenticate request. */
-  refresh(): Promise<void> {
-    this.#refreshing ??= this.#fetch().finally(() => {
-      this.#refreshing = undefined;
-    });
-    return this.#refreshing;
+  refresh(preferredMember?: string): Promise<void> {
+    const login =
+      this.#logins.get(preferredMember) ??
+      this.#fetch(preferredMember).finally(() => this.#logins.delete(preferredMember));
+    this.#logins.set(preferredMember, login);
+    return login;
   }
 
   /** False if `user` or `password` is missing at run time, for example because of an unset environment variable. */
@@ -55,14 +57,20 @@ export class Authenticator implements Tokens {
     return typeof user === 'string' && typeof password === 'string';
   }
 
-  async #fetch(): Promise<void> {
+  /** Logs in at `preferredMember`, and at other members if it cannot issue a token, for example without a leader. */
+  async #fetch(preferredMember: string | undefined): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
-      const member = this.#rotation.current;
+      const isPreferred = attempt === 1 && preferredMember !== undefined;
+      const member = isPreferred ? preferredMember : this.#rotation.current;
       const result = await this.#authenticate(member);
       if (typeof result === 'string') {
         this.#metadata = { token: result };
         return;
       }
+      // The token is for a call to the preferred member, so it is of no use if that member is unreachable.
+      if (isPreferred && result.code === 'UNAVAILABLE')
+        throw new QuorateError(result.code, { outcome: 'notApplied', detail: result.detail, member });
+      if (isPreferred && result.shouldFailOver) continue;
       if (result.shouldFailOver) this.#rotation.failed(member, result.detail);
       // Authentication is disabled, so no token is needed.
       if (result.code === 'AUTH_NOT_ENABLED') return;

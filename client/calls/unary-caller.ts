@@ -48,7 +48,7 @@ const READ_ATTEMPT_MS = 2_000;
 export interface Tokens {
   metadata(): Metadata;
   /** Fetches a new token after a member rejected the current one. Rejects with QuorateError. */
-  refresh(): Promise<void>;
+  refresh(preferredMember?: string): Promise<void>;
 }
 
 export interface UnaryCallerOptions {

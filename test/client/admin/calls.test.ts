@@ -80,14 +80,17 @@ async function download(admin: AdminClient): Promise<string> {
   return text;
 }
 
-it.each<Reply>([REFUSED, RESET, 'hang', rejection('NO_LEADER')])('a read fails over after %j', async (failure) => {
+/** Failures after which a call is known to have had no effect. */
+const NO_EFFECT = [REFUSED, rejection('NO_LEADER'), rejection('TOO_MANY_REQUESTS')];
+
+it.each<Reply>([...NO_EFFECT, RESET, 'hang', rejection('TIMEOUT')])('a read fails over after %j', async (failure) => {
   const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
   expect((await admin.maintenance.status()).endpoint).toBe('b:1');
   await admin.users.list();
   expect(members(sent)).toEqual(['a:1', 'b:1', 'b:1']);
 });
 
-it.each([REFUSED, rejection('NO_LEADER')])('a write fails over after %j, which had no effect', async (failure) => {
+it.each(NO_EFFECT)('a write fails over after %j, which had no effect', async (failure) => {
   const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? failure : EMPTY));
   await admin.roles.add('billing');
   expect(members(sent)).toEqual(['a:1', 'b:1']);
@@ -102,8 +105,8 @@ it.each<Reply>([RESET, 'hang', rejection('OUTCOME_UNKNOWN')])('a write is not re
 it('a refused write is not resent when too little time is left for the response', async () => {
   const { admin, sent } = scripted(() => rejection('UNHEALTHY_CLUSTER'), { timeout: 1_000 });
   await expect(admin.members.remove('a')).rejects.toMatchObject({ code: 'UNHEALTHY_CLUSTER', outcome: 'notApplied' });
-  // Sent at 0, 200 and 400 ms. At 600 ms less than 500 ms would be left.
-  expect(sent).toHaveLength(3);
+  // Sent to both members at 0, 200 and 400 ms. At 600 ms less than 500 ms would be left.
+  expect(sent).toHaveLength(6);
 });
 
 it('without a leader, local reads succeed and a write reports NO_LEADER with the error of each member', async () => {
@@ -158,6 +161,34 @@ it('logs in at a reachable member, and again when the token has expired', async 
   expect(sent.map((call) => call.token ?? `login at ${call.member}`).join(', ')).toBe(
     'login at a:1, login at b:1, first, first, login at b:1, second, second, second, login at b:1, third',
   );
+});
+
+it('calls with an endpoint share one login at that member, so a frozen member cannot delay them', async () => {
+  const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? 'hang' : token('t')), { auth });
+  const options = { endpoint: 'b:1', timeout: 2_000 };
+  await Promise.all([admin.users.list(options), admin.roles.list(options)]);
+  expect(sent.map((call) => `${call.method} ${call.member}`)).toEqual([
+    'Authenticate b:1',
+    'UserList b:1',
+    'RoleList b:1',
+  ]);
+});
+
+it('a call with an unreachable endpoint reports that member and logs in nowhere else', async () => {
+  const { admin, sent } = scripted(({ member }) => (member === 'a:1' ? 'hang' : REFUSED), { auth });
+  const expected = { code: 'UNAVAILABLE', member: 'b:1', detail: 'connection refused', outcome: 'notApplied' };
+  await expect(admin.users.list({ endpoint: 'b:1', timeout: 2_000 })).rejects.toMatchObject(expected);
+  expect(members(sent)).toEqual(['b:1']);
+});
+
+it.each(['NOT_ON_LEARNER', 'NO_LEADER'])('logs in elsewhere if the endpoint refuses logins with %s', async (code) => {
+  const { admin, sent } = scripted(
+    ({ member, method }) => (method !== 'Authenticate' ? EMPTY : member === 'b:1' ? rejection(code) : token('t')),
+    { auth },
+  );
+  await admin.maintenance.status({ endpoint: 'b:1' });
+  expect(members(sent)).toEqual(['b:1', 'a:1', 'b:1']);
+  expect(sent.at(-1)?.token).toBe('t');
 });
 
 it.each([
