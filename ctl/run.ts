@@ -9,7 +9,7 @@ import {
   unknownCommand,
 } from './arguments/command-line.js';
 import { commandHelp, groupHelp, overview } from './arguments/help.js';
-import type { Call } from './commands/command.js';
+import type { Call, Command } from './commands/command.js';
 import { complete } from './completion.js';
 import type { Cluster } from './cluster/cluster.js';
 import { type Exit, exitCodes } from './core/exit.js';
@@ -94,7 +94,7 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
   const call: Call = { args, rest, opts, settings, output, host, signal: ending.signal, cluster };
   try {
     const command = await spec.load();
-    return await (spec.isRepeatable === true ? repeated(call, () => command(call)) : command(call));
+    return await (spec.isRepeatable === true ? repeated(command, call) : runOnce(command, call));
   } catch (error) {
     throw ending.signal.aborted ? ending.signal.reason : error;
   } finally {
@@ -103,17 +103,23 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
   }
 }
 
+/** Runs the command. If it returns a result, prints the result and reports success. */
+async function runOnce(command: Command, call: Call): Promise<Exit | number> {
+  const result = await command(call);
+  if (typeof result !== 'object') return result;
+  await call.output.show(result);
+  return 'done';
+}
+
 /** Runs the command once, or with `--watch` repeatedly until interrupted. Only usage errors end the repetition. */
-async function repeated(
-  { opts, output, host, signal }: Call,
-  once: () => Promise<Exit | number>,
-): Promise<Exit | number> {
+async function repeated(command: Command, call: Call): Promise<Exit | number> {
+  const { opts, output, host, signal } = call;
   const pauseMs = opts.duration('watch', 100);
-  if (pauseMs === undefined) return once();
+  if (pauseMs === undefined) return runOnce(command, call);
   for (;;) {
     // On a terminal, each result replaces the previous one.
     if (host.isTerminal && output.format === 'table') await host.print('\x1b[H\x1b[2J');
-    await once().catch((error: unknown) => {
+    await runOnce(command, call).catch((error: unknown) => {
       const failure = failureOf(error);
       if (failure.exit === 'usage' || signal.aborted) throw error;
       output.note(failure.message);

@@ -119,12 +119,8 @@ export class Diagnosis {
     const { after = 0, limit = 0, ...call } = options;
     checkInteger('after', after, 0);
     checkInteger('limit', limit, 0, UINT32_MAX);
-    const { response } = await this.#rpc.read(
-      await diagnosisService(),
-      'events',
-      { after: BigInt(after), limit },
-      call,
-    );
+    const request = { after: BigInt(after), limit };
+    const { response } = await this.#rpc.read(await diagnosisService(), 'events', request, call);
     return plain(response.events);
   }
 

@@ -120,12 +120,8 @@ export class Alarms {
 
   /** Returns the active alarms of all members. */
   async list(options?: AdminCallOptions): Promise<readonly Alarm[]> {
-    const { response } = await this.#rpc.read(
-      await maintenanceService(),
-      'alarm',
-      { action: ALARM_ACTIONS.get },
-      options,
-    );
+    const request = { action: ALARM_ACTIONS.get };
+    const { response } = await this.#rpc.read(await maintenanceService(), 'alarm', request, options);
     return response.alarms.map(({ memberID, alarm }) => ({
       member: formatId(memberID),
       type: ALARM_TYPES[alarm as number] ?? alarm,
@@ -136,11 +132,8 @@ export class Alarms {
   async disarm(alarm: Alarm, options?: AdminCallOptions): Promise<boolean> {
     const type = ALARM_TYPES.findIndex((known) => known === alarm?.type);
     if (type !== 1 && type !== 2) throw invalid("alarm.type must be 'noSpace' or 'corrupt'", alarm?.type);
-    const request = {
-      action: ALARM_ACTIONS.deactivate,
-      memberID: parseId('alarm.member', alarm.member),
-      alarm: type,
-    } as const;
+    const memberID = parseId('alarm.member', alarm.member);
+    const request = { action: ALARM_ACTIONS.deactivate, memberID, alarm: type } as const;
     return (await this.#rpc.write(await maintenanceService(), 'alarm', request, options)).response.alarms.length > 0;
   }
 }

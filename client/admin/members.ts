@@ -73,9 +73,8 @@ export class Members {
 
   /** Makes a learner a voter and returns all members. Throws LEARNER_NOT_READY if it does not catch up in time. */
   async promote(id: string, options?: AdminCallOptions): Promise<readonly Member[]> {
-    return membersOf(
-      await this.#rpc.write(await clusterService(), 'memberPromote', { ID: parseId('id', id) }, options),
-    );
+    const request = { ID: parseId('id', id) };
+    return membersOf(await this.#rpc.write(await clusterService(), 'memberPromote', request, options));
   }
 
   /**

@@ -154,10 +154,8 @@ export class AdminRpc {
     }
   }
 
-  #throwIfAborted(
-    signal: AbortSignal | undefined,
-    { outcome = 'notApplied', member }: Partial<QuorateError> = {},
-  ): void {
+  #throwIfAborted(signal: AbortSignal | undefined, error?: QuorateError): void {
+    const { outcome = 'notApplied', member } = error ?? {};
     if (signal?.aborted === true) throw new QuorateError('CANCELED', { outcome, member, cause: signal.reason });
     if (this.#parts.closed.aborted) throw new QuorateError('CLOSED', { outcome, member });
   }
@@ -213,11 +211,8 @@ export class AdminRpc {
     }
   }
 
-  #send(
-    { path, body, signal }: Call,
-    member: string,
-    timeoutMs: number,
-  ): Promise<[CallStatus, Uint8Array | undefined]> {
+  #send(call: Call, member: string, timeoutMs: number): Promise<[CallStatus, Uint8Array | undefined]> {
+    const { path, body, signal } = call;
     this.#throwIfAborted(signal);
     return new Promise((resolve) => {
       const metadata = this.#parts.tokens.metadata();

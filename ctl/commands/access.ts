@@ -21,34 +21,30 @@ export const authEnable: Command = async ({ output, cluster }) => {
     output.note('granted the role root to the user root');
     await admin.auth.enable();
   });
-  await output.show(doneView('authentication is enabled', { enabled: true }));
-  return 'done';
+  return doneView('authentication is enabled', { enabled: true });
 };
 
-export const authDisable: Command = async ({ output, cluster }) => {
+export const authDisable: Command = async ({ cluster }) => {
   const { admin } = await cluster();
   await admin.auth.disable();
-  await output.show(doneView('authentication is disabled', { enabled: false }));
-  return 'done';
+  return doneView('authentication is disabled', { enabled: false });
 };
 
-export const authStatus: Command = async ({ output, cluster }) => {
+export const authStatus: Command = async ({ cluster }) => {
   const { admin } = await cluster();
   const { enabled, revision } = await admin.auth.status();
   const text = `authentication is ${enabled ? 'enabled' : 'disabled'}`;
-  await output.show(doneView(text, { enabled, revision }, String(enabled)));
-  return 'done';
+  return doneView(text, { enabled, revision }, String(enabled));
 };
 
 export const userAdd: Command = async (call) => {
-  const { args, opts, output, cluster } = call;
+  const { args, opts, cluster } = call;
   const noPassword = opts.has('no-password');
   const [name = '', inlinePassword] = noPassword ? args : splitName(args[0] ?? '');
   const password = noPassword ? null : (inlinePassword ?? (await newPassword(call, name)));
   const { admin } = await cluster();
   await admin.users.add(name, password);
-  await output.show(doneView(oneLine(`added user ${name}`), { user: name }));
-  return 'done';
+  return doneView(oneLine(`added user ${name}`), { user: name });
 };
 
 export const userPasswd: Command = async (call) => {
@@ -65,8 +61,7 @@ export const userPasswd: Command = async (call) => {
   }
   const password = await newPassword(call, name);
   await admin.users.changePassword(name, password);
-  await call.output.show(doneView(oneLine(`user ${name} has a new password`), { user: name }));
-  return 'done';
+  return doneView(oneLine(`user ${name} has a new password`), { user: name });
 };
 
 /** Splits etcdctl's `NAME:PASSWORD` form. */
@@ -82,81 +77,70 @@ async function newPassword({ host }: Call, name: string): Promise<string> {
   throw usageError('the passwords do not match: nothing was changed');
 }
 
-export const userGet: Command = async ({ args, output, cluster }) => {
+export const userGet: Command = async ({ args, cluster }) => {
   const [name = ''] = args;
   const { admin } = await cluster();
-  await output.show(
-    listView({
-      rows: await admin.users.roles(name),
-      columns: [{ title: 'ROLE', of: (role) => role }],
-      raw: (role) => role,
-      json: (role) => role,
-      document: (roles) => ({ user: name, roles }),
-      none: `${oneLine(name)} has no roles`,
-    }),
-  );
-  return 'done';
+  return listView({
+    rows: await admin.users.roles(name),
+    columns: [{ title: 'ROLE', of: (role) => role }],
+    raw: (role) => role,
+    json: (role) => role,
+    document: (roles) => ({ user: name, roles }),
+    none: `${oneLine(name)} has no roles`,
+  });
 };
 
-export const userList: Command = async ({ output, cluster }) => {
+export const userList: Command = async ({ cluster }) => {
   const { admin } = await cluster();
-  await output.show(namesView('USER', await admin.users.list(), 'no users'));
-  return 'done';
+  return namesView('USER', await admin.users.list(), 'no users');
 };
 
-export const userDelete: Command = async ({ args, output, cluster }) => {
+export const userDelete: Command = async ({ args, cluster }) => {
   const [name = ''] = args;
   const { admin } = await cluster();
   await admin.users.delete(name);
-  await output.show(doneView(oneLine(`deleted user ${name}`), { user: name }));
-  return 'done';
+  return doneView(oneLine(`deleted user ${name}`), { user: name });
 };
 
-export const userGrantRole: Command = async ({ args, output, cluster }) => {
+export const userGrantRole: Command = async ({ args, cluster }) => {
   const [user = '', role = ''] = args;
   const { admin } = await cluster();
   await admin.users.grantRole(user, role);
-  await output.show(doneView(oneLine(`granted role ${role} to user ${user}`), { user, role }));
-  return 'done';
+  return doneView(oneLine(`granted role ${role} to user ${user}`), { user, role });
 };
 
-export const userRevokeRole: Command = async ({ args, output, cluster }) => {
+export const userRevokeRole: Command = async ({ args, cluster }) => {
   const [name = '', role = ''] = args;
   const { admin } = await cluster();
   await admin.users.revokeRole(name, role);
-  await output.show(doneView(oneLine(`revoked role ${role} from user ${name}`), { user: name, role }));
-  return 'done';
+  return doneView(oneLine(`revoked role ${role} from user ${name}`), { user: name, role });
 };
 
-export const roleAdd: Command = async ({ args, output, cluster }) => {
+export const roleAdd: Command = async ({ args, cluster }) => {
   const [name = ''] = args;
   const { admin } = await cluster();
   await admin.roles.add(name);
-  await output.show(doneView(oneLine(`added role ${name}`), { role: name }));
-  return 'done';
+  return doneView(oneLine(`added role ${name}`), { role: name });
 };
 
-export const roleGet: Command = async ({ args, output, cluster }) => {
+export const roleGet: Command = async ({ args, cluster }) => {
   const [role = ''] = args;
   const { admin } = await cluster();
-  await output.show(
-    listView({
-      rows: await admin.roles.permissions(role),
-      columns: [
-        { title: 'MAY', of: ({ access }) => access },
-        { title: 'KEYS', of: keysText },
-      ],
-      raw: (permission) => `${permission.access} ${keysText(permission)}`,
-      json: (permission) => ({
-        right: permission.access,
-        key: jsonBytes(permission.key),
-        rangeEnd: jsonBytes(permission.rangeEnd),
-      }),
-      document: (permissions) => ({ role, permissions }),
-      none: `${oneLine(role)} has no permissions`,
+  return listView({
+    rows: await admin.roles.permissions(role),
+    columns: [
+      { title: 'MAY', of: ({ access }) => access },
+      { title: 'KEYS', of: keysText },
+    ],
+    raw: (permission) => `${permission.access} ${keysText(permission)}`,
+    json: (permission) => ({
+      right: permission.access,
+      key: jsonBytes(permission.key),
+      rangeEnd: jsonBytes(permission.rangeEnd),
     }),
-  );
-  return 'done';
+    document: (permissions) => ({ role, permissions }),
+    none: `${oneLine(role)} has no permissions`,
+  });
 };
 
 function keysText(range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): string {
@@ -169,21 +153,19 @@ function keysText(range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Arr
     : `${formatBytes(key)} up to ${formatBytes(rangeEnd)}`;
 }
 
-export const roleList: Command = async ({ output, cluster }) => {
+export const roleList: Command = async ({ cluster }) => {
   const { admin } = await cluster();
-  await output.show(namesView('ROLE', await admin.roles.list(), 'no roles'));
-  return 'done';
+  return namesView('ROLE', await admin.roles.list(), 'no roles');
 };
 
-export const roleDelete: Command = async ({ args, output, cluster }) => {
+export const roleDelete: Command = async ({ args, cluster }) => {
   const [role = ''] = args;
   const { admin } = await cluster();
   await admin.roles.delete(role);
-  await output.show(doneView(oneLine(`deleted role ${role}`), { role }));
-  return 'done';
+  return doneView(oneLine(`deleted role ${role}`), { role });
 };
 
-export const roleGrantPermission: Command = async ({ args, opts, output, cluster }) => {
+export const roleGrantPermission: Command = async ({ args, opts, cluster }) => {
   const [name = '', right = '', ...keys] = args;
   const access = ACCESS.find((known) => known === right);
   if (access === undefined)
@@ -192,18 +174,16 @@ export const roleGrantPermission: Command = async ({ args, opts, output, cluster
   const { admin } = await cluster();
   await admin.roles.grantPermission(name, access, clientRange(range));
   const text = `role ${name} may ${right} ${keysText(range)}`;
-  await output.show(doneView(oneLine(text), { role: name, right, ...rangeJson(range) }));
-  return 'done';
+  return doneView(oneLine(text), { role: name, right, ...rangeJson(range) });
 };
 
-export const roleRevokePermission: Command = async ({ args, opts, output, cluster }) => {
+export const roleRevokePermission: Command = async ({ args, opts, cluster }) => {
   const [role = '', ...keys] = args;
   const range = inNamespace(opts.text('namespace') ?? '', rangeFrom(keys, opts));
   const { admin } = await cluster();
   await admin.roles.revokePermission(role, clientRange(range));
   const text = `revoked the permission of role ${role} for ${keysText(range)}`;
-  await output.show(doneView(oneLine(text), { role, ...rangeJson(range) }));
-  return 'done';
+  return doneView(oneLine(text), { role, ...rangeJson(range) });
 };
 
 function rangeJson({ key, rangeEnd }: WireRange): object {

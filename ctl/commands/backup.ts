@@ -21,12 +21,11 @@ export const save: Command = async ({ args, output, cluster, host, signal }) => 
   return 'done';
 };
 
-export const check: Command = async ({ args, output, signal }) => {
+export const check: Command = async ({ args, signal }) => {
   const [path = ''] = args;
   const facts = await checkBackup(path, signal);
   const text = `${path}: intact, ${formatSize(facts.bytes)}, SHA-256 ${facts.sha256}`;
-  await output.show(doneView(oneLine(text), { file: path, ...facts }, facts.sha256));
-  return 'done';
+  return doneView(oneLine(text), { file: path, ...facts }, facts.sha256);
 };
 
 /** Runs `quorate restore`, because only the server knows the format of a data directory. */

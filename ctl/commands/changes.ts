@@ -64,7 +64,7 @@ function eventView(json: unknown, what: string, key: Uint8Array, value?: Uint8Ar
   return { json, text: () => words.map(oneLine).join('  '), raw: () => raw };
 }
 
-export const history: Command = async ({ args, output, cluster }) => {
+export const history: Command = async ({ args, cluster }) => {
   const [key = ''] = args;
   const { admin, target, namespace } = await cluster();
   const found = await readHistory(admin, Buffer.from(namespace + key), target.timeoutMs);
@@ -77,8 +77,7 @@ export const history: Command = async ({ args, output, cluster }) => {
       note === undefined ? {} : { hint: note },
     );
   }
-  await output.show(historyView(found, note));
-  return 'done';
+  return historyView(found, note);
 };
 
 function historyView({ changes, compactedRevision, revision }: KeyHistory, note: string | undefined): View {

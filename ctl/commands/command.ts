@@ -4,6 +4,7 @@ import type { Exit } from '../core/exit.js';
 import type { ParsedOptions } from '../core/options.js';
 import type { Host } from '../core/host.js';
 import type { Output } from '../output/output.js';
+import type { View } from '../output/view.js';
 import type { Settings } from '../settings/settings.js';
 
 export interface Call {
@@ -21,5 +22,5 @@ export interface Call {
   readonly cluster: () => Promise<Cluster>;
 }
 
-/** Resolves with an exit status, or with the numeric exit code of a child process. Rejects on failure. */
-export type Command = (call: Call) => Promise<Exit | number>;
+/** Resolves with the result to print, an exit status, or the numeric exit code of a child process. Rejects on failure. */
+export type Command = (call: Call) => Promise<View | Exit | number>;

@@ -17,48 +17,42 @@ import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
-export const ls: Command = async ({ output, host }) => {
+export const ls: Command = async ({ host }) => {
   const { current, byName } = await readContexts(contextsFile(host.environment));
   const rows = [...byName].map(([name, context]) => ({
     name,
     context: maskedContext(context),
     isCurrent: name === current,
   }));
-  await output.show(
-    listView({
-      rows,
-      columns: [
-        { title: 'NAME', of: ({ name }) => name },
-        { title: 'CURRENT', of: ({ isCurrent }) => (isCurrent ? 'yes' : '') },
-        { title: 'ENDPOINTS', of: ({ context }) => context.endpoints ?? '' },
-        { title: 'USER', of: ({ context }) => context.user ?? '' },
-      ],
-      raw: ({ name }) => name,
-      json: ({ name, context, isCurrent }) => ({ name, isCurrent, ...context }),
-      none: 'no contexts: `quoratectl context set NAME --endpoints ...` creates one',
-    }),
-  );
-  return 'done';
+  return listView({
+    rows,
+    columns: [
+      { title: 'NAME', of: ({ name }) => name },
+      { title: 'CURRENT', of: ({ isCurrent }) => (isCurrent ? 'yes' : '') },
+      { title: 'ENDPOINTS', of: ({ context }) => context.endpoints ?? '' },
+      { title: 'USER', of: ({ context }) => context.user ?? '' },
+    ],
+    raw: ({ name }) => name,
+    json: ({ name, context, isCurrent }) => ({ name, isCurrent, ...context }),
+    none: 'no contexts: `quoratectl context set NAME --endpoints ...` creates one',
+  });
 };
 
 /** Shows the effective settings and the source of each. */
-export const show: Command = async ({ output, settings }) => {
+export const show: Command = async ({ settings }) => {
   const rows = shownSettings(settings);
-  await output.show(
-    listView({
-      rows,
-      columns: [
-        { title: 'SETTING', of: ({ name }) => name },
-        { title: 'VALUE', of: ({ value }) => value },
-        { title: 'FROM', of: ({ from }) => from },
-      ],
-      raw: ({ name, value }) => `${name}=${value}`,
-      json: (setting) => setting,
-      document: () => Object.fromEntries(rows.map(({ name, value, from }) => [name, { value, from }])),
-      none: '',
-    }),
-  );
-  return 'done';
+  return listView({
+    rows,
+    columns: [
+      { title: 'SETTING', of: ({ name }) => name },
+      { title: 'VALUE', of: ({ value }) => value },
+      { title: 'FROM', of: ({ from }) => from },
+    ],
+    raw: ({ name, value }) => `${name}=${value}`,
+    json: (setting) => setting,
+    document: () => Object.fromEntries(rows.map(({ name, value, from }) => [name, { value, from }])),
+    none: '',
+  });
 };
 
 interface Shown {
@@ -74,7 +68,7 @@ function shownSettings(settings: Settings): readonly Shown[] {
   });
 }
 
-export const use: Command = async ({ args, output, host }) => {
+export const use: Command = async ({ args, host }) => {
   const [name = ''] = args;
   const file = contextsFile(host.environment);
   const contexts = await readContexts(file);
@@ -83,12 +77,11 @@ export const use: Command = async ({ args, output, host }) => {
     throw new Failure('notFound', `there is no context ${JSON.stringify(name)}`, { hint });
   }
   await writeContexts(file, { ...contexts, current: name });
-  await output.show(doneView(`${name} is the current context`, { current: name }));
-  return 'done';
+  return doneView(`${name} is the current context`, { current: name });
 };
 
 /** Stores the given flags in a context. Omitted settings are kept, and an empty value removes a setting. */
-export const set: Command = async ({ args, opts, output, host }) => {
+export const set: Command = async ({ args, opts, host }) => {
   const [name = ''] = args;
   checkContextName(name);
   const file = contextsFile(host.environment);
@@ -112,19 +105,15 @@ export const set: Command = async ({ args, opts, output, host }) => {
   await writeContexts(file, { current, byName });
   const isCurrent =
     current === name ? 'is the current context' : `is set; \`quoratectl context use ${name}\` makes it the current one`;
-  await output.show(
-    doneView(oneLine(`${name} ${isCurrent}`), { name, isCurrent: current === name, ...maskedContext(context) }),
-  );
-  return 'done';
+  return doneView(oneLine(`${name} ${isCurrent}`), { name, isCurrent: current === name, ...maskedContext(context) });
 };
 
-export const remove: Command = async ({ args, output, host }) => {
+export const remove: Command = async ({ args, host }) => {
   const [name = ''] = args;
   const file = contextsFile(host.environment);
   const { current, byName } = await readContexts(file);
   if (!byName.has(name)) throw new Failure('notFound', `there is no context ${JSON.stringify(name)}`);
   const others = new Map([...byName].filter(([other]) => other !== name));
   await writeContexts(file, { current: current === name ? undefined : current, byName: others });
-  await output.show(doneView(oneLine(`removed context ${name}`), { name }));
-  return 'done';
+  return doneView(oneLine(`removed context ${name}`), { name });
 };

@@ -10,31 +10,28 @@ import { listView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
 import { forceRelease, queueText, showEtcdQueue } from './locks.js';
 
-export const ls: Command = async ({ args, opts, output, cluster }) => {
+export const ls: Command = async ({ args, opts, cluster }) => {
   const { admin } = await cluster();
   const [prefix = ''] = args;
   const isLocal = opts.has('local');
   const { queues, member } = await listQueues(await cluster(), isLocal);
-  await output.show(
-    listView({
-      rows: queues.filter(({ kind, name, granted, waitingCount }) => {
-        return kind === 'election' && name.startsWith(prefix) && granted.length + waitingCount > 0;
-      }),
-      columns: [
-        { title: 'NAME', of: ({ name }) => name },
-        { title: 'LEADER', of: ({ granted: [leader] }) => (leader === undefined ? '' : describeClient(leader)) },
-        { title: 'VALUE', of: ({ granted: [leader] }) => (leader === undefined ? '' : formatBytes(leader.value)) },
-        { title: 'TERM', of: ({ granted: [leader] }) => `${leader?.token ?? ''}` },
-        { title: 'LEADS', of: ({ granted: [leader] }) => (leader === undefined ? '' : ageText(leader)) },
-        { title: 'CANDIDATES', of: ({ waitingCount }) => `${waitingCount}` },
-      ],
-      raw: ({ name }) => name,
-      json: queueJson,
-      none: 'no elections',
-      note: isLocal ? await localReadNote(admin, member) : undefined,
+  return listView({
+    rows: queues.filter(({ kind, name, granted, waitingCount }) => {
+      return kind === 'election' && name.startsWith(prefix) && granted.length + waitingCount > 0;
     }),
-  );
-  return 'done';
+    columns: [
+      { title: 'NAME', of: ({ name }) => name },
+      { title: 'LEADER', of: ({ granted: [leader] }) => (leader === undefined ? '' : describeClient(leader)) },
+      { title: 'VALUE', of: ({ granted: [leader] }) => (leader === undefined ? '' : formatBytes(leader.value)) },
+      { title: 'TERM', of: ({ granted: [leader] }) => `${leader?.token ?? ''}` },
+      { title: 'LEADS', of: ({ granted: [leader] }) => (leader === undefined ? '' : ageText(leader)) },
+      { title: 'CANDIDATES', of: ({ waitingCount }) => `${waitingCount}` },
+    ],
+    raw: ({ name }) => name,
+    json: queueJson,
+    none: 'no elections',
+    note: isLocal ? await localReadNote(admin, member) : undefined,
+  });
 };
 
 export const show: Command = async (call) => {
@@ -46,13 +43,12 @@ export const show: Command = async (call) => {
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
   const renewals = await readRenewals(admin, leases, await allAddresses(admin));
-  await call.output.show({
+  return {
     json: { ...queueJson(queue), renewals: Object.fromEntries(renewals) },
     text: () => queueText(queue, renewals),
     raw: () => rawLines(queue.granted.map(({ value }) => value)),
     note: isLocal && found !== undefined ? await localReadNote(admin, found.member) : undefined,
-  });
-  return 'done';
+  };
 };
 
 export const observe: Command = async ({ args, opts, output, cluster, signal }) => {

@@ -8,30 +8,27 @@ import { listView, rawLines } from '../output/view.js';
 import type { Command } from './command.js';
 import { isLocal } from './keys.js';
 
-export const ls: Command = async ({ args, opts, output, cluster }) => {
+export const ls: Command = async ({ args, opts, cluster }) => {
   const { admin } = await cluster();
   const { children, revision, member } = await listDir(await cluster(), dirFrom(args[0]), isLocal(opts));
-  await output.show(
-    listView({
-      rows: children,
-      columns: [
-        { title: 'NAME', of: ({ path }) => formatBytes(path) },
-        { title: 'KEYS', of: ({ keys }) => (keys === undefined ? '' : `${keys}`) },
-      ],
-      raw: ({ path }) => path,
-      json: ({ path, keys }) => ({ name: jsonBytes(path), keys }),
-      document: (items) => ({ entries: items, revision }),
-      none: 'no keys found',
-      note: isLocal(opts) ? await localReadNote(admin, member) : undefined,
-    }),
-  );
-  return 'done';
+  return listView({
+    rows: children,
+    columns: [
+      { title: 'NAME', of: ({ path }) => formatBytes(path) },
+      { title: 'KEYS', of: ({ keys }) => (keys === undefined ? '' : `${keys}`) },
+    ],
+    raw: ({ path }) => path,
+    json: ({ path, keys }) => ({ name: jsonBytes(path), keys }),
+    document: (items) => ({ entries: items, revision }),
+    none: 'no keys found',
+    note: isLocal(opts) ? await localReadNote(admin, member) : undefined,
+  });
 };
 
 /** Limits the recursion of `tree`, because a key may contain a million slashes. */
 const DEPTH_MAX = 100;
 
-export const tree: Command = async ({ args, opts, output, cluster }) => {
+export const tree: Command = async ({ args, opts, cluster }) => {
   const { admin, namespace } = await cluster();
   const dir = dirFrom(args[0]);
   const depth = Math.min(opts.number('depth', 1) ?? Infinity, DEPTH_MAX);
@@ -39,14 +36,13 @@ export const tree: Command = async ({ args, opts, output, cluster }) => {
   const { entries, revision, member } = await readRange(admin, prefixRange(dir), options);
   const keys = entries.map(({ key }) => key);
   const lines = branches(keys, dir.length, depth, '');
-  await output.show({
+  return {
     json: { keys: keys.map(jsonBytes), revision },
     items: keys.map(jsonBytes),
     text: () => [...lines, pluralize(keys.length, 'key')].join('\n'),
     raw: () => rawLines(keys),
     note: isLocal(opts) ? await localReadNote(admin, member) : undefined,
-  });
-  return 'done';
+  };
 };
 
 function dirFrom(text = ''): Buffer {

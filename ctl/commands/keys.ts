@@ -114,8 +114,7 @@ export const put: Command = async (call) => {
     .else(read(key))
     .commit();
   if (!ok) throw notAsExpected(key, results[0]);
-  await output.show(writtenView(results[0]));
-  return 'done';
+  return writtenView(results[0]);
 };
 
 export const del: Command = async (call) => {
@@ -132,11 +131,7 @@ export const del: Command = async (call) => {
   throw new Failure('notFound', `there was no key ${JSON.stringify(args[0])}`);
 };
 
-async function deleteIf(
-  { cluster, output, args, opts }: Call,
-  wire: WireRange,
-  modRevision: Revision,
-): Promise<'done'> {
+async function deleteIf({ cluster, args, opts }: Call, wire: WireRange, modRevision: Revision): Promise<'done'> {
   if (!isSingle(wire)) throw usageError('--if-rev needs a single key, not a range');
   const client = await (await cluster()).client();
   const { ok, results } = await client
@@ -146,8 +141,7 @@ async function deleteIf(
     .else(read(wire.key))
     .commit();
   if (!ok) throw notAsExpected(args[0] ?? '', results[0]);
-  await output.show(deletedView(results[0]));
-  return 'done';
+  return deletedView(results[0]);
 }
 
 function leaseFrom(opts: ParsedOptions): { readonly lease?: LeaseId; readonly keepLease?: boolean } {

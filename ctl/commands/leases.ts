@@ -1,12 +1,7 @@
 /** The `leases` commands. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Admin, Stream } from '@quorate/client';
-import {
-  LeaseDefinition,
-  LeaseKeepAliveRequest,
-  type LeaseKeepAliveResponse,
-  type LeaseTimeToLiveResponse,
-} from '@quorate/proto/etcd/lease.js';
+import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { type Queue, readGrants, describeClient } from '../cluster/grants.js';
 import { hexId, idFrom, signedId } from '../cluster/ids.js';
 import { allAddresses } from '../cluster/members.js';
@@ -29,7 +24,7 @@ interface LeaseInfo {
 /** Maximum number of concurrent LeaseTimeToLive calls. */
 const CONCURRENCY = 32;
 
-export const ls: Command = async ({ output, cluster }) => {
+export const ls: Command = async ({ cluster }) => {
   const { admin } = await cluster();
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
   const ids = response.leases.map(({ ID }) => ID);
@@ -39,24 +34,21 @@ export const ls: Command = async ({ output, cluster }) => {
     // A lease that has expired since it was listed has a negative TTL.
     rows.push(...facts.filter(({ remainingSeconds }) => remainingSeconds >= 0));
   }
-  await output.show(
-    listView({
-      rows,
-      columns: [
-        { title: 'LEASE', of: ({ id }) => id },
-        { title: 'LEFT', of: ({ remainingSeconds }) => formatDuration(remainingSeconds * 1_000) },
-        { title: 'OF', of: ({ grantedSeconds }) => formatDuration(grantedSeconds * 1_000) },
-        { title: 'KEYS', of: ({ keys }) => `${keys.length}` },
-      ],
-      raw: ({ id }) => id,
-      json: leaseJson,
-      none: 'no leases',
-    }),
-  );
-  return 'done';
+  return listView({
+    rows,
+    columns: [
+      { title: 'LEASE', of: ({ id }) => id },
+      { title: 'LEFT', of: ({ remainingSeconds }) => formatDuration(remainingSeconds * 1_000) },
+      { title: 'OF', of: ({ grantedSeconds }) => formatDuration(grantedSeconds * 1_000) },
+      { title: 'KEYS', of: ({ keys }) => `${keys.length}` },
+    ],
+    raw: ({ id }) => id,
+    json: leaseJson,
+    none: 'no leases',
+  });
 };
 
-export const show: Command = async ({ args, output, cluster }) => {
+export const show: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const lease = await readLease(admin, signedId(idFrom('LEASE', args[0] ?? '')));
   if (lease.remainingSeconds < 0)
@@ -69,7 +61,7 @@ export const show: Command = async ({ args, output, cluster }) => {
   const held = (grants?.queues ?? []).filter((queue) => isHeldUnder(queue, lease.id));
   const names = held.map(({ kind, name }) => `${kind} ${name}`);
   const attempt = held.flatMap(({ granted }) => granted).find((one) => one.lease === lease.id);
-  await output.show({
+  return {
     json: { ...leaseJson(lease), renewal, grants: held.map(({ kind, name }) => ({ kind, name })) },
     text: () =>
       [
@@ -86,32 +78,29 @@ export const show: Command = async ({ args, output, cluster }) => {
         ...lease.keys.map((key) => oneLine(`key ${formatBytes(key)}`)),
       ].join('\n'),
     raw: () => `${lease.remainingSeconds}\n`,
-  });
-  return 'done';
+  };
 };
 
 const isHeldUnder = ({ granted }: Queue, id: string): boolean => granted.some(({ lease }) => lease === id);
 
-export const revoke: Command = async ({ args, output, cluster }) => {
+export const revoke: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const id = signedId(idFrom('LEASE', args[0] ?? ''));
   await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID: id });
-  await output.show(
-    doneView(`revoked lease ${hexId(id)}, deleting its keys and releasing its locks`, { lease: hexId(id) }),
-  );
-  return 'done';
+  return doneView(`revoked lease ${hexId(id)}, deleting its keys and releasing its locks`, { lease: hexId(id) });
 };
 
-export const grant: Command = async ({ args, output, cluster }) => {
+export const grant: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const seconds = wholeNumber('SECONDS', args[0] ?? '', 1);
   const request = { TTL: BigInt(seconds), ID: 0n };
   const { response } = await admin.rpc.write(LeaseDefinition, 'leaseGrant', request);
   const [lease, ttl] = [hexId(response.ID), Number(response.TTL)];
-  await output.show(
-    doneView(`lease ${lease}, expires in ${formatDuration(ttl * 1_000)} unless it is renewed`, { lease, ttl }, lease),
+  return doneView(
+    `lease ${lease}, expires in ${formatDuration(ttl * 1_000)} unless it is renewed`,
+    { lease, ttl },
+    lease,
   );
-  return 'done';
 };
 
 /** Renews a lease until it is lost or the command is interrupted. Retries while the cluster is unavailable. */
@@ -155,11 +144,8 @@ async function renewed({ output, signal }: Call, admin: Admin, ID: bigint, giveU
 
 async function readLease(admin: Admin, ID: bigint): Promise<LeaseInfo> {
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', { ID, keys: true });
-  return factsFrom(response);
-}
-
-function factsFrom({ ID, TTL, grantedTTL, keys }: LeaseTimeToLiveResponse): LeaseInfo {
-  return { id: hexId(ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };
+  const { TTL, grantedTTL, keys } = response;
+  return { id: hexId(response.ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };
 }
 
 function leaseJson({ id, remainingSeconds, grantedSeconds, keys }: LeaseInfo): object {

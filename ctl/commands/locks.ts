@@ -22,10 +22,10 @@ import { formatDuration } from '../core/duration.js';
 import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { pluralize, oneLine, shellWord, formatBytes } from '../output/text.js';
-import { doneView, listView } from '../output/view.js';
+import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
-export const ls: Command = async ({ args, opts, output, cluster }) => {
+export const ls: Command = async ({ args, opts, cluster }) => {
   const { admin } = await cluster();
   const [prefix = ''] = args;
   const isLocal = opts.has('local');
@@ -39,24 +39,21 @@ export const ls: Command = async ({ args, opts, output, cluster }) => {
       (!opts.has('waiting') || waitingCount > 0) &&
       granted.some(({ ageMs }) => ageMs >= olderMs),
   );
-  await output.show(
-    listView({
-      rows,
-      columns: [
-        { title: 'NAME', of: ({ name }) => name },
-        { title: 'KIND', of: ({ kind }) => kind },
-        { title: 'HOLDER', of: ({ granted }) => holdersText(granted) },
-        { title: 'TOKEN', of: ({ granted }) => `${granted[0]?.token ?? ''}` },
-        { title: 'HELD', of: ({ granted: [first] }) => (first === undefined ? '' : ageText(first)) },
-        { title: 'WAITING', of: ({ waitingCount }) => `${waitingCount}` },
-      ],
-      raw: ({ name }) => name,
-      json: queueJson,
-      none: 'no matching locks',
-      note: isLocal ? await localReadNote(admin, member) : undefined,
-    }),
-  );
-  return 'done';
+  return listView({
+    rows,
+    columns: [
+      { title: 'NAME', of: ({ name }) => name },
+      { title: 'KIND', of: ({ kind }) => kind },
+      { title: 'HOLDER', of: ({ granted }) => holdersText(granted) },
+      { title: 'TOKEN', of: ({ granted }) => `${granted[0]?.token ?? ''}` },
+      { title: 'HELD', of: ({ granted: [first] }) => (first === undefined ? '' : ageText(first)) },
+      { title: 'WAITING', of: ({ waitingCount }) => `${waitingCount}` },
+    ],
+    raw: ({ name }) => name,
+    json: queueJson,
+    none: 'no matching locks',
+    note: isLocal ? await localReadNote(admin, member) : undefined,
+  });
 };
 
 function holdersText([first, ...others]: readonly QueueEntry[]): string {
@@ -86,14 +83,13 @@ export const show: Command = async (call) => {
     circles: deadlocks,
   }));
   const warnings = deadlocks.map((deadlock) => `possible deadlock: ${deadlockText(deadlock)}`);
-  await call.output.show({
+  return {
     json: json.length === 1 ? json[0] : json,
     items: json,
     text: () => [...queues.map((queue) => queueText(queue, renewals)), ...warnings.map(oneLine)].join('\n\n'),
     raw: () => queues.flatMap(({ granted }) => granted.map(({ token }) => `${token}\n`)).join(''),
     note: isLocal ? await localReadNote(admin, found.member) : undefined,
-  });
-  return 'done';
+  };
 };
 
 const waiterColumns: readonly Column<QueueEntry>[] = [
@@ -121,7 +117,7 @@ export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>):
   return [...parts, ...(waiting.length === 0 ? [] : [grid(waiterColumns, waiting)])].join('\n');
 }
 
-export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'election'): Promise<'done'> {
+export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'election'): Promise<View> {
   const { admin, namespace } = await call.cluster();
   const queue = await readEtcdQueue(admin, namespace + name, call.opts.has('local'));
   if (queue.length === 0) {
@@ -131,7 +127,7 @@ export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'el
   const renewals = await readRenewals(admin, [queue[0]?.lease ?? ''], await allAddresses(admin));
   const [holder, ...waiting] = queue;
   const renewal = renewals.get(holder?.lease ?? '');
-  await call.output.show({
+  return {
     json: { kind: `etcd ${what}`, name, queue },
     text: () =>
       [
@@ -145,8 +141,7 @@ export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'el
         ...waiting.map(({ lease }) => `lease ${lease}`),
       ].join('\n'),
     raw: () => `${holder?.lease}\n`,
-  });
-  return 'done';
+  };
 }
 
 export const force: Command = async (call) => {
@@ -163,8 +158,8 @@ export const force: Command = async (call) => {
 };
 
 /** Forcibly releases the lock holder with this fencing token. A newer holder has another token and is not affected. */
-export async function forceRelease(call: Call, name: string, queues: readonly Queue[], token: number): Promise<'done'> {
-  const { opts, output, cluster } = call;
+export async function forceRelease(call: Call, name: string, queues: readonly Queue[], token: number): Promise<View> {
+  const { opts, cluster } = call;
   const queue = queues.find(({ granted }) => granted.some((holder) => holder.token === token));
   const holder = queue?.granted.find((one) => one.token === token);
   if (queue === undefined || holder === undefined) {
@@ -178,19 +173,16 @@ export async function forceRelease(call: Call, name: string, queues: readonly Qu
   await admin.rpc.write(CoordinationDefinition, 'force', { name: queue.fullName, token: BigInt(token), reason });
   const now = await queueNow(await cluster(), queue);
   const next = now?.granted.find(({ attempt }) => queue.granted.every((before) => before.attempt !== attempt));
-  await output.show(
-    doneView(
-      [
-        oneLine(`${queue.kind} ${queue.name} was forcibly released from ${describeClient(holder)}.`),
-        'The former holder may keep running until it is notified. The cluster rejects writes fenced with its token.',
-        ...(now === undefined
-          ? []
-          : [oneLine(next === undefined ? waitText(now) : `${describeClient(next)} holds it now.`)]),
-      ].join('\n'),
-      { kind: queue.kind, name: queue.name, taken: attemptJson(holder), next: next && attemptJson(next) },
-    ),
+  return doneView(
+    [
+      oneLine(`${queue.kind} ${queue.name} was forcibly released from ${describeClient(holder)}.`),
+      'The former holder may keep running until it is notified. The cluster rejects writes fenced with its token.',
+      ...(now === undefined
+        ? []
+        : [oneLine(next === undefined ? waitText(now) : `${describeClient(next)} holds it now.`)]),
+    ].join('\n'),
+    { kind: queue.kind, name: queue.name, taken: attemptJson(holder), next: next && attemptJson(next) },
   );
-  return 'done';
 }
 
 /** Reads the queue again after a forced release. Returns undefined if that read fails. */

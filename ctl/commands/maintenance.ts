@@ -44,29 +44,25 @@ export const health: Command = async ({ opts, output, cluster }) => {
 
 const alarmName = ({ type }: Alarm): string | number => (type === 'noSpace' ? 'no space' : type);
 
-export const alarms: Command = async ({ output, cluster }) => {
+export const alarms: Command = async ({ cluster }) => {
   const { admin } = await cluster();
-  await output.show(
-    listView({
-      rows: await admin.alarms.list(),
-      columns: [
-        { title: 'MEMBER', of: ({ member }) => member },
-        { title: 'ALARM', of: (alarm) => `${alarmName(alarm)}` },
-      ],
-      raw: ({ member }) => member,
-      json: (alarm) => ({ member: alarm.member, alarm: alarmName(alarm) }),
-      none: 'no alarms',
-    }),
-  );
-  return 'done';
+  return listView({
+    rows: await admin.alarms.list(),
+    columns: [
+      { title: 'MEMBER', of: ({ member }) => member },
+      { title: 'ALARM', of: (alarm) => `${alarmName(alarm)}` },
+    ],
+    raw: ({ member }) => member,
+    json: (alarm) => ({ member: alarm.member, alarm: alarmName(alarm) }),
+    none: 'no alarms',
+  });
 };
 
-export const compact: Command = async ({ args, opts, output, cluster }) => {
+export const compact: Command = async ({ args, opts, cluster }) => {
   const revision = wholeNumber('REVISION', args[0] ?? '', 1);
   const { admin } = await cluster();
   await admin.rpc.write(KVDefinition, 'compact', { revision: BigInt(revision), physical: opts.has('physical') });
-  await output.show(doneView(`compacted the history before revision ${revision}`, { compactedRevision: revision }));
-  return 'done';
+  return doneView(`compacted the history before revision ${revision}`, { compactedRevision: revision });
 };
 
 /** Compares the members' history hashes at the highest revision that all of them have applied. */

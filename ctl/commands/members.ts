@@ -7,12 +7,11 @@ import { doneView, listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
 
 /** Lists the members from one member's local state, so it works without a leader. */
-export const ls: Command = async ({ output, cluster }) => {
+export const ls: Command = async ({ cluster }) => {
   const { admin } = await cluster();
   const members = await admin.members.list();
   const nonVoters = nonVoterIds(await admin.diagnosis.inspect().catch(() => undefined));
-  await output.show(membersView(members, nonVoters));
-  return 'done';
+  return membersView(members, nonVoters);
 };
 
 function membersView(rows: readonly Member[], nonVoters: ReadonlySet<string>): View {
@@ -34,13 +33,12 @@ function membersView(rows: readonly Member[], nonVoters: ReadonlySet<string>): V
   });
 }
 
-export const add: Command = async ({ args, opts, output, cluster }) => {
+export const add: Command = async ({ args, opts, cluster }) => {
   const { admin } = await cluster();
   // In etcdctl's form, `member add NAME --peer-urls URLS`, the name is ignored: the cluster never receives it.
   const peerUrls = urlsFrom(opts.text('peer-urls') ?? args[0]);
   const { member, members } = await admin.members.add(peerUrls, { learner: opts.has('learner') });
-  await output.show(doneView(startText(member, members), { member, members }, member.id));
-  return 'done';
+  return doneView(startText(member, members), { member, members }, member.id);
 };
 
 function urlsFrom(text: string | undefined): readonly string[] {
@@ -70,17 +68,16 @@ function startText({ id, peerUrls, isLearner }: Member, members: readonly Member
     .join('\n');
 }
 
-export const remove: Command = async ({ args, output, cluster }) => {
+export const remove: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const member = findMember(args[0] ?? '', await admin.members.list());
   const members = await admin.members.remove(member.id);
   const text = `removed member ${memberLabel(member)}. Delete its data directory.`;
-  await output.show(doneView(oneLine(text), { member, members }, member.id));
-  return 'done';
+  return doneView(oneLine(text), { member, members }, member.id);
 };
 
 /** Removes the old member first, because a dead member would count against the quorum that the addition needs. */
-export const replace: Command = async ({ args, output, cluster }) => {
+export const replace: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const members = await admin.members.list();
   const former = findMember(args[0] ?? '', members);
@@ -96,14 +93,11 @@ export const replace: Command = async ({ args, output, cluster }) => {
     });
   });
   const text = `removed member ${memberLabel(former)}.`;
-  await output.show(
-    doneView(
-      `${oneLine(text)}\n${startText(result.member, result.members)}`,
-      { removed: former, ...result },
-      result.member.id,
-    ),
+  return doneView(
+    `${oneLine(text)}\n${startText(result.member, result.members)}`,
+    { removed: former, ...result },
+    result.member.id,
   );
-  return 'done';
 };
 
 /** Returns the addresses to use once `former` is removed. That member stops, and may be the only known endpoint. */
@@ -114,27 +108,25 @@ function addressesWithout(former: Member, members: readonly Member[], named: rea
   return others.length === 0 ? named : others;
 }
 
-export const update: Command = async ({ args, opts, output, cluster }) => {
+export const update: Command = async ({ args, opts, cluster }) => {
   const { admin } = await cluster();
   const member = findMember(args[0] ?? '', await admin.members.list());
   const peerURLs = urlsFrom(opts.text('peer-urls') ?? args[1]);
   const members = await admin.members.update(member.id, peerURLs);
   const text = `set the peer URLs of ${memberLabel(member)} to ${peerURLs.join(',')}`;
-  await output.show(doneView(oneLine(text), { members }, member.id));
-  return 'done';
+  return doneView(oneLine(text), { members }, member.id);
 };
 
-export const promote: Command = async ({ args, output, cluster }) => {
+export const promote: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const member = findMember(args[0] ?? '', await admin.members.list());
   const members = await admin.members.promote(member.id);
   const text = `promoted member ${memberLabel(member)} to a voter`;
-  await output.show(doneView(oneLine(text), { members }, member.id));
-  return 'done';
+  return doneView(oneLine(text), { members }, member.id);
 };
 
 /** Transfers the leadership to a member. */
-export const lead: Command = async ({ args, output, cluster }) => {
+export const lead: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const member = findMember(args[0] ?? '', await admin.members.list());
   const wasMoved = await admin.members.moveLeader(member.id).catch((error: unknown) => {
@@ -143,12 +135,9 @@ export const lead: Command = async ({ args, output, cluster }) => {
       hint: 'run `quoratectl doctor` to find the cause',
     });
   });
-  await output.show(
-    doneView(
-      oneLine(`${memberLabel(member)} is ${wasMoved ? 'now' : 'already'} the leader`),
-      { leader: member },
-      member.id,
-    ),
+  return doneView(
+    oneLine(`${memberLabel(member)} is ${wasMoved ? 'now' : 'already'} the leader`),
+    { leader: member },
+    member.id,
   );
-  return 'done';
 };

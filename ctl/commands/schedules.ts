@@ -32,62 +32,52 @@ function runText({ state, scheduledAt }: PastRun): string {
 export const ls: Command = async ({ output, cluster }) => {
   const { schedules, gap } = await listSchedules(await cluster());
   if (gap !== undefined) output.note(`other namespaces may have more schedules (${gap}): select one with --namespace`);
-  await output.show(
-    listView({
-      rows: schedules,
-      columns,
-      raw: ({ name }) => name,
-      json: (schedule) => schedule,
-      none: 'no schedules',
-    }),
-  );
-  return 'done';
+  return listView({
+    rows: schedules,
+    columns,
+    raw: ({ name }) => name,
+    json: (schedule) => schedule,
+    none: 'no schedules',
+  });
 };
 
-export const history: Command = async ({ args, output, cluster }) => {
+export const history: Command = async ({ args, cluster }) => {
   const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const rows = await client.schedules.history(name);
   if (rows.length === 0) throw new Failure('notFound', `no runs found for the schedule ${JSON.stringify(name)}`);
-  await output.show(
-    listView({
-      rows,
-      columns: [
-        { title: 'SCHEDULED FOR', of: ({ scheduledAt }) => scheduledAt.toISOString() },
-        { title: 'STATE', of: ({ state }) => state },
-        { title: 'ATTEMPT', of: ({ attempt }) => `${attempt}` },
-        { title: 'BY', of: ({ by }) => by },
-        { title: 'LATE', of: ({ lateMs }) => (lateMs === undefined ? '' : formatDuration(lateMs)) },
-        { title: 'TOOK', of: tookText },
-        { title: 'ERROR', of: ({ error }) => error ?? '' },
-      ],
-      raw: ({ scheduledAt }) => scheduledAt.toISOString(),
-      json: (run) => run,
-      none: '',
-    }),
-  );
-  return 'done';
+  return listView({
+    rows,
+    columns: [
+      { title: 'SCHEDULED FOR', of: ({ scheduledAt }) => scheduledAt.toISOString() },
+      { title: 'STATE', of: ({ state }) => state },
+      { title: 'ATTEMPT', of: ({ attempt }) => `${attempt}` },
+      { title: 'BY', of: ({ by }) => by },
+      { title: 'LATE', of: ({ lateMs }) => (lateMs === undefined ? '' : formatDuration(lateMs)) },
+      { title: 'TOOK', of: tookText },
+      { title: 'ERROR', of: ({ error }) => error ?? '' },
+    ],
+    raw: ({ scheduledAt }) => scheduledAt.toISOString(),
+    json: (run) => run,
+    none: '',
+  });
 };
 
 /** Requests one extra run, which one of the schedule's instances performs. */
-export const trigger: Command = async ({ args, output, cluster }) => {
+export const trigger: Command = async ({ args, cluster }) => {
   const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const scheduledAt = await client.schedules.trigger(name);
   const when = scheduledAt.toISOString();
-  await output.show(
-    doneView(oneLine(`triggered ${name}: \`cron history\` will list the run as ${when}`), { scheduledAt }, when),
-  );
-  return 'done';
+  return doneView(oneLine(`triggered ${name}: \`cron history\` will list the run as ${when}`), { scheduledAt }, when);
 };
 
-export const remove: Command = async ({ args, output, cluster }) => {
+export const remove: Command = async ({ args, cluster }) => {
   const { client, name } = await openSchedule(await cluster(), args[0] ?? '');
   const { schedules } = client;
   if (!(await schedules.list()).some((schedule) => schedule.name === name)) {
     throw new Failure('notFound', `there is no schedule ${JSON.stringify(name)}`);
   }
   await schedules.remove(name);
-  await output.show(doneView(oneLine(`removed the schedule ${name} and its history`), { removed: name }));
-  return 'done';
+  return doneView(oneLine(`removed the schedule ${name} and its history`), { removed: name });
 };
 
 function tookText({ startedAt, endedAt }: PastRun): string {

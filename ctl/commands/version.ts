@@ -7,10 +7,9 @@ import type { Command } from './command.js';
 const manifestPaths = ['../package.json', '../../package.json', '../../../package.json'];
 const names: readonly unknown[] = ['@quorate/ctl', 'quorate'];
 
-export const version: Command = async ({ output }) => {
+export const version: Command = async () => {
   const own = await ownVersion();
-  await output.show(doneView(`quoratectl ${own}`, { version: own }, own));
-  return 'done';
+  return doneView(`quoratectl ${own}`, { version: own }, own);
 };
 
 async function ownVersion(): Promise<string> {

@@ -135,22 +135,12 @@ function viewOf(facts: Member, results: readonly QueryResult[]): MemberView {
   const reply = replies.find((one) => isDirectReply(one, facts)) ?? replies[0];
   const tried = results.find((one) => !isReply(one) && addresses.includes(one.address));
   const [address = ''] = addresses;
-  const shown = name === '' ? (address === '' ? id : address) : name;
+  const identity = { id, name: name || address || id, isLearner };
   if (reply !== undefined) {
     const { report, status, events, clock } = reply;
-    return { id, name: shown, address: reply.address, isLearner, report, status, events, clock, problem: undefined };
+    return { ...identity, address: reply.address, report, status, events, clock, problem: undefined };
   }
   const problem =
     tried !== undefined && 'problem' in tried ? tried.problem : 'not started yet, or no client URL advertised';
-  return {
-    id,
-    name: shown,
-    address,
-    isLearner,
-    report: undefined,
-    status: undefined,
-    events: [],
-    clock: undefined,
-    problem,
-  };
+  return { ...identity, address, report: undefined, status: undefined, events: [], clock: undefined, problem };
 }
