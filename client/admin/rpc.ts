@@ -10,6 +10,7 @@ import { deadlineAfter, invalid } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
+import { createDeferred, type Deferred } from '../lib/deferred.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { CallStatus, Connection, Stream } from '../transport/transport.js';
 
@@ -81,6 +82,8 @@ const PREFERRED_CODES: readonly ErrorCode[] = ['NO_LEADER', 'TIMEOUT', 'NOT_ON_L
 export class AdminRpc {
   readonly #parts: AdminRpcParts;
   #needsLogin: boolean;
+  /** The calls that wait for a token. The first login that succeeds, at any member, resolves all of them. */
+  readonly #loginWaiters = new Set<Deferred<void>>();
 
   /** @internal Use `admin.rpc`. */
   constructor(parts: AdminRpcParts) {
@@ -268,8 +271,14 @@ export class AdminRpc {
     if (!this.#needsLogin) return;
     const { clock, tokens } = this.#parts;
     const timeout = this.#msUntil(deadlineAt);
-    await withTimeout(clock, { signal, timeout }, tokens.refresh(endpoint), 'no response to the login');
+    const waiter = createDeferred<void>();
+    this.#loginWaiters.add(waiter);
+    const login = Promise.race([tokens.refresh(endpoint), waiter.promise]);
+    await withTimeout(clock, { signal, timeout }, login, 'no response to the login').finally(() =>
+      this.#loginWaiters.delete(waiter),
+    );
     this.#needsLogin = false;
+    for (const other of this.#loginWaiters) other.resolve();
   }
 
   /** Returns whether a new login can cure `error`. If so, the next attempt logs in first. */

@@ -191,6 +191,15 @@ it.each(['NOT_ON_LEARNER', 'NO_LEADER'])('logs in elsewhere if the endpoint refu
   expect(sent.at(-1)?.token).toBe('t');
 });
 
+it("a call to a learner uses a concurrent call's token while its own login waits for a frozen member", async () => {
+  const logins: Record<string, Reply> = { 'a:1': 'hang', 'b:1': token('t'), 'c:1': rejection('NOT_ON_LEARNER') };
+  const { admin, sent } = scripted(({ member, method }) => (method === 'Authenticate' && logins[member]) || EMPTY, {
+    auth,
+  });
+  await Promise.all(['c:1', 'b:1'].map((endpoint) => admin.maintenance.status({ endpoint, timeout: 2_000 })));
+  expect(sent).toContainEqual({ member: 'c:1', method: 'Status', token: 't' });
+});
+
 it.each([
   [{}, 1],
   [{ auth }, 4],
