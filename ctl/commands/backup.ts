@@ -16,8 +16,8 @@ export const save: Command = async ({ args, output, cluster, host, signal }) => 
   }
   const facts = await saveBackup(admin.maintenance.backup({ endpoint }), path, { host, signal });
   const text = `${path}: ${formatSize(facts.bytes)}, the state at revision ${facts.revision}`;
-  if (isStandardStream(path, 1)) output.note(oneLine(text));
-  else await output.show(doneView(oneLine(text), { file: path, ...facts }, path));
+  if (!isStandardStream(path, 1)) return doneView(oneLine(text), { file: path, ...facts }, path);
+  output.note(oneLine(text));
   return 'done';
 };
 

@@ -33,21 +33,16 @@ const targets = {
 } as const;
 
 export const get: Command = async (call) => {
-  const { args, opts, output } = call;
+  const { args, opts } = call;
   const range = rangeFrom(args, opts);
-  const isOne = isSingle(range);
   const { admin, namespace } = await call.cluster();
   const found = await readRange(admin, range, { ...readOptionsFrom(opts), namespace, serializable: isLocal(opts) });
   const note = isLocal(opts) ? await localReadNote(admin, found.member) : undefined;
-  if (opts.has('count-only')) {
-    await output.show({ ...countView(found), note });
-    return 'done';
-  }
+  if (opts.has('count-only')) return { ...countView(found), note };
+  if (!isSingle(range)) return entriesView(found, opts, note);
   const [entry] = found.entries;
-  if (isOne && entry === undefined) throw new Failure('notFound', `there is no key ${JSON.stringify(args[0])}`);
-  if (isOne && entry !== undefined) await output.show({ ...valueView(entry, opts.has('keys-only')), note });
-  else await output.show(entriesView(found, opts, note));
-  return 'done';
+  if (entry === undefined) throw new Failure('notFound', `there is no key ${JSON.stringify(args[0])}`);
+  return { ...valueView(entry, opts.has('keys-only')), note };
 };
 
 /** Returns whether a serializable read was requested, with `--local` or with etcdctl's `--consistency=s`. */
@@ -95,18 +90,14 @@ function entriesView({ entries, more, count, revision }: Found, opts: ParsedOpti
 
 /** Writes a key. With `--if-rev` or `--if-absent`, the write is a conditional transaction. */
 export const put: Command = async (call) => {
-  const { args, opts, output, host } = call;
+  const { args, opts, host } = call;
   const [key = '', text] = args;
   const value = text ?? (await host.readInput());
   const options = { ...leaseFrom(opts), prevKv: opts.has('prev-kv') };
   const [revision, isAbsent] = [opts.number('if-rev', 1), opts.has('if-absent')];
   if (revision !== undefined && isAbsent) throw usageError('--if-rev and --if-absent are mutually exclusive');
   const client = await (await call.cluster()).client();
-  if (revision === undefined && !isAbsent) {
-    const done = await client.kv.put(key, value, options);
-    await output.show(writtenView(done));
-    return 'done';
-  }
+  if (revision === undefined && !isAbsent) return writtenView(await client.kv.put(key, value, options));
   const { ok, results } = await client
     .txn()
     .if(revision === undefined ? cmp(key).absent() : cmp(key).modRevision.equals(revision as Revision))
@@ -131,7 +122,7 @@ export const del: Command = async (call) => {
   throw new Failure('notFound', `there was no key ${JSON.stringify(args[0])}`);
 };
 
-async function deleteIf({ cluster, args, opts }: Call, wire: WireRange, modRevision: Revision): Promise<'done'> {
+async function deleteIf({ cluster, args, opts }: Call, wire: WireRange, modRevision: Revision): Promise<View> {
   if (!isSingle(wire)) throw usageError('--if-rev needs a single key, not a range');
   const client = await (await cluster()).client();
   const { ok, results } = await client

@@ -96,11 +96,8 @@ export const grant: Command = async ({ args, cluster }) => {
   const request = { TTL: BigInt(seconds), ID: 0n };
   const { response } = await admin.rpc.write(LeaseDefinition, 'leaseGrant', request);
   const [lease, ttl] = [hexId(response.ID), Number(response.TTL)];
-  return doneView(
-    `lease ${lease}, expires in ${formatDuration(ttl * 1_000)} unless it is renewed`,
-    { lease, ttl },
-    lease,
-  );
+  const text = `lease ${lease}, expires in ${formatDuration(ttl * 1_000)} unless it is renewed`;
+  return doneView(text, { lease, ttl }, lease);
 };
 
 /** Renews a lease until it is lost or the command is interrupted. Retries while the cluster is unavailable. */

@@ -92,12 +92,9 @@ export const replace: Command = async ({ args, cluster }) => {
       cause: error,
     });
   });
-  const text = `removed member ${memberLabel(former)}.`;
-  return doneView(
-    `${oneLine(text)}\n${startText(result.member, result.members)}`,
-    { removed: former, ...result },
-    result.member.id,
-  );
+  const removed = oneLine(`removed member ${memberLabel(former)}.`);
+  const text = `${removed}\n${startText(result.member, result.members)}`;
+  return doneView(text, { removed: former, ...result }, result.member.id);
 };
 
 /** Returns the addresses to use once `former` is removed. That member stops, and may be the only known endpoint. */
@@ -135,9 +132,6 @@ export const lead: Command = async ({ args, cluster }) => {
       hint: 'run `quoratectl doctor` to find the cause',
     });
   });
-  return doneView(
-    oneLine(`${memberLabel(member)} is ${wasMoved ? 'now' : 'already'} the leader`),
-    { leader: member },
-    member.id,
-  );
+  const text = `${memberLabel(member)} is ${wasMoved ? 'now' : 'already'} the leader`;
+  return doneView(oneLine(text), { leader: member }, member.id);
 };

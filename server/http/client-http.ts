@@ -15,7 +15,6 @@ import type { Caller } from './caller.js';
 import type { OriginCheck } from './origin-check.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
-import { overview } from './overview.js';
 import type { OwnLeases } from './rest/locks.js';
 import { RestApi } from './rest/rest-api.js';
 import { type Exchange, exchangeOf, reply, replyAndDiscardRequest } from './reply.js';
@@ -183,4 +182,19 @@ export class ClientHttp {
     if (this.#log.isDue(`${address} ${reason}`)) this.#parts.logger.warn('caller refused', { caller: address, reason });
     replyAndDiscardRequest(exchange, refusal);
   }
+}
+
+/** Returns the text of `GET /` on the client port: a list of the HTTP endpoints. */
+function overview(paths: readonly string[]): string {
+  return `This is a member of a Quorate cluster.
+
+GET     /kv/KEY                 a value; PUT and DELETE change it
+GET     /kv/PREFIX?list         the keys that begin with PREFIX
+GET     /watch/KEY              the changes of a key, as server-sent events
+POST    /locks/NAME             a lock for a script
+POST    /v3/...                 the JSON gateway of etcd
+${paths.map((path) => `GET     ${path}`).join('\n')}
+
+docs/reference/http.md describes them. etcd clients use gRPC on this same port.
+`;
 }

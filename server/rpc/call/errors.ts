@@ -6,6 +6,7 @@
 import { status } from '@grpc/grpc-js';
 import { InvariantError } from '../../lib/assert.js';
 import { QuorateError, type ErrorCode } from '../../lib/quorate-error.js';
+import type { Refusal } from '../../state/model/refusal.js';
 import { MalformedMessage } from '../framing/codec.js';
 
 export const codeTrailer = 'quorate-code';
@@ -231,4 +232,9 @@ function truncated(detail: string): string {
   if (detail.length <= DETAIL_LENGTH_MAX) return detail;
   // Drop a trailing half of a surrogate pair, which cannot be percent-encoded.
   return `${detail.slice(0, DETAIL_LENGTH_MAX).replace(/[\ud800-\udbff]$/, '')} ...`;
+}
+
+/** Throws a refusal as a QuorateError, for requests that are validated before they are proposed. */
+export function throwIfRefused(refusal: Refusal | undefined): void {
+  if (refusal !== undefined) throw new QuorateError(refusal.code, refusal.detail);
 }

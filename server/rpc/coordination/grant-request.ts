@@ -19,7 +19,7 @@ import type {
   GrantReleaseCommand,
 } from '../../state/model/command.js';
 import { checkAttemptId, checkGrantName, checkAcquire } from '../../state/grant/check-acquire.js';
-import type { Refusal } from '../../state/model/refusal.js';
+import { throwIfRefused } from '../call/errors.js';
 import type { GrantMode } from '../../state/model/grant-entry.js';
 
 const modes: readonly (GrantMode | undefined)[] = ['exclusive', 'shared'];
@@ -83,10 +83,6 @@ export function nameFrom(bytes: Uint8Array): ByteString {
   const name = byteStringFrom(bytes);
   throwIfRefused(checkGrantName(name));
   return name;
-}
-
-function throwIfRefused(refusal: Refusal | undefined): void {
-  if (refusal !== undefined) throw new QuorateError(refusal.code, refusal.detail);
 }
 
 const orders: readonly (GrantOrder | undefined)[] = [undefined, 'oldest', 'mostAwaited'];

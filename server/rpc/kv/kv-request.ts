@@ -34,7 +34,7 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import type { Refusal } from '../../state/model/refusal.js';
+import { throwIfRefused } from '../call/errors.js';
 
 const sortOrders: readonly (SortOrder | undefined)[] = ['none', 'ascend', 'descend'];
 const sortTargets: readonly (SortTarget | undefined)[] = ['key', 'version', 'create', 'mod', 'value'];
@@ -176,8 +176,4 @@ function operandOf({ target, targetUnion: given }: WireCompare) {
     default:
       throw new QuorateError('INVALID_COMPARE', `target ${target}`);
   }
-}
-
-function throwIfRefused(refusal: Refusal | undefined): void {
-  if (refusal !== undefined) throw new QuorateError(refusal.code, refusal.detail);
 }
