@@ -56,7 +56,7 @@ export class BackupVerifier {
       const hint = '`quorate restore --skip-hash-check` restores it';
       throw new Failure('failed', "this is a database without a checksum, like etcd's member/snap/db", { hint });
     }
-    throw new Failure('failed', 'the backup is corrupt or was cut short: its SHA-256 checksum does not match');
+    throw new Failure('failed', 'the backup is corrupt or truncated: its SHA-256 checksum does not match');
   }
 
   #checkFormat(): void {
