@@ -330,7 +330,10 @@ async function openCaller(basis: Basis, options: ConnectOptions, leftMs: number)
   return { caller, isExactlyOnce: false };
 }
 
-/** Throws if the server is not etcd. Every gRPC server lacks sessions, but only etcd implements the Range RPC. */
+/**
+ * Throws if a server without Quorate's session API is not etcd either. Any unrelated gRPC server also lacks that API,
+ * so this checks for etcd's Range RPC.
+ */
 async function requireEtcd(caller: Caller, requests: Requests, options: CallOptions): Promise<void> {
   try {
     await caller.call(requests.get('quorate', 'serializable'), options);

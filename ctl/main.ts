@@ -42,8 +42,8 @@ const host: Host = {
       if (bytes > INPUT_BYTES_MAX) throw usageError(`stdin has more than ${INPUT_BYTES_MAX} bytes`);
       pieces.push(piece);
     }
-    // Node.js opens /dev/null for a closed stdin, as in `kubectl exec` without -i. That must not count as an empty
-    // value.
+    // If stdin is closed, as in `kubectl exec` without -i, Node.js substitutes /dev/null. Fail instead of treating that
+    // as empty input.
     if (bytes === 0 && fstatSync(0).isCharacterDevice() && !process.stdin.isTTY) {
       throw usageError(
         'stdin is closed, so there is nothing to read',

@@ -95,7 +95,8 @@ function parseRestoreArgs(args: readonly string[]): RestoreArgs {
       bump = value ?? rest[place + 1] ?? '';
       if (value === undefined) place += 1;
     } else {
-      // etcdutl's `--mark-compacted` is accepted: a restore with a revision bump always behaves that way.
+      // etcdutl's `--mark-compacted` is accepted and ignored: a revision bump always marks earlier revisions as
+      // compacted.
       const isOn = switchOf(name, value);
       if (name === 'skip-hash-check') isChecked = !isOn;
     }
@@ -152,8 +153,8 @@ function newId(): bigint {
 }
 
 /**
- * Returns the new member list. The other initial members are recorded as removed, so that they join this cluster with
- * their empty disks instead of bootstrapping.
+ * Returns the member list of the restored cluster. The other members of `--initial-cluster` are recorded as removed, so
+ * that when they start with empty disks they join this cluster instead of bootstrapping another.
  */
 function membersOf({ name, initialCluster, initialAdvertisePeerUrls }: ServerConfig, { memberId }: MemberIdentity) {
   const others = initialCluster.filter((member) => member.name !== name);

@@ -49,7 +49,8 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
     host.printOut(loaded.action === 'help' ? usage() : `quorate ${ownVersion()}\n`);
     return 'stopped';
   }
-  // Check for etcd's data before startServer does, to print migration commands with the user's flags and not as JSON.
+  // Refuse a directory that holds etcd's data. startServer checks this too, but here the message can show migration
+  // commands with the user's own flags, as plain text instead of a JSON log line.
   const refusal = etcdDataRefusal(loaded.config.dataDir, host.args);
   if (refusal !== undefined) {
     host.printError(`quorate: ${refusal}\n`);

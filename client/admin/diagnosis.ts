@@ -58,7 +58,10 @@ export interface MemberReport {
   readonly folders: readonly { readonly folder: Uint8Array; readonly reads: number; readonly writes: number }[];
 }
 
-/** A member's view of one of its peers. Only a leader knows `matchIndex` and `takesSnapshot`. */
+/**
+ * A member's view of one of its peers. Only a leader reports the replication progress (`matchIndex`) and whether it is
+ * sending the peer a snapshot (`takesSnapshot`).
+ */
 export interface PeerReport {
   readonly id: string;
   readonly name: string;

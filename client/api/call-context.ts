@@ -1,4 +1,7 @@
-/** Tracks which running calls enclose the current async code, so that a nested call need not wait for its caller. */
+/**
+ * Detects reentrant calls with AsyncLocalStorage: tracks which calls, still running, started the current async code. A
+ * nested call uses this to avoid waiting for its own caller, which would deadlock.
+ */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 interface Frame<Value> {

@@ -29,10 +29,14 @@ export interface ConnectOptions {
   readonly signal?: AbortSignal;
   /**
    * Where lease keepalives run. With `worker`, a worker thread sends them, so leases survive an event loop that is
-   * blocked for less than half their TTL. It excludes `transport` and in-process members. Default: `loop`.
+   * blocked for less than half their TTL. `worker` cannot be combined with the `transport` option or an in-process
+   * member. Default: `loop`, the main event loop.
    */
   readonly leaseRenewer?: 'loop' | 'worker';
-  /** Name of this client in its session and in schedule histories. Default: `quorate-client`; in histories, host and PID. */
+  /**
+   * The name that identifies this client in its session and in the run history of cron schedules. Default:
+   * `quorate-client` in the session, and the host name and process ID in the run history.
+   */
   readonly name?: string;
   /** Replaces the system clock and timers, for tests and simulations. */
   readonly clock?: Clock;

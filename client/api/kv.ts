@@ -90,7 +90,10 @@ const NONE = {};
 const PAGE_SIZE = 1_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
-/** Tracks the `update` calls whose `change` callback is running the current code, to detect a nested `update`. */
+/**
+ * Detects an `update` that is called from the `change` callback of another `update`. The nested call skips the per-key
+ * queue, where it could deadlock with its caller.
+ */
 const changing = new CallContext<Update>();
 
 interface KvPorts {
@@ -250,7 +253,8 @@ export class Kv {
         await this.#pause(count, deadlineAt, signal);
       }
     };
-    // An update called from inside a `change` callback skips the queue, where it could deadlock with its caller.
+    // Updates of one key are queued. An update called from inside another update's `change` callback skips the queue,
+    // because it could otherwise wait forever behind its own caller.
     return changing.active.length > 0
       ? attempts()
       : this.#updates.run(bufferFrom(key).toString('latin1'), attempts, { signal, timeout });

@@ -148,7 +148,7 @@ export class Leases {
     const sent = momentOf(this.#clock);
     const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent };
     const { id, ttlMs, revision } = granted;
-    // A closed client would neither renew nor revoke the lease.
+    // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     const ended = new AbortController();
     // Every lock on the lease adds an abort listener, so Node's listener leak warning would be a false alarm.
@@ -177,7 +177,7 @@ export class Leases {
     try {
       lease.assertAlive();
     } catch (error) {
-      // The caller never receives this lease and so cannot revoke it.
+      // Revoke the lease here: this call throws, so the caller never receives the lease and cannot revoke it.
       lease.revoke().catch(() => undefined);
       throw error;
     }

@@ -71,7 +71,7 @@ export interface GetOptions {
   readonly sort?: Sort;
   /** Reads at this past revision. */
   readonly revision?: Revision;
-  /** Returns only the count. */
+  /** Returns only the number of keys in the range, without the keys and values. */
   readonly countOnly?: boolean;
 }
 

@@ -30,7 +30,10 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The accepted option names, checked because a misspelled `from` would lose events. `invalid` is for keyspaces. */
+/**
+ * The accepted option names. Others are rejected, because ignoring a misspelled `from` would lose events. The option
+ * `invalid` applies only to `Keyspace` watches.
+ */
 export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }> = {
   from: true,
   allowFuture: true,
@@ -62,8 +65,8 @@ export interface WatchSource {
 
 export interface WatchPorts {
   /**
-   * Opens an event stream. `isKnown` is true if `from` directly follows a snapshot that this client read. `onBehind`
-   * receives the last fetched revision when a slow consumer makes the stream pause.
+   * Opens an event stream. `isKnown` is true if `from` is one above the revision of a range read by this client, and so
+   * cannot be in the future. `onBehind` receives the last fetched revision when a slow consumer makes the stream pause.
    */
   readonly open: (
     range: KeyRange,
@@ -221,7 +224,10 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /** Yields events. With `endsAtCompaction`, a compaction ends the generator, which returns the first revision left. */
+  /**
+   * Yields events. With `endsAtCompaction`, it ends if events were compacted, and returns the oldest available
+   * revision.
+   */
   async *#events(
     from: number | undefined,
     endsAtCompaction: boolean,

@@ -9,7 +9,10 @@ export interface Admission {
   readonly isClosing: boolean;
   readonly waiting: number;
   readonly requestBytes: number;
-  /** The member's request size limit. A larger request could end the stream that other calls share. */
+  /**
+   * The member's request size limit. The client checks it before sending, because a larger request could make the
+   * member end the stream that other calls share.
+   */
   readonly requestBytesMax: number;
 }
 

@@ -42,7 +42,7 @@ export class Authenticator implements Tokens {
     return this.#metadata;
   }
 
-  /** Fetches a new token. Concurrent calls share one Authenticate request. */
+  /** Fetches a new token, first from `preferredMember` if given. Concurrent calls for one member share a request. */
   refresh(preferredMember?: string): Promise<void> {
     const login =
       this.#logins.get(preferredMember) ??

@@ -94,7 +94,8 @@ export function faultOf(status: CallStatus): Fault {
   const named = knownCode(status.quorateCode ?? '') ?? codeOfText(status.text);
   const code = named ?? statuses[status.name] ?? 'UNRECOGNIZED';
   const { outcome, retryable } = errorCodes[code];
-  // From etcd, "leader changed" can also mean that the write was already proposed.
+  // An etcd server (which sends no `quorateCode`) can return "leader changed" after it has proposed the write, so the
+  // write may still be applied.
   const isUnknown = outcome === 'unknown' || (status.quorateCode === undefined && code === 'LEADER_CHANGED');
   return {
     code,

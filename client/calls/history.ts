@@ -12,7 +12,7 @@ export interface HistoryChange {
   readonly kind: 'historyReplaced';
   /** The current revision of the new history. */
   readonly revision: Revision;
-  /** The highest revision that the client had seen in the old history. */
+  /** The highest revision that the client had seen before the cluster was restored or rebuilt. */
   readonly seenRevision: number;
 }
 
@@ -50,7 +50,10 @@ export class History {
   #clusterId: bigint | undefined;
   #isOther = false;
   #isVerifying = false;
-  /** Watches and other consumers that are ahead of their member's revision, and wait for the check for a restore. */
+  /**
+   * Watches that have seen a higher revision than their member reports. They wait for a linearizable read to show
+   * whether the member only lags or the cluster was restored.
+   */
   #ahead: HistoryReader[] = [];
 
   constructor(options: HistoryOptions) {
@@ -61,7 +64,10 @@ export class History {
     this.#newest = newest;
   }
 
-  /** The highest revision seen, which `session` reads must reach. Undefined while checking for a cluster restore. */
+  /**
+   * The highest revision that this client has seen. Reads with `session` consistency must not return older state.
+   * Undefined while the client checks whether the cluster was restored from a backup.
+   */
   get seen(): number | undefined {
     return this.#isVerifying ? undefined : this.#options.stats.seenRevision;
   }
@@ -86,7 +92,10 @@ export class History {
     this.verify();
   }
 
-  /** Starts checking whether the history was replaced. `ahead` is a consumer that is ahead of its member's revision. */
+  /**
+   * Starts a linearizable read to check whether the cluster was restored or rebuilt. `ahead` is a watch that has seen a
+   * higher revision than its member reports. It is restarted if it is ahead of the whole cluster.
+   */
   verify(ahead?: HistoryReader): void {
     if (this.#newest === undefined) return;
     if (ahead !== undefined) this.#ahead.push(ahead);
@@ -106,15 +115,17 @@ export class History {
           this.#endVerification();
           return this.#replaced(revision, seenRevision);
         }
-        // A watch that is ahead of the whole cluster got its revision before a restore or rebuild, so reset it.
+        // A watch whose revision is above the cluster's current one got it before a restore or rebuild, so reset the
+        // watch.
         for (const reader of this.#ahead.splice(0, count)) {
           if (reader.deliveredRevision > revision) reader.resetHistory(revision);
         }
         if (this.#ahead.length === 0) return this.#endVerification();
-        // More watches were queued for this check during the revision read, whose result may be too old for them.
+        // More watches were added to `#ahead` while the cluster's revision was being read. The result may predate the
+        // revisions that they have seen, so read it again.
         continue;
       } catch (error) {
-        // The client is closed or has no read permission, so stop verifying.
+        // A permanent error, such as a closed client or a denied read: stop checking whether the history was replaced.
         if (!isQuorateError(error) || !error.retryable) return this.#endVerification();
       }
       await new Promise<void>((resolve) => void clock.setTimer(resolve, backoffMs(failures, random)));

@@ -42,7 +42,7 @@ export class KeyedQueue {
     try {
       await withTimeout(this.#clock, options, promise, 'timed out while queued behind earlier calls');
     } catch (error) {
-      // If this task was dequeued just as its wait ended, start the next task instead.
+      // If this task got its turn just as it timed out or was canceled, pass the turn on to the next task.
       if (!queue.delete(begin)) this.#next(name);
       throw error;
     } finally {

@@ -67,7 +67,10 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.body = EMPTY;
   }
 
-  /** Makes a read with `session` consistency linearizable, as a restore may have removed the revision it waits for. */
+  /**
+   * Makes a read with `session` consistency linearizable. Such a read waits for the highest revision that the client
+   * has seen, which may no longer exist after the cluster was restored from a backup.
+   */
   forgetSeen(): void {
     if (isSessionFreshness(this.freshness)) this.freshness = linearizableFreshness;
   }

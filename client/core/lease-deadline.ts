@@ -54,7 +54,9 @@ export class LeaseDeadline {
     return this.#remaining(at) > 0 ? 'held' : 'atRisk';
   }
 
-  /** Returns how long the client can still rely on the lease, or 0 if the lease is lost or at risk. */
+  /**
+   * Returns how long the client can still rely on the lease, or 0 if it is lost or may have expired during a suspend.
+   */
   remainingMs(at: Moment): number {
     return this.state(at) === 'lost' ? 0 : Math.max(0, this.#remaining(at));
   }

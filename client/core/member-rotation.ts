@@ -52,7 +52,10 @@ export class MemberRotation {
     this.#discovered.fallbackMember = this.#configured.includes(address) ? undefined : address;
   }
 
-  /** Records a failure and moves to the next member. Concurrent failures at one member move only one step. */
+  /**
+   * Records that the member at `address` failed. Moves to the next member only if `address` is the current one, so that
+   * concurrent failures at one member skip no other member.
+   */
   failed(address: string, reason?: string): void {
     if (reason !== undefined) this.#reasons.set(address, reason);
     if (address !== this.current) return;
@@ -60,7 +63,10 @@ export class MemberRotation {
     this.#current = addresses[(addresses.indexOf(address) + 1) % addresses.length] ?? address;
   }
 
-  /** Switches to the first eligible address that is among the leader's addresses (`hints`), and returns it if any. */
+  /**
+   * Switches to the first known address that is among the leader's addresses (`hints`), and returns it if any. A client
+   * that is using a configured endpoint considers only the configured endpoints.
+   */
   prefer(hints: readonly (string | undefined)[]): string | undefined {
     // Stay with the configured endpoints: a client behind a proxy may be unable to reach advertised addresses.
     const isConfigured = this.#configured.includes(this.current);

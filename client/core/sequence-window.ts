@@ -16,8 +16,8 @@ const HOLE = 2;
 export class SequenceWindow {
   readonly #size: number;
   /**
-   * The state of each write after the gapless prefix of finished writes (`settled`), indexed by its sequence number
-   * modulo the window size.
+   * A ring buffer with the state of each write whose sequence number is above `#settled`, up to which all writes have
+   * finished. It is indexed by sequence number modulo the window size.
    */
   readonly #states: Uint8Array;
   #next = 1;
@@ -66,7 +66,8 @@ export class SequenceWindow {
   }
 
   /**
-   * Returns whether the server will accept `sequence`: the previous write is applied, or all earlier ones have ended.
+   * Returns whether the server, which applies writes in order, will accept the write numbered `sequence`. It will if
+   * the previous write was applied, or if no earlier write is still pending.
    */
   mayFollow(sequence: number): boolean {
     const before = sequence - 1;

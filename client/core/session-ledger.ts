@@ -30,7 +30,10 @@ export abstract class LedgerEntry extends WheelEntry {
   sequence = 0;
   /** The request number of the latest attempt. Replies are matched to requests by this number. */
   number = 0;
-  /** If a no-op was sent in place of this write, the write's request number, so that its late reply is accepted. */
+  /**
+   * If this write was canceled and a no-op was sent under its sequence number, the request number of the original
+   * write. A late reply with that number is still accepted.
+   */
   replacedNumber = 0;
   place: 'fresh' | 'inFlight' | 'again' | 'over' = 'fresh';
   /**
@@ -86,7 +89,10 @@ export class SessionLedger<Entry extends LedgerEntry> {
   readonly #readRetries = new Queue<Entry>();
   /** Long polls to send or resend. They get half of the in-flight limit, so they cannot starve other requests. */
   readonly #longPolls = new Queue<Entry>();
-  /** Low-priority long polls to send or resend. They get at most a quarter of the in-flight limit. */
+  /**
+   * Long polls that block no caller, such as those for the loss of a held lock, waiting to be sent or resent. They get
+   * at most a quarter of the in-flight limit.
+   */
   readonly #lowPriorityPolls = new Queue<Entry>();
   /** Maps request numbers to unanswered requests. A write that a no-op replaced appears under both numbers. */
   readonly #inFlight = new Map<number, Entry>();
@@ -276,7 +282,10 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return lost.filter((entry) => !entry.isVoid || entry.refusal !== undefined);
   }
 
-  /** Cancels a request and returns its outcome so far. A write with an unknown outcome is replaced by a no-op. */
+  /**
+   * Cancels a request and returns its outcome so far. If a write may have been applied, a no-op with the same sequence
+   * number is resent in its place.
+   */
   giveUp(entry: Entry): Outcome {
     if (entry.place === 'over') return entry.outcome;
     entry.refusal = undefined;
@@ -362,7 +371,10 @@ export class SessionLedger<Entry extends LedgerEntry> {
     else this.#readRetries.push(entry);
   }
 
-  /** Returns whether a write can be resent in order: its predecessor is finished or has been resent already. */
+  /**
+   * Returns whether a write can be resent without breaking the sequence order: the write with the previous sequence
+   * number has finished or has been resent already.
+   */
   #maySend({ sequence, number }: Entry): boolean {
     if (this.#window.mayFollow(sequence)) return true;
     const before = this.#open[(sequence - 1) % this.#open.length];
@@ -391,15 +403,17 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** Handles a write's non-retryable error. The outcome to report depends on the write's earlier attempts. */
   #refusedPermanently(entry: Entry, refusal: Refusal): Verdict {
     if (entry.isVoid) {
-      // The no-op that was sent in place of the write has failed. Its error is the cached result of the original write
-      // only if the outcome is `applied`, or if the code equals that of the write's earlier error.
+      // A no-op was sent with the write's sequence number to learn the write's outcome, and has failed. The error
+      // counts as the write's own cached result only if its outcome is `applied`, or if the write failed earlier with
+      // the same code.
       const isProof = refusal.outcome === 'applied' || refusal.code === entry.refusal?.code;
       if (isProof && refusal.outcome === 'notApplied') entry.outcome = 'notApplied';
       this.#finish(entry, false);
       return entry.refusal === undefined ? 'ignored' : 'rejected';
     }
     if (entry.outcome === 'unknown') {
-      // An earlier attempt may still be applied. Send a no-op with the same sequence number to find out.
+      // This attempt was rejected, but an earlier attempt of the write may still be applied. Send a no-op with the same
+      // sequence number: its reply is the write's if the write was applied.
       entry.refusal = refusal;
       entry.becomeVoid();
       this.#retryWrite(entry);

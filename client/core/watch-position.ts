@@ -8,7 +8,10 @@ export class WatchPosition {
 
   #isKnown: boolean;
 
-  /** `from` is the start revision, or undefined for "now". `isKnown` means that the cluster has reached `from - 1`. */
+  /**
+   * `from` is the start revision, or undefined for "now". Pass `isKnown` if the cluster is known to have reached
+   * revision `from - 1`; otherwise `deliveredRevision` is 0 until a member confirms that.
+   */
   constructor(from: number | undefined, isKnown = false) {
     this.#next = from;
     this.#isKnown = isKnown;

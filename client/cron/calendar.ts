@@ -58,8 +58,11 @@ export class Calendar {
   /**
    * Returns whether the run scheduled at `slot` may still start. It must be at most `startWithin` late. If it is more
    * than LATE_MS late, the `missed` option decides: `all` allows it, `once` allows it until a newer run is due, and
-   * `skip` does not. For a retry, pass `decided`, the newest scheduled time already handled. `skip` then acts like
-   * `once`, and runs up to `decided` do not count as newer, because they were skipped for overlapping with this run.
+   * `skip` does not.
+   *
+   * When retrying a run, pass as `decided` the newest scheduled time that was already handled. The retry is then
+   * allowed, even with `skip`, until a run after `decided` is due. The runs between `slot` and `decided` do not prevent
+   * it, because they were skipped for overlapping with the run that is being retried.
    */
   isInTime(slot: number, now: number, decided?: number): boolean {
     const { missed, startWithin } = this.#spec;
@@ -80,9 +83,9 @@ export class Calendar {
         ? this.#triggered
         : undefined;
     let newest = this.#slots.newest(decided, now);
-    // If the random delay (`spread`) of the newest scheduled run has not passed yet, use the run before it. The
-    // exception is when a manual run was triggered later: starting that would skip the scheduled run, so the scheduled
-    // run is due now.
+    // A scheduled run is due only after its random delay (`spread`). If the newest is still delayed, use the one before
+    // it. Exception: if a manual run was triggered later, the delayed run is due now, because starting the manual run
+    // first would skip it.
     if (newest !== undefined && this.dueAt(newest) > now && (triggered === undefined || triggered < newest)) {
       newest = this.#slots.newest(decided, newest - 1);
     }

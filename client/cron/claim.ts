@@ -20,7 +20,10 @@ export interface ClaimParts {
   readonly keys: ScheduleKeys;
   /** The runs to claim for this instance, in ascending order of their scheduled times. */
   readonly attempts: readonly [Attempt, ...Attempt[]];
-  /** The scheduled time to store in the `last` key. Afterwards, runs up to this time can be claimed only as retries. */
+  /**
+   * The scheduled time to store in the schedule's `last` key, which records the newest run that any instance has taken.
+   * Afterwards, an instance can take runs up to this time only to retry them.
+   */
   readonly slot: number;
   /** Additional conditions of the claim transaction. */
   readonly conditions: readonly Condition[];
@@ -50,9 +53,9 @@ export class Claim {
   }
 
   /**
-   * Claims the runs for this instance, retrying through outages. Each `pending` run gets a liveness key attached to
-   * `lease`. Returns false if another instance claimed the runs first. After losing the lease, call it again with a new
-   * one.
+   * Records that this instance executes these cron runs, retrying through outages. Each `pending` run also gets a key
+   * on `lease`, which shows that the instance is alive. Returns false if another instance claimed the runs first. After
+   * losing the lease, call it again with a new one.
    */
   async take(pending: readonly Attempt[], lease: LeaseLike, signal: AbortSignal): Promise<boolean> {
     const { keys, after, conditions, attempts } = this.#parts;
@@ -70,12 +73,13 @@ export class Claim {
       const current = lastFrom(found?.text() ?? '');
       if (found !== null && current?.claim === this.id) {
         if ((await this.#commit([last.modRevision.equals(found.modRevision)], lives, signal)).ok) return true;
-        // The `last` key changed since it was read, by a registration or another instance's takeover. Try again.
+        // The schedule's `last` key (its newest claimed run) changed since it was read: an instance registered the
+        // schedule or took over these runs. Try again.
       } else if (isRepaired || current !== undefined) {
         return false;
       } else {
-        // The schedule's `last` key (its newest claimed run) is missing or malformed, so comparing its value could fail
-        // forever. Overwrite it once.
+        // The schedule's `last` key (its newest claimed run) is missing or malformed, so the condition on its value
+        // could fail forever. Retry once with a condition on its revision or absence, which overwrites the key.
         lastCondition = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
         isRepaired = true;
       }
@@ -123,7 +127,8 @@ export class Claim {
     const live = lives?.entries.find(({ key }) => slotOfKey(keys.live, key) !== undefined);
     const living = live?.key.replace(keys.live, keys.runs);
     const keptFrom = living !== undefined && living < kept ? living : kept;
-    // Delete no run records if the record of the run that is ending is itself older than those to keep.
+    // Delete nothing if the ending run's own record is among the expired ones: the same transaction writes that record,
+    // and cannot also delete it.
     if (keptFrom > settled) return [];
     return spansOf(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
   }
@@ -154,8 +159,9 @@ const OTHERS_AFTER_MS = 300;
 const OTHERS_WITHIN_MS = 500;
 
 /**
- * Returns how long an instance waits before it competes for a run. The instance that did the previous run does not
- * wait, so hundreds of instances need not compete each time. If that instance is gone, the run is this late.
+ * Returns the random delay before an instance tries to claim a scheduled run. The instance that did the previous run
+ * skips the delay and normally wins, so hundreds of instances need not compete each time. If that instance is gone, the
+ * run starts late by the delay.
  */
 export function claimDelayMs(random: Random): number {
   return OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);

@@ -47,8 +47,8 @@ export class ClusterCron implements AsyncDisposable {
   /** Off because the cluster handles overlap. If on, `node-cron` would skip runs without calling `runCoordinator`. */
   readonly noOverlap = false;
   /**
-   * No time limit for a run. `node-cron` passes this value back to `shouldRun`. For a job given as a file, which runs
-   * in a child process, Infinity does not survive the transfer, so `shouldRun` can detect and reject such a job.
+   * A `node-cron` option: runs have no time limit. The value also lets `shouldRun`, which gets it back, detect and
+   * reject a job given as a file: such a job runs in a child process, and Infinity is lost in serialization.
    */
   readonly distributedLease = Infinity;
   readonly runCoordinator: RunCoordinator = {
@@ -75,7 +75,7 @@ export class ClusterCron implements AsyncDisposable {
   #waiting = new AbortController();
   /** Resolves once this instance knows whether it won the latest run that it competed for. */
   #decided: Promise<void> = Promise.resolve();
-  /** True if this instance won the latest run that it competed for. It then claims the next run without delay. */
+  /** True if this instance won the latest run that it tried to claim. It then skips the random delay before a claim. */
   #isFirst = false;
 
   /** @internal Use `clusterCron`. */
@@ -97,7 +97,8 @@ export class ClusterCron implements AsyncDisposable {
       info: (message, ...more) => logger.info(message, ...more),
       warn: (message, ...more) => logger.warn(message, ...more),
       error: (message: unknown, ...more) => {
-        // A single argument may be a job's error, which is logged later together with the run's scheduled time.
+        // `node-cron` logs a job's error as a single argument. Skip that here: it is logged later with the run's
+        // scheduled time.
         if (more.length > 0 || !this.#jobs.hasThrown(message)) logError(message, ...more);
       },
     };
@@ -132,8 +133,8 @@ export class ClusterCron implements AsyncDisposable {
 
   async #shouldRun(slot: number, leaseMs: number): Promise<boolean> {
     if (leaseMs !== this.distributedLease) {
-      // `node-cron` runs a job that is given as a file in a child process, which can stop waiting for this result
-      // without notice. A run claimed for it would never end, and would block later runs forever.
+      // Reject a job that is given as a file. `node-cron` runs it in a child process, which can stop waiting for this
+      // method without notice. A run claimed for that job would then never end, and would block later runs forever.
       this.logger.error('cannot run: the job must be a function, not a file, and distributedLease must not be set');
       return false;
     }
@@ -167,7 +168,10 @@ export class ClusterCron implements AsyncDisposable {
     return !signal.aborted;
   }
 
-  /** Returns whether to compete for a run. The previous winner does at once; others wait and check that it is free. */
+  /**
+   * Returns whether this instance should compete for the run scheduled at `slot`. The instance that won the previous
+   * run competes at once. Others wait a random delay, and compete only if no instance has taken the run meanwhile.
+   */
   async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
     const { txn, clock, random } = this.#ports;
     // Wait for the transaction that claims the previous run instead of canceling it: it could still succeed, and then
@@ -226,7 +230,10 @@ export class ClusterCron implements AsyncDisposable {
   }
 }
 
-/** Parses the scheduled time that ends a `node-cron` key, by length, because the task name may contain colons too. */
+/**
+ * Parses the scheduled time at the end of a `node-cron` key. It takes a fixed number of characters instead of splitting
+ * at a colon, because both the time and the task name can contain colons.
+ */
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
   if (slot === undefined) throw invalidArgument(`${key} does not end with a scheduled time`);

@@ -33,7 +33,10 @@ export class Days {
     this.#isEitherDay = fields.isEitherDay ?? false;
   }
 
-  /** Returns the nearest matching day in the direction, including `day` itself, or undefined if no day ever matches. */
+  /**
+   * Returns the first day that matches the rule, searching from `day` (inclusive) forward or backward as `direction`
+   * selects. Returns undefined if no day ever matches.
+   */
   nearest(day: number, direction: Direction): number | undefined {
     const start = new Date(day * DAY_MS);
     let month = start.getUTCFullYear() * 12 + start.getUTCMonth();
@@ -111,7 +114,10 @@ function dayOfWeekTest(value: number | string): Test {
   };
 }
 
-/** Returns the error for day syntax that only a newer node-cron knows. Ignoring the syntax would silently skip runs. */
+/**
+ * Returns the error for a day expression that node-cron parsed but this file does not implement, such as one from a
+ * newer node-cron. Ignoring the expression would silently skip runs.
+ */
 function unknownDay(value: string): QuorateError {
   return invalidArgument(`the rule has an unsupported day: ${JSON.stringify(value)}`);
 }
@@ -126,6 +132,6 @@ export interface RuleFields {
   readonly month: readonly number[];
   /** Weekdays with 0 for Sunday, or expressions such as `'1#2'` and `'5L'`. */
   readonly dayOfWeek: readonly (number | string)[];
-  /** If true, a day needs to match only one of the two day fields. Quorate sets this; node-cron does not. */
+  /** If true, a date must match `dayOfMonth` or `dayOfWeek`; otherwise both. Quorate adds this field to node-cron's. */
   readonly isEitherDay?: boolean;
 }

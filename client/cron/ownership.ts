@@ -1,4 +1,4 @@
-/** Distinguishes the records of a schedule from application keys that share its prefix. */
+/** Tells a cron schedule's own keys from application keys that happen to be under the same `cron/NAME/` prefix. */
 import { invalidArgument } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
@@ -24,7 +24,10 @@ export function checkUnoccupied(spec: Entry, last: Entry, triggered: Entry): voi
   throw invalidArgument(detail);
 }
 
-/** The ranges that hold exactly the schedule's records. `entries`: all keys under its prefix, in order. */
+/**
+ * Returns key ranges that cover the schedule's own records but no application keys stored under the same prefix.
+ * `entries` must hold all keys under that prefix, in key order.
+ */
 export function recordRanges(entries: readonly KeyValue[], keys: ScheduleKeys): readonly KeyRange[] {
   const [spec, last] = [keys.spec, keys.last].map((name) => entries.find(({ key }) => key === name));
   return [

@@ -22,7 +22,10 @@ export interface RunParts extends ClaimParts {
   /** Returns whether the run may still start, or is too late. */
   readonly isInTime: (attempt: Attempt) => boolean;
   readonly job: CronJob;
-  /** Called with the ID of the claim if this instance won the runs, or with undefined if another instance did. */
+  /**
+   * Called once it is known which instance executes the runs: with the ID under which this instance claimed them, or
+   * with undefined if another instance claimed them first.
+   */
   readonly onDecided: (claim: string | undefined) => void;
   /** Stops this instance from claiming runs. Runs that it has claimed get a grace period to finish and be recorded. */
   readonly signal: AbortSignal;
@@ -62,7 +65,8 @@ export async function perform(parts: RunParts): Promise<void> {
 
 /**
  * Executes one scheduled run and records its result. Rejects only before the job starts. Returns false if the result
- * could not be recorded. The caller must then stop, because other instances assume that the next run has not started.
+ * could not be recorded. The caller must then start no further run: while this run has no recorded end, other instances
+ * assume that the next run has not started.
  */
 async function performOne(
   parts: RunParts,

@@ -37,7 +37,10 @@ export interface RunRecord {
 }
 
 export interface StoredSpec extends Spec {
-  /** When the cron rule was registered. Scheduled times up to then run only if they are listed in `carried`. */
+  /**
+   * When the current cron rule was registered. A run that was due at or before this time is skipped, unless `carried`
+   * lists it as still pending from the previous rule.
+   */
   readonly since: number;
   /**
    * The scheduled times that were still pending when the cron rule changed and that match both the old and the new

@@ -19,8 +19,8 @@ const NEVER = revision(0);
 export interface Registration {
   readonly spec: Spec;
   /**
-   * This instance's ID for claiming runs. It is stored in a new schedule's `last` key as if this instance had won the
-   * previous run, so that it gets the first run.
+   * The ID with which this instance claims runs. A new schedule's `last` key records it as the winner of the previous
+   * run, although there was none, so that this instance gets the first run.
    */
   readonly claim: string;
   /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */
@@ -44,7 +44,7 @@ export async function register(
     const last = lastFrom(lastEntry?.text() ?? '');
     const isKnown = stored !== undefined && (isSame(stored, spec) || stored.version > spec.version);
     if (isKnown && last !== undefined) return;
-    // Read the time only now, because the member's time arrives with the first response.
+    // Call `now` only after the read above: it uses the member's clock, which is unknown until a response arrives.
     const asOf = now();
     // If the cron rule is unchanged, keep its registration time (`since`), so that its pending runs still happen.
     const isSameRule =
@@ -55,7 +55,7 @@ export async function register(
     const carried = isSameRule ? stored.carried : pendingInBoth(stored, rule, parse, slot, asOf);
     const next = slotsInForce(rule, { since, carried }).next(slot);
     const newLast = lastText({ slot, claim: last?.claim ?? claim, next });
-    // A pending triggered run must survive the rule change.
+    // Whether a manually triggered run is still unclaimed. If the rule changes, the transaction below keeps that run.
     const isTriggered = (slotIn(triggerEntry?.text() ?? '') ?? 0) > slot;
     const txn = ports
       .txn()

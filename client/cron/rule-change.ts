@@ -6,7 +6,10 @@ import { MISSED_MAX } from './spec.js';
 /** Bounds the search for scheduled times that two cron rules share: during a long downtime there may be none. */
 const SEARCH_STEPS_MAX = 2_000;
 
-/** Returns a schedule's run times: those `carried` over from earlier rules, then those of `rule` after `since`. */
+/**
+ * Returns the run times of a schedule whose cron rule may have changed: first the times that were `carried` over from
+ * earlier rules, then the times of the current `rule` that are later than `since`.
+ */
 export function slotsInForce(rule: Slots, { since, carried }: Pick<StoredSpec, 'since' | 'carried'>): Slots {
   return {
     next: (after) => carried.find((slot) => slot > after) ?? rule.next(Math.max(after, since)),
@@ -15,7 +18,10 @@ export function slotsInForce(rule: Slots, { since, carried }: Pick<StoredSpec, '
   };
 }
 
-/** Returns the newest scheduled times in `(after, until]` that both schedules contain, in ascending order. */
+/**
+ * Returns the scheduled times in `(after, until]` that both schedules contain, in ascending order. The search starts at
+ * `until` and stops after MISSED_MAX matches or SEARCH_STEPS_MAX steps, so older times may be missing.
+ */
 export function commonSlots(a: Slots, b: Slots, after: number, until: number): readonly number[] {
   const common: number[] = [];
   let slot = a.newest(after, until);

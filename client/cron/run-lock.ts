@@ -23,7 +23,10 @@ export interface RunLockParts {
   readonly signal: AbortSignal;
 }
 
-/** Returns the run's lock, or null to skip the run because it overlaps or was superseded. Rejects if the lease ends. */
+/**
+ * Acquires the lock that a run holds while it executes. Returns null to skip the run, because another run is still in
+ * progress or a newer one has superseded it. Rejects if the lease ends.
+ */
 export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null> {
   const { ports, name, overlap, slot, use, signal } = parts;
   const lock = ports.lock(overlap === 'allow' ? `${name} ${slotText(slot)}` : name);
@@ -46,7 +49,10 @@ export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null>
   return grant === null ? null : unlessPassed(parts, grant);
 }
 
-/** Returns the run's lock, or releases it and returns null if a newer run started before the lock was acquired. */
+/**
+ * Returns `grant`, the lock just acquired for this run. If a run with a later scheduled time has already started,
+ * releases the lock and returns null instead.
+ */
 async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | null> {
   let isPassed = true;
   try {
@@ -58,9 +64,9 @@ async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | 
 }
 
 /**
- * Returns whether a run with a later scheduled time has started. A run that a live instance has only claimed does not
- * count, because it still waits for the lock that the caller holds. On a slow cluster there is always such a run, so no
- * job would ever start if each run gave way to the next.
+ * Returns whether a run with a later scheduled time has started. A run that a live instance has claimed does not count,
+ * because it is still waiting for the lock that the caller holds. On a slow cluster there is always such a waiting run,
+ * so if it counted, every run would be skipped for the next one and no job would ever start.
  */
 async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): Promise<boolean> {
   const read = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
@@ -103,8 +109,8 @@ async function whileNewest(
 }
 
 /**
- * Returns whether another run of the schedule is in progress, meaning that its instance still renews its lease. If not,
- * that instance has died and the lock will soon be free.
+ * Returns whether another run of the schedule is in progress, meaning that its instance still renews its lease. False
+ * means that any instance that still holds the schedule's lock has died, so the lock will soon be free.
  */
 async function isUnderWay({ ports, keys, slot }: RunLockParts, signal: AbortSignal): Promise<boolean> {
   const { entries } = await withRetries(ports, { signal }, (options) => ports.kv.list({ prefix: keys.live }, options));

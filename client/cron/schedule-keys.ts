@@ -79,7 +79,7 @@ export function slotIn(text: string): number | undefined {
   return Number.isNaN(slot) || slotText(slot) !== text.slice(0, SLOT_LENGTH) ? undefined : slot;
 }
 
-/** Parses `text` as a timestamp. Returns undefined if it contains anything else. */
+/** Parses an ISO 8601 timestamp as `slotText` writes it. Returns undefined if `text` contains anything else. */
 export function exactSlot(text: string): number | undefined {
   return text.length === SLOT_LENGTH ? slotIn(text) : undefined;
 }
@@ -89,7 +89,9 @@ export function slotOfKey(prefix: string, key: string): number | undefined {
   return key.startsWith(prefix) ? exactSlot(key.slice(prefix.length)) : undefined;
 }
 
-/** Returns the first key after the prefix `cron/NAME/` that contains `key`. Uses bytes, since keys may be binary. */
+/**
+ * Given a key under `cron/NAME/`, returns the first key after that whole prefix. Uses bytes, since keys may be binary.
+ */
 export function afterPrefixOf(key: Uint8Array): Uint8Array {
   const slash = Buffer.from(key).indexOf('/', ROOT.length);
   return Buffer.concat(slash === -1 ? [key, Buffer.from([0])] : [key.subarray(0, slash), Buffer.from('0')]);

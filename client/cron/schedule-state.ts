@@ -17,7 +17,10 @@ export interface Retry extends Attempt {
   readonly recordRevision: Revision;
 }
 
-/** The schedule's stored options with their `modRevision`. A run can be claimed only while that revision is current. */
+/**
+ * The schedule's stored options, with the mod revision of their key. An instance's attempt to take a run fails if the
+ * key has changed since, so no run starts under outdated options.
+ */
 export interface CurrentSpec extends StoredSpec {
   readonly revision: Revision;
 }
@@ -48,8 +51,9 @@ export function scheduleStateOf(keys: ReadonlyMap<string, KeyValue>, names: Sche
 
 /**
  * Returns the runs to retry. Runs must start in order, so only the newest claim (the runs that one instance took
- * together) is considered, ignoring runs that were skipped for overlapping. An instance starts each run only after
- * recording the end of the previous one, so only the first unfinished run of a claim can have started.
+ * together) can be retried. Runs that were skipped because the previous run had not ended do not count as the newest.
+ * An instance starts each run only after recording the end of the previous one, so only the first unfinished run of a
+ * claim can have started.
  */
 function retriesOf(keys: ReadonlyMap<string, KeyValue>, names: ScheduleKeys, retriesMax: number): readonly Retry[] {
   const open: Retry[] = [];

@@ -47,7 +47,7 @@ const SLEEP_MS_MAX = 60_000;
 const OWN_EVENT_MS = 1_000;
 /** The base of the exponential backoff after an error. */
 const BACKOFF_BASE_MS = 1_000;
-/** Tracks the schedules whose jobs enclose the current code, so that `close` can detect a call from a job. */
+/** Lets `close` detect that the schedule's own job called it. It must then not wait for that job to end. */
 const running = new CallContext<Schedule>();
 
 /** This instance's participation in a schedule, returned by `client.cron`. */
@@ -65,8 +65,8 @@ export class Schedule implements AsyncDisposable {
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
   #isRegistered = false;
   /**
-   * The ID under which this instance last won a run. While the schedule's `last` key holds this ID, the instance is the
-   * latest winner, and competes for the next run without the delay that other instances wait.
+   * The random ID with which this instance last claimed a run. If the schedule's `last` key still holds this ID, this
+   * instance claimed the latest run, and it claims the next one without the delay that other instances wait.
    */
   #claim: string;
   #claimDelay = { what: '', at: 0 };
@@ -123,7 +123,7 @@ export class Schedule implements AsyncDisposable {
         this.#mirror.apply(batch);
         this.#changes.notify();
       }
-      // The watch ended without our signal, which means that the client has closed.
+      // If closing this schedule did not end the watch, the client has closed, so close the schedule too.
       if (!signal.aborted) void this.close();
     });
   }
@@ -214,7 +214,8 @@ export class Schedule implements AsyncDisposable {
     const job: CronJob = (run) => running.run(this, () => this.#parts.job(run));
     const [first, ...others] = step.attempts;
     if (first === undefined) return;
-    // The time in the `last` key must not decrease on a retry: newer runs may have been skipped as overlapping.
+    // The `last` key holds the newest scheduled time that was handled, and must never go back. A retried run can be
+    // older than that time (`decided`), if later runs were skipped because they overlapped with it.
     const slot = Math.max(decided, (others.at(-1) ?? first).slot);
     const claim: ClaimParts = {
       ports,

@@ -21,7 +21,7 @@ export interface Slots {
 /** The last supported scheduled time. Later years have more digits, so their keys would not sort correctly. */
 const LAST_SLOT = Date.UTC(9999, 11, 31, 23, 59, 59);
 
-/** Returns the nearest scheduled time in the direction, including `instant` itself. */
+/** Returns the first scheduled time at or after `instant` (`direction` 1), or the last one at or before it (-1). */
 type Search = (instant: number, direction: Direction) => number | undefined;
 
 export function slotsOf(fields: RuleFields, timezone: string): Slots {
@@ -60,7 +60,10 @@ function oncePerTime(times: LocalTimes, zone: Zone): Search {
   };
 }
 
-/** Finds the run times of a rule that matches all hours. The search restarts at each change of the UTC offset. */
+/**
+ * Finds the run times of a rule that matches all 24 hours. Such a rule follows elapsed time across daylight saving
+ * changes, so the search restarts at each change of the UTC offset.
+ */
 function inRealTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     let start = instant;
@@ -74,8 +77,8 @@ function inRealTime(times: LocalTimes, zone: Zone): Search {
       const change = zone.changeWithin(Math.min(start, end), Math.max(start, end));
       if (change !== undefined) start = direction === 1 ? change : change - SECOND_MS;
       else if (isNear) return slot;
-      // The match is far away, so skip to WINDOW_MS before it. No earlier local time matches, and a change of the UTC
-      // offset moves the match by less than WINDOW_MS.
+      // The matching time (`slot`) is more than WINDOW_MS away, so jump to WINDOW_MS short of it. This skips no run: no
+      // local time in between matches the rule, and a change of the UTC offset shifts `slot` by less than WINDOW_MS.
       else start = direction * Math.max(direction * end, direction * (slot - direction * WINDOW_MS));
     }
   };

@@ -20,7 +20,9 @@ export interface CronOptions {
    * none, and `{ all: n }` runs the last n in order (n is at most 50, and at most `keep`). Default: `once`.
    */
   readonly missed?: 'once' | 'skip' | { readonly all: number };
-  /** The maximum delay of a run's start in milliseconds, at least 10,000. Later runs are missed. Default: Infinity. */
+  /**
+   * How late a run may start, in ms (at least 10,000). A run that cannot start by then is missed. Default: Infinity.
+   */
   readonly startWithin?: number;
   /**
    * What to do if the previous run has not ended. `forbid` skips the new run, `queue` delays it until the previous run

@@ -17,12 +17,13 @@ interface Started {
   readonly run: CronRun;
   readonly ended: Deferred<void>;
   /**
-   * The object on which `node-cron` records this job's error. Undefined until the job passes its context to `runOf`.
+   * The object on which `node-cron` sets `error` if this job throws. It is part of the job's `TaskContext`, so it is
+   * undefined until the job passes that context to `runOf`.
    */
   execution: object | undefined;
   /**
-   * An error that `node-cron` logged without naming a job. It is attributed to this job because the job had not called
-   * `runOf`, so its errors could not be read from `execution`.
+   * An error that `node-cron` logged without naming a job. It is assumed to come from this job, because this job had
+   * not called `runOf`: only jobs that call it report their errors through `execution`.
    */
   thrown: { readonly error: unknown } | undefined;
 }
@@ -31,7 +32,10 @@ export class StartedJobs {
   readonly #bySlot = new Map<number, Started>();
   readonly #onOther: (error: unknown) => void;
 
-  /** `onOther` receives an error that `node-cron` logged and that was wrongly presumed to come from a job. */
+  /**
+   * An error that `node-cron` logs is at first attributed to a running job. `onOther` receives the error if it turns
+   * out that the job did not throw it.
+   */
   constructor(onOther: (error: unknown) => void) {
     this.#onOther = onOther;
   }
@@ -50,7 +54,10 @@ export class StartedJobs {
     return started?.run;
   }
 
-  /** Returns whether a logged error is attributed to a running job. Event listeners of a task can throw too. */
+  /**
+   * Returns whether an error that `node-cron` logged is attributed to a running job. It may instead come from one of
+   * the task's event listeners.
+   */
   hasThrown(error: unknown): boolean {
     const all = [...this.#bySlot.values()];
     if (all.some((started) => failureOf(started)?.error === error)) return true;

@@ -15,7 +15,8 @@ export interface FencingGrant {
 export interface Claim {
   /**
    * The name of the protected resource, 1 to 255 bytes. It may differ from the lock's name. All tokens for one name
-   * must come from one exclusive lock, election or semaphore slot, because concurrent holders would fence each other.
+   * must come from one exclusive lock, election or semaphore permit number. With concurrent holders, the one with the
+   * higher token would get the others' writes rejected.
    */
   readonly name: string;
   /** The grant, election term or cron run whose fencing token is presented. */

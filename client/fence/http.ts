@@ -55,7 +55,10 @@ export function fenceStatus(error: unknown): 400 | 409 | undefined {
 export interface FenceOptions {
   /** The name of the resource that the request accesses, or a function that derives it from the request. */
   readonly name: string | ((request: IncomingMessage) => string);
-  /** Stores the token in the service's database or throws FENCED: `(claim) => fenced(pool, claim, async () => {})`. */
+  /**
+   * Stores the request's fencing token in the service's database, or throws FENCED if a higher one is stored. For
+   * example: `(claim) => fenced(pool, claim, async () => {})`.
+   */
   readonly claim: (claim: Claim) => Promise<unknown>;
 }
 
@@ -65,8 +68,8 @@ const claims = new WeakMap<IncomingMessage, Claim>();
  * Returns middleware for express, connect or `node:http` that checks each request's fencing token. It responds with 409
  * to a stale token and with 400 to a missing or malformed one. Other errors go to `next`.
  *
- * A newer holder can overtake a request that has passed. The handler must therefore write through `fenced(pool,
- * requestClaim(request), ...)`, which checks the token again.
+ * A newer lock holder can write after a request has passed this check and before its handler writes. The handler must
+ * therefore write through `fenced(pool, requestClaim(request), ...)`, which checks the token again.
  */
 export function fenceRequests(
   options: FenceOptions,

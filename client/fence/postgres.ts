@@ -78,7 +78,7 @@ export class PgTransaction implements SqlTransaction {
     return rows.length > 0;
   }
 
-  /** Throws if the connection broke. `commit` detects a transaction that ended early. */
+  /** Throws if the connection broke. It does not check whether the transaction has ended early; `commit` does that. */
   async assertOpen(): Promise<void> {
     if (this.#broken !== undefined) throw this.#broken;
   }

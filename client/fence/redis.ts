@@ -69,7 +69,7 @@ export async function fencedRedis(
   const reply = await evaluate(redis, SCRIPT, keys, [String(claim.grant.token), mark, ...words]).catch(failed);
   if (!Array.isArray(reply)) throw unknown('the Redis client returned no reply: use a client that returns promises');
   const [verdict, ...replies]: readonly unknown[] = reply;
-  // Some clients are configured to return integers as strings.
+  // Convert with Number, because some Redis clients are configured to return integers as strings.
   if (Number(verdict) === 1) return replies;
   if (Number(verdict) === 0) throw fencedOff(claim);
   throw invalidArgument(

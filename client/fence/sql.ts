@@ -95,8 +95,9 @@ async function run<Result>(transaction: SqlTransaction, claim: Claim, body: () =
 }
 
 /**
- * Begins the transaction and stores the fencing token. Above READ COMMITTED, waiting for another transaction's token
- * ends in a serialization conflict. Nothing has been read at that point, so it is safe to retry.
+ * Begins the transaction and stores the fencing token. At isolation levels above READ COMMITTED, this fails with a
+ * serialization conflict if it had to wait for another transaction that updated the token. The user's callback has not
+ * run yet, so the conflict is retried.
  */
 async function begin(transaction: SqlTransaction, claim: Claim): Promise<void> {
   for (let conflicts = 0; ; conflicts += 1) {

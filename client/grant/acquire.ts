@@ -163,8 +163,9 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
     lease.assertAlive();
     const { token, slots, change, hasWaited } = granted;
     const { names, keep } = spec;
-    // Do not cache (`keepFor`) a lock that had to wait, as other waiters are likely. Nor cache it after a write with an
-    // unknown outcome: only a release in the Raft log ensures that the write cannot apply after the next acquire.
+    // With `keepFor`, the client keeps a released lock for reuse. Do not keep it if this acquire had to wait, as other
+    // waiters are likely. Nor keep it after a write with an unknown outcome: only a release in the Raft log ensures
+    // that the write cannot be applied during the lock's next use.
     const mayBeKept = keep !== undefined && !hasWaited;
     return new Grant({
       ports,

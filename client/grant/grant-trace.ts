@@ -24,14 +24,14 @@ export interface GrantTrace {
   readonly waitedFor: readonly string[];
   /** The fencing token, or undefined if the grant was not acquired. */
   readonly token: number | undefined;
-  /** Why the grant was refused or lost. Undefined after `refused` if `tryAcquire` found it unavailable. */
+  /** Why the lock was refused or lost. Undefined if the refusal only means that `tryAcquire` found the lock taken. */
   readonly error: unknown;
 }
 
 /** The message of `quorate:grant`. The order is `requested`, `granted` or `refused`, then `lost` or `released`. */
 export interface GrantEvent {
   readonly kind: 'requested' | 'granted' | 'refused' | 'lost' | 'released';
-  /** The same object in all events of one grant. */
+  /** Describes the lock request. All events of one request carry the same object. */
   readonly grant: GrantTrace;
 }
 
@@ -86,7 +86,7 @@ export class GrantTracer {
     this.#end('released');
   }
 
-  /** Publishes the final event of the grant. Later calls do nothing. */
+  /** Publishes the last trace event of this lock request. Later calls do nothing. */
   #end(kind: GrantEvent['kind'], error?: unknown): void {
     if (this.#isOver) return;
     this.#isOver = true;

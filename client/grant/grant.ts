@@ -42,9 +42,15 @@ const JEOPARDY_SHARE = 1 / 3;
 
 /** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
 export class Grant implements AsyncDisposable {
-  /** The fencing token: higher than all earlier tokens of this lock and, without `keepFor`, of any other lock. */
+  /**
+   * The fencing token, which is higher than all earlier tokens of this lock. It is also higher than the earlier tokens
+   * of all other locks, unless the mutex option `keepFor` is used, which reserves tokens in advance.
+   */
   readonly token: number;
-  /** The indexes of the semaphore permits held, ascending; empty for a lock. Fencing tokens increase per permit. */
+  /**
+   * The indexes of the semaphore permits held, ascending; empty for a lock. Successive holders of the same permit get
+   * increasing fencing tokens.
+   */
   readonly slots: readonly number[];
   readonly #parts: GrantParts;
   readonly #watchTimer: Timer;
@@ -256,7 +262,8 @@ export class Grant implements AsyncDisposable {
       } catch (error) {
         if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
         if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
-        // This client's own release probably removed the lock. If that release is rejected, polling for a loss resumes.
+        // The lock is gone while this client is releasing it, which is probably the cause. Wait for the release: if it
+        // fails, the loop polls for a loss again.
         await this.#releasing?.catch(() => undefined);
       }
     }

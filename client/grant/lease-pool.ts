@@ -28,11 +28,13 @@ interface Shared {
 /** A reference to a shared lease, held by one lock holder, barrier participant or cron run. */
 export interface LeaseUse {
   readonly lease: Lease;
-  /** True if a failed cleanup may have left a lock or key on the lease, which should therefore end soon. */
+  /**
+   * True if a failed cleanup may have left a lock or key on the lease. The pool revokes such a lease once it is unused.
+   */
   readonly isRetired: boolean;
   /**
-   * Drops this reference to the lease. Pass false if a lock or key may remain on the lease, so that the pool stops
-   * handing it out. Idempotent.
+   * Drops this reference to the lease. Idempotent. Pass false if a lock or key may still be attached to the lease: the
+   * pool then stops handing the lease out, so that it can end and remove them.
    */
   end(isClean: boolean): void;
 }

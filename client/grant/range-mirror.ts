@@ -74,7 +74,10 @@ export async function untilRange<Result>(
   throw new QuorateError('CLOSED');
 }
 
-/** Returns the first defined result of `check`, or undefined if the watch ends first. */
+/**
+ * Keeps a local copy of the watched keys and calls `check` on it after each batch of events. Returns the first result
+ * that is not undefined, or undefined if the watch ends first.
+ */
 async function found<Result>(
   batches: Watch,
   check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,

@@ -5,7 +5,7 @@ import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 
 interface Stoppable {
-  /** Aborts the signal of the term, so that its callback returns. */
+  /** Aborts the signal of this period of leadership, so that the application's `lead` callback returns. */
   stop(): void;
 }
 

@@ -55,7 +55,10 @@ export async function underSharedLease<Result>(
   }
 }
 
-/** Returns whether the error means that a lease, or a grant attached to it, is lost or at risk. */
+/**
+ * Returns whether the error means that a lease or a lock held under it is lost, or that the lease may have expired
+ * while the machine was suspended (LEASE_AT_RISK).
+ */
 export function isLoss(error: unknown): boolean {
   return (['LEASE_LOST', 'LEASE_AT_RISK', 'GRANT_LOST'] as const).some((code) => isQuorateError(error, code));
 }

@@ -24,7 +24,10 @@ export function decodeSavedSecret(bytes: Uint8Array): string {
   return text.slice(0, end);
 }
 
-/** Without a byte order mark, UTF-16 is recognized by the zero byte of a first character that is ASCII. */
+/**
+ * Detects the text encoding by its byte order mark. Without one, a zero in exactly one of the first two bytes means
+ * UTF-16, as that is how it encodes an ASCII character.
+ */
 function encodingOf([first, second]: Uint8Array): string {
   if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le';
   if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return 'utf-16be';

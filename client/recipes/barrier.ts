@@ -125,7 +125,8 @@ export class Barrier {
       () => true,
       () => false,
     );
-    // If deleting the participant's key failed, the pool stops reusing its lease, so the key goes when the lease ends.
+    // If deleting the participant's key failed, `end(false)` makes the client's lease pool stop reusing the key's
+    // lease. The key is then deleted when that lease ends.
     use.end(isGone);
   }
 
@@ -135,8 +136,8 @@ export class Barrier {
     const first = await this.#commit(begun, deadlineAt, signal);
     if (first.ok) return;
     checkMarker(first.results[0]);
-    // The barrier has already opened. If this participant's key exists, it belongs to that group and is only retrying
-    // after a lost response or a lost lease.
+    // The barrier has already opened. If this participant's key exists, the participant is in the group that passed,
+    // and is only registering again after a lost response or a lost lease. Otherwise the barrier is full.
     const again = this.#ports.txn().if(cmp(own).exists()).then(present);
     if (!(await this.#commit(again, deadlineAt, signal)).ok) throw full();
   }
@@ -181,7 +182,7 @@ export class Barrier {
       await this.#commit(this.#ports.txn().then(del(own)), deadlineAt, signal);
       use.end(true);
     } catch (error) {
-      // The key may still exist. Stop reusing its lease, so that the lease ends and deletes the key.
+      // The delete may not have happened. Stop reusing the participant's lease, so that its end deletes the key.
       use.end(false);
       throw error;
     }
@@ -196,7 +197,10 @@ export class Barrier {
     await this.#commit(over, deadlineAt, signal);
   }
 
-  /** Returns the participants' keys, without application keys or those of barriers whose names extend this one. */
+  /**
+   * Returns the participants' keys. It skips other keys under the barrier's prefix: those of the application, and those
+   * of barriers whose names start with this barrier's name.
+   */
   #participants(keys: ReadonlyMap<string, KeyValue>): readonly KeyValue[] {
     return [...keys.values()].filter(
       ({ key, lease }) =>

@@ -60,7 +60,10 @@ export class Term {
   get attempt(): string {
     return this.#grant.attempt;
   }
-  /** Throws GRANT_LOST or LEASE_AT_RISK unless this candidate still leads. See {@link Grant.assertHeld}. */
+  /**
+   * Throws GRANT_LOST if the leadership has ended, or LEASE_AT_RISK if the machine appears to have been suspended, so
+   * that its lease may have expired. See {@link Grant.assertHeld}.
+   */
   assertHeld(): void {
     this.#grant.assertHeld();
   }
@@ -167,7 +170,7 @@ export class Election {
     terms.assertOpen();
     const term = await this.#campaign(options);
     if (!terms.areOver) return terms.lead(term, () => this.#work(term, body, options));
-    // The election was won while the client is closing. `close` would not wait for a callback that starts now.
+    // The client began closing during the campaign. Resign, because `close` would not wait for a callback started now.
     await term.leave(timeoutMs).catch(() => undefined);
     return { kind: 'lost' };
   }

@@ -2,8 +2,9 @@
  * Caches the lock of a mutex between uses (`keepFor`). The client still holds the lock, so acquiring it again through
  * the same mutex costs no log entry. The lock is released when another client waits for it, or after the idle time.
  *
- * Each use gets the next fencing token of a range reserved with the grant. No write from before a use can be applied
- * after that use begins: if a write has an unknown outcome, the lock is really released and acquired again.
+ * Each use gets the next fencing token from a range that was reserved when the lock was acquired. A write from an
+ * earlier use must never be applied after the next use begins. So if a write has an unknown outcome, the lock is
+ * released in the cluster and acquired again.
  */
 import { withTimeout } from '../calls/waiting.js';
 import { isQuorateError } from '../core/quorate-error.js';
@@ -14,13 +15,19 @@ import { releaseAbandoned } from '../grant/release.js';
 import { Grant, type GrantParts, grantStateOf } from '../grant/grant.js';
 import { traceGrant } from '../grant/grant-trace.js';
 
-/** The maximum number of cached locks per client. Members limit the grants per lease and a client's open requests. */
+/**
+ * The most locks that a client keeps holding between uses (`keepFor`). Each one counts against the server's limits on
+ * locks per lease and on a client's open requests.
+ */
 const KEPT_MAX = 100;
 /** The timeout of one long poll that detects a waiter for the cached lock. */
 const WAITER_POLL_MS = 30_000;
 /** Reusing a cached lock needs no I/O and could starve the event loop, so acquires yield to it at this interval. */
 const BUSY_MS = 10;
-/** How long reusing a cached lock waits for the writes that were in flight when its previous use ended. */
+/**
+ * Before a cached lock is reused, how long to wait for writes that are still in flight from its previous use. If they
+ * take longer, the lock is released and acquired again.
+ */
 const SETTLE_MS = 50;
 
 /** The state of one held lock, from when it is first cached until it is released in the cluster. */
@@ -32,7 +39,7 @@ interface CacheEntry {
   readonly ended: AbortController;
   /** The cached lock with its next fencing token while it is idle; undefined while it is in use. */
   idle: GrantParts | undefined;
-  /** Resolves when the client's writes that were in flight at the end of the lock's last use have ended. */
+  /** Resolves when the writes that were in flight as the application last released this cached lock have finished. */
   settled: Promise<void> | undefined;
   unknownOutcomes: number;
 }
@@ -59,7 +66,8 @@ export class KeptLock {
     const isSettled = await this.#isSettled(this.#entry, timeout);
     await this.#yieldIfBusy();
     const entry = this.#entry;
-    // While this call waited, another client may have requested the lock or the caller may have aborted.
+    // Check again: during the awaits above, the cached lock may have been released or reused, or the caller may have
+    // aborted.
     if (entry.idle === undefined || isAborted()) return undefined;
     const { use } = entry.idle;
     const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
@@ -131,7 +139,8 @@ export class KeptLock {
         const { isWanted } = await this.#ports.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
         if (isWanted) break;
       } catch (error) {
-        // The lock is gone or the cluster is unreachable. Either way, the cached lock is no longer reliable.
+        // Poll again after a timeout. Any other error means that the lock is lost or the cluster is unreachable, so
+        // stop caching the lock.
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
       }
     }

@@ -58,7 +58,8 @@ export class Latch {
     await this.#setUp(deadlineAt, signal);
     const key = `${this.#prefix}${id}`;
     const txn = this.#ports.txn().if(cmp(key).value.equals('')).then(del(key));
-    // If an earlier try had an unknown outcome, assume that it was the one that deleted the key.
+    // If the key is already gone and an earlier try of this call had an unknown outcome, assume that the earlier try
+    // deleted the key, and return true.
     return this.#withRetries(
       deadlineAt,
       signal,
@@ -102,7 +103,7 @@ export class Latch {
   async #setUp(deadlineAt: number, signal: AbortSignal | undefined): Promise<void> {
     const list = JSON.stringify(this.#ids);
     const puts = [put(this.#root, list), ...this.#keys.map((key) => put(key, ''))];
-    // The participant keys as last read: the first attempt expects none.
+    // The participants' keys as last read. The transaction requires them to be unchanged, or absent on the first try.
     let seen: readonly (KeyValue | null)[] = [];
     for (;;) {
       const unchanged = this.#keys.map((key, index) =>
@@ -121,7 +122,8 @@ export class Latch {
       if (root !== null) throw invalidArgument('the latch exists with different participants');
       const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
       seen = (await this.#withRetries(deadlineAt, signal, (options) => read.commit(options))).results;
-      // An empty value is a participant key that an earlier latch left behind. Any other value is application data.
+      // Participant keys have empty values, so an empty key is left over from an earlier latch and may be reused. A key
+      // with a value is application data, which must not be overwritten.
       const foreign = seen.find((kv) => kv !== null && kv.value.length > 0);
       if (foreign) throw occupied(foreign);
     }

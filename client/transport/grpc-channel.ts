@@ -20,7 +20,10 @@ import { ObservedCredentials } from './observed-credentials.js';
 import { openTunnel } from './proxy-tunnel.js';
 import type { CallStatus } from './transport.js';
 
-/** The timeout for DNS resolution. The system waits 5 s for each of up to three servers, and cannot cancel a lookup. */
+/**
+ * The timeout for DNS resolution. It outlasts the system resolver, which waits 5 s for each of up to three servers and
+ * whose lookups cannot be canceled.
+ */
 export const RESOLVE_TIMEOUT_MS = 20_000;
 /** The timeout for opening the TCP connection, including the tunnel through a proxy. */
 export const DIAL_TIMEOUT_MS = 3_000;
@@ -98,7 +101,8 @@ export class GrpcChannel {
   }
 
   /**
-   * Closes the channel if it is idle and has made `DIALS_MAX` connection attempts, whose sockets it may keep in memory.
+   * Closes an idle channel that has made `DIALS_MAX` connection attempts. That frees the closed sockets of those
+   * attempts, which the channel's AbortSignal may keep in memory.
    */
   closeIfSpent(): void {
     if (this.#dials < DIALS_MAX || this.#state !== connectivityState.IDLE) return;

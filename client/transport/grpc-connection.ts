@@ -206,7 +206,7 @@ interface GrpcCall {
   once(event: 'status', listener: () => void): unknown;
 }
 
-/** The grace period before an abandoned call is reset. */
+/** How long a call whose result is no longer wanted may keep running before its HTTP/2 stream is reset. */
 const ENDING_MS = 5_000;
 
 /**
@@ -231,7 +231,10 @@ class OpenCalls {
     this.#calls.set(call, setTimeout(() => call.cancel(), ENDING_MS).unref());
   }
 
-  /** Cancels all calls after a delay, because grpc-js never ends a call that is canceled in its first tick. */
+  /**
+   * Cancels all calls, deferred with `setImmediate`: grpc-js never ends a call that is canceled in the tick in which it
+   * was started.
+   */
   reset(): void {
     setImmediate(() => {
       for (const call of [...this.#calls.keys()]) call.cancel();

@@ -24,7 +24,10 @@ export interface PemKey {
   readonly key: KeyObject;
 }
 
-/** Returns the PEM blocks whose label matches. For an unusable block, throws an Error to print after the file name. */
+/**
+ * Returns the PEM blocks whose label matches `labels`. Throws an Error if such a block cannot be used. The error
+ * message is worded so that the caller can prepend the file name.
+ */
 export function pemBlocks(bytes: Uint8Array, labels: RegExp): readonly PemBlock[] {
   // Comments between the blocks may be in any encoding.
   const [, ...parts] = decodeSavedText(bytes, 'replace').split('-----BEGIN ');
@@ -92,7 +95,7 @@ function parsed<T>(name: string, parse: () => T): T {
 function formatHint(bytes: Uint8Array): string {
   const labels = new Set(decodeSavedText(bytes, 'replace').match(/(?<=-----BEGIN )[A-Z\d ]{1,40}(?=-----)/g));
   if (labels.size > 0) return `, only ${[...labels].join(', ')}`;
-  // DER starts with the tag of an ASN.1 SEQUENCE, followed by a length of more than one byte.
+  // The tag of an ASN.1 SEQUENCE, and a length of more than one byte.
   const isDer = bytes[0] === 0x30 && (bytes[1] ?? 0) >= 0x80;
   return isDer ? ': it is in DER or PKCS #12, which `openssl` can convert' : '';
 }

@@ -1,4 +1,7 @@
-/** HTTP CONNECT on a socket to a proxy. The proxy support of grpc-js opens a socket that cannot be closed while it waits. */
+/**
+ * Opens a tunnel through a proxy with HTTP CONNECT. The proxy support of grpc-js is not used, because its socket cannot
+ * be closed while it waits for the proxy.
+ */
 import { request } from 'node:http';
 import type { Socket } from 'node:net';
 

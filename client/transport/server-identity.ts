@@ -8,7 +8,8 @@ export function identityProblem(host: string, shown: PeerCertificate): Error | u
   const problem = checkServerIdentity(host, shown);
   const [, service] = /^[^.]+(\.[^.]+)\.?$/.exec(host.toLowerCase()) ?? [];
   if (problem === undefined || service === undefined) return problem;
-  // Node.js quotes names that contain separators. Splitting such a list could yield a forged name, so ignore it.
+  // In `subjectaltname`, Node.js quotes a name that contains a separator. Splitting at commas could then turn part of
+  // that name into a forged one, so a list with quotes is ignored.
   const names =
     shown.subjectaltname?.includes('"') === true ? [] : (shown.subjectaltname?.toLowerCase().split(', ') ?? []);
   return names.includes(`dns:*${service}`) ? undefined : problem;

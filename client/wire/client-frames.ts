@@ -217,7 +217,8 @@ export function freshnessOf({ kind, consistency }: Request<unknown>, seen: numbe
   if (consistency === 'session') return seen === undefined ? linearizableFreshness : sessionFreshness(seen);
   if (consistency === 'serializable') return serializableFreshness;
   if ('maxStalenessMs' in consistency) return stalenessFreshness(consistency.maxStalenessMs);
-  // Any member can serve a revision that the client has seen. An unseen revision needs a linearizable read.
+  // If the client has seen this revision, it exists, and any member can serve the read once it has caught up to it. An
+  // unseen revision may not exist yet, so it needs a linearizable read.
   const isSeen = seen !== undefined && consistency.revision <= seen;
   return isSeen ? sessionFreshness(consistency.revision) : linearizableFreshness;
 }

@@ -79,7 +79,10 @@ export interface AwaitResponse extends Omit<AcquireResponse, 'place'> {
   readonly isWanted: boolean;
 }
 
-/** Returns a long poll that waits until a lock is granted, wanted by a waiter, or lost. A timeout returns its state. */
+/**
+ * Returns a long poll on the acquire request `attempt`. Depending on `until`, it waits until the lock is granted, gets
+ * a waiter, or is lost. On timeout, the response holds the acquire request's current state.
+ */
 export function grantAwait(
   attempt: string,
   name: Buffer,

@@ -56,7 +56,7 @@ export interface Request<Result> {
   readonly body: Buffer;
   /** Decodes the response, which spans the rest of the reader. Throws MalformedMessage. */
   readonly decode: (reader: ResponseReader) => Result;
-  /** Marks a long poll for a rare event that blocks no caller, so that other requests are sent first. */
+  /** Marks a long poll that no caller is waiting for, such as one for the loss of a lock. Other requests go first. */
   readonly isLowPriority?: boolean;
   /** The W3C `traceparent` of the request's span, which is sent to the member. */
   readonly traceparent?: string | undefined;

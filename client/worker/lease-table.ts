@@ -52,7 +52,7 @@ export class LeaseTable {
     Atomics.add(this.#cells, at, 1n);
   }
 
-  /** Returns the last renewal of a slot, or undefined if a write to it is in progress. */
+  /** Returns the last renewal of the lease at index `slot`, or undefined if the other thread is writing that slot. */
   read(slot: number): Renewal | undefined {
     const at = slot * FIELDS;
     const version = Atomics.load(this.#cells, at);

@@ -39,7 +39,8 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
       table.write(slot, { sent, ttlMs: lease.ttlMs });
       post({ kind: 'renewed', slot, marginMs });
     },
-    // The main thread detects a lease at risk by itself, from the shared table.
+    // Nothing to report: the main thread reads the renewal times from shared memory and detects overdue renewals
+    // itself.
     onRisk: () => undefined,
     onLost() {
       leases.delete(slot);

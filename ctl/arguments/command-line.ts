@@ -182,7 +182,8 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
 }
 
 /**
- * Whether a value is really the next option, as in `--endpoints $UNSET --user=root:secret`. Errors must not quote it.
+ * Whether the word in the position of an option's value is really the next option, as in `--endpoints $UNSET
+ * --user=root:secret`. Error messages must not quote such a word, because it may contain a password.
  */
 function isOption(word: string, options: readonly OptionSpec[]): boolean {
   const name = /^--([^=]+)/.exec(word)?.[1];

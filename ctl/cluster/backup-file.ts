@@ -150,7 +150,7 @@ function statOf(path: string): Stats | undefined {
   try {
     return statSync(path);
   } catch {
-    // The caller opens the path next, which reports the error.
+    // Ignore the error: the caller opens the path next, and reports any failure then.
     return undefined;
   }
 }

@@ -38,7 +38,7 @@ export interface QueueEntry {
 
 export interface Queue {
   readonly kind: QueueKind;
-  /** The name that clients use. In a namespace other than the selected one, the full name `NAMESPACE` + `KIND/NAME`. */
+  /** The name that clients use. For a queue outside the selected namespace, the namespace followed by `KIND/NAME`. */
   readonly name: string;
   /** The name as the members store it, including namespace and kind. */
   readonly fullName: Buffer;

@@ -30,7 +30,10 @@ const causes: Readonly<Record<number, string>> = {
 
 /** Interval between progress requests on the watch stream. */
 const PROGRESS_INTERVAL_MS = 100;
-/** etcd 3.4 may report progress before it has sent all events, so a watch ends after this many reports in a row. */
+/**
+ * The watch that reads a key's history ends after this many progress notifications in a row. One is not enough, because
+ * etcd 3.4 may send it before it has sent all events.
+ */
 const IDLE_REPORTS = 3;
 
 export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number): Promise<KeyHistory> {

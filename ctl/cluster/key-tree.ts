@@ -53,7 +53,7 @@ export async function listDir({ admin, namespace }: Cluster, dir: Buffer, serial
 export function childrenOf(keys: readonly Buffer[], dirBytes: number): readonly Child[] {
   const children: { path: Buffer; keys: number | undefined }[] = [];
   for (const key of keys) {
-    // A leading slash does not start a subdirectory.
+    // Skip the first byte after the directory's prefix: a slash there, as in `/a`, is part of the child's name.
     const slash = key.indexOf('/', dirBytes + 1);
     const last = children.at(-1);
     if (slash === -1) children.push({ path: key, keys: undefined });

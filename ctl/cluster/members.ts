@@ -19,7 +19,7 @@ export function addressesOf(urls: readonly string[]): readonly string[] {
     try {
       return parseEndpoints(url).addresses;
     } catch {
-      // A member can be configured to advertise an invalid URL.
+      // Skip a URL that does not parse: a member can be configured to advertise an invalid one.
       return [];
     }
   });
@@ -55,7 +55,7 @@ export async function localReadNote(admin: Admin, member: string): Promise<strin
       seen.leader === undefined ? `, which has had no leader for ${formatDuration(seen.leaderSilenceMs)}` : '';
     return `from ${seen.name === '' ? member : seen.name}${age}`;
   } catch {
-    // etcd and older releases lack the Diagnosis service.
+    // The member's state is unknown, for example because etcd and older releases lack the Diagnosis service.
     return `from ${member}, which may be stale`;
   }
 }

@@ -10,7 +10,10 @@ import type { Settings } from '../settings/settings.js';
 export interface Call {
   /** The positional arguments after the command's name. */
   readonly args: readonly string[];
-  /** The words after `--`, or all words after the name of a `passesOn` command. */
+  /**
+   * The words after `--`. For a command that passes all its arguments to another program (`passesOn`), all words after
+   * the command's name.
+   */
   readonly rest: readonly string[];
   readonly opts: ParsedOptions;
   readonly settings: Settings;

@@ -15,7 +15,7 @@ const TTL_MS = 15_000;
 const TTL_MS_MIN = 2_000;
 const RETRY_MS = 500;
 const RELEASE_MS = 2_000;
-/** Timeout of the final, non-blocking attempt to acquire the lock. */
+/** Timeout of the one `tryAcquire` call that is made when `--wait` has run out, or with `--no-wait`. */
 const TRY_ACQUIRE_MS = 5_000;
 /** Delay before the "waiting for the lock" notice is printed. */
 const NOTICE_DELAY_MS = 1_000;
@@ -100,9 +100,10 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
         : await mutex.acquire({ ...options, timeout: left });
       return grant === null ? undefined : { grant, lease };
     } catch (error) {
-      // The failed attempt may still be queued or granted under this lease, and would block the next attempt.
+      // Revoke the lease: the failed acquire request may still hold or await the lock under it, and would block a
+      // retry.
       lease?.revoke().catch(() => undefined);
-      // An outage longer than the TTL expires the lease, so each retry starts with a new lease.
+      // Retry transient errors. Each attempt gets a new lease, because an outage may have expired the previous one.
       if (isLast || !RETRYABLE_CODES.includes(codeOf(error))) throw error;
     }
     if (performance.now() < giveUpAt) await delay(RETRY_MS, undefined, { signal });

@@ -76,7 +76,10 @@ export const remove: Command = async ({ args, cluster }) => {
   return doneView(oneLine(text), { member, members }, member.id);
 };
 
-/** Removes the old member first, because a dead member would count against the quorum that the addition needs. */
+/**
+ * Replaces a member. Removes the old one before adding the new one: in the other order, both the dead member and the
+ * unstarted one would count toward the cluster size, which could cost the quorum.
+ */
 export const replace: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const members = await admin.members.list();

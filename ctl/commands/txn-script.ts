@@ -79,7 +79,10 @@ function lineFailure({ number, text }: Line, reason: string, hint?: string): Fai
 
 const QUOTED = `${DOUBLE_QUOTED}|\`[^\`]*\``;
 const CONDITION = new RegExp(String.raw`^(\w+)\s*\(\s*(${QUOTED}|[^\s")]+)\s*\)\s*([=!<>]+)\s*(.*)$`, 's');
-/** Matches a condition's operand: one quoted string, or unquoted text that is not a split operator as in `> = 1`. */
+/**
+ * Matches a condition's operand: one quoted string, or unquoted text. Unquoted text must not start with a separate
+ * operator, so that the typo `> = 1` is rejected instead of comparing with "= 1".
+ */
 const OPERAND = new RegExp(String.raw`^(?:${QUOTED}|'(?:[^']|'(?=\S))*'|(?!["'\x60]|[=!<>]+[\s"]).+)$`, 's');
 
 function conditionFrom(line: string): Condition {

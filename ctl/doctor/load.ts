@@ -37,7 +37,7 @@ function isSlow(timings: Timings | undefined, limitMs: number): timings is Timin
   return (timings.count < P99_SAMPLES_MIN ? timings.p50Ms : timings.p99Ms) > limitMs;
 }
 
-/** A measured sync includes several event loop iterations, so event loop delay inflates it by up to this factor. */
+/** Timing a disk sync spans several event loop iterations, so the result can include this many event loop delays. */
 const LOOP_DELAY_FACTOR = 4;
 
 function slowDisk({ name, report }: MemberView): readonly Finding[] {

@@ -9,7 +9,7 @@ const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS = 30;
 const CLOCKS_MS = 500;
-/** How long a member's removal is reported. */
+/** How long after a member's removal `doctor` still reports it. */
 const REMOVED_MS = 3_600_000;
 
 export function resourceFindings({ members, collectedAt }: ClusterView): readonly Finding[] {
@@ -187,7 +187,7 @@ function votes(members: readonly MemberView[]): readonly Finding[] {
   ];
 }
 
-/** Reports recently removed members, because the operator may not know of the removal or of a missing replacement. */
+/** Reports recently removed members. The operator may not know of the removal, or that no replacement was added. */
 function removals(members: readonly MemberView[], collectedAt: number): readonly Finding[] {
   const changes = members.flatMap(({ events }) => events.filter(({ kind }) => kind === 'member-changed'));
   const joinedAt = Math.max(

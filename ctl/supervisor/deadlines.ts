@@ -25,7 +25,7 @@ export function later({ awakeMs, bootMs }: Instant, ms: number): Instant {
   return { awakeMs: awakeMs + ms, bootMs: bootMs + ms };
 }
 
-/** Whether `then` has passed on either clock. */
+/** Whether `then` has passed on the monotonic clock, or on the uptime clock, which also runs during a suspend. */
 export function isPast(then: Instant, now = instant()): boolean {
   return now.awakeMs >= then.awakeMs || now.bootMs >= then.bootMs + uptimeStepMs();
 }
@@ -36,7 +36,10 @@ const KILL_MS_MIN = 500;
 /** The fraction of the TTL that remains at SIGTERM, if no keepalive has succeeded. */
 const TERM_SHARE = 0.4;
 
-/** Computes when to send SIGTERM and SIGKILL. Read `begin` before `remainingMs`, so a pause only makes them earlier. */
+/**
+ * Computes when to send SIGTERM and SIGKILL from the lease's remaining TTL. Read the time `begin` before `remainingMs`,
+ * so that a process pause between the two reads can only make the deadlines earlier.
+ */
 export function deadlinesOf(begin: Instant, remainingMs: number, ttlMs: number): Deadlines {
   const killLeft = Math.max(KILL_MS_MIN, ttlMs * KILL_SHARE);
   const termLeft = Math.max(1.5 * KILL_MS_MIN, ttlMs * TERM_SHARE);

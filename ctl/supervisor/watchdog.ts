@@ -20,7 +20,10 @@ class Watchdog {
   #killAt: Instant | undefined;
   #child: ChildProcess | undefined;
   #wasTerminated = false;
-  /** Until this instant, processes that the command leaves behind get no extra SIGTERM, because one was just sent. */
+  /**
+   * Set shortly into the future whenever a SIGTERM arrives. If the command exits before this instant, the watchdog
+   * sends no second SIGTERM to the processes that the command leaves behind.
+   */
   #termCountsUntil = instant();
   readonly #relay = new SignalRelay((name) => {
     if (this.#child?.pid !== undefined) signalSession(this.#child.pid, name);
@@ -61,7 +64,10 @@ class Watchdog {
     });
   }
 
-  /** Extends the deadlines. Ignores earlier ones, because they reflect clock uncertainty and not a shorter lease. */
+  /**
+   * Postpones the deadlines for sending SIGTERM and SIGKILL to the command, after a lease renewal. Deadlines earlier
+   * than the current ones are ignored: they result from clock uncertainty, not from a shorter lease.
+   */
   hold(deadlines: Deadlines): void {
     if (deadlines.kill.awakeMs > this.#deadlines.kill.awakeMs) this.#deadlines = deadlines;
   }
@@ -99,8 +105,8 @@ class Watchdog {
   async #ended(pid: number, code: number | null, signal: NodeJS.Signals | null): Promise<void> {
     const leftBehindUntil = later(instant(), LEFT_BEHIND_MS);
     if (isAlive(pid)) {
-      // Delay SIGTERM to the processes that the command left behind. If the command ended because all processes were
-      // sent SIGTERM, as systemd does, they must not get a second one.
+      // Wait briefly before sending SIGTERM to the processes that the command left behind. If systemd or the like has
+      // just sent SIGTERM to all processes, the watchdog learns of it meanwhile and does not send a second one.
       const term = setTimeout(() => {
         if (!this.#wasTerminated && isPast(this.#termCountsUntil)) signalSession(pid, 'SIGTERM');
         signalSession(pid, 'SIGCONT');

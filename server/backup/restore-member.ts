@@ -67,8 +67,8 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
 }
 
 /**
- * Rejects with LOCKED while another restore is running. Other errors are ignored, because a failed restore may have
- * left corrupt files.
+ * Opens and closes the engine to test its directory lock. Rejects with LOCKED while another restore holds it. Other
+ * open errors are ignored, because a failed restore may have left corrupt files.
  */
 async function assertFree(engine: Engine): Promise<void> {
   try {
@@ -92,8 +92,8 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });
-  // The metadata and member records sort before the key history, so they are written separately. In one table file with
-  // the history, they would make the engine compact all tables at the first start.
+  // Write the metadata and member records separately, because their keys sort before the key history. A table file with
+  // both would overlap the other table files, and the engine would compact them all at the first start.
   const ops = head.map((write) => stateOp(FIRST_GENERATION, write));
   await engine.write([...firstRecords(identity, applied), ...ops], { sync: true });
   return restored;

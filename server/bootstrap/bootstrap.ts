@@ -18,8 +18,8 @@ import type { OpenMemberStoreOptions } from '../storage/open-member-store.js';
 export type InitialState = Pick<OpenMemberStoreOptions, 'identity' | 'bootstrap'>;
 
 /**
- * Bootstraps or joins a cluster, waiting for peers as needed. The result is unused if the directory already holds a
- * member.
+ * Bootstraps or joins a cluster, waiting for peers as needed, and returns the state for a new store. The result is
+ * ignored if the data directory is already initialized.
  */
 export async function bootstrapOrJoin(
   config: ServerConfig,
@@ -61,8 +61,8 @@ async function begin(
 }
 
 /**
- * Returns whether an earlier start got far enough that peers need not be contacted. A join that crashed before it
- * stored its first state must start over.
+ * Returns whether an earlier start completed enough of the bootstrap that this start can skip contacting the peers.
+ * False for a member that crashed while joining a cluster, before it stored any state: it must join again.
  */
 function hasBootstrapped({ phase, founders, memberId }: StoredIdentity, config: ServerConfig): boolean {
   if (phase === 'creating') return founders.size > 0 || memberId === config.memberId;

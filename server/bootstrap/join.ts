@@ -44,7 +44,8 @@ export async function joinCluster(
   extraPeerUrls: readonly string[] = [],
 ): Promise<Joined | undefined> {
   const { clusterId, joinsByItself, initialClusterState, listenPeerUrls } = config;
-  // Initial members that are bootstrapping wait for this member to report whether it has data, so it must respond.
+  // Peers that are about to bootstrap wait until every initial member has reported whether it has data. If this member
+  // may be one that they wait for, it must serve that query while it waits to be added.
   const isPolled = joinsByItself && initialClusterState === 'existing';
   const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, parts, extraPeerUrls);
   if (!isPolled) return untilIn();
@@ -75,8 +76,9 @@ async function pollUntilAdded(
         if (description.members.length === 0) throw new Error('has no data yet');
         if (config.joinsByItself) {
           await requestAdmission({ url, certificates }, { name: config.name, peerUrls: [...own] });
-          // Fetch the member list again: only after the join request is the peer sure to know whether a member at this
-          // address has started before, and so may have voted.
+          // Fetch the member list again, because the first one may be stale. After handling the join request, the peer
+          // is sure to know whether a member at our address has started before. Such a member may have voted, so its id
+          // must not be reused.
           description = await described(url);
         }
         const joined = joinedAs(own, description);
@@ -88,7 +90,8 @@ async function pollUntilAdded(
         reasons.push(`${url}: ${error instanceof Error ? error.message : String(error)}`);
       }
     }
-    // With no peer to poll, keep waiting: a cluster's only initial member would otherwise bootstrap a second cluster.
+    // With no peer to poll, keep waiting instead of concluding that no cluster exists. Otherwise a cluster's only
+    // initial member would bootstrap a second cluster beside the members that joined it later.
     const isAlone = others.length + descriptions.length === 0;
     if (config.initialClusterState === 'new' && !isAlone && noPeerHasData(descriptions)) return undefined;
     const advice = podAdvice(config.joinsByItself && descriptions.length === 0, reasons);
@@ -99,8 +102,8 @@ async function pollUntilAdded(
 }
 
 /**
- * Returns whether no responding peer has data. The peer that reported this member's data as lost may have lost its own
- * since; all must then go back to bootstrapping, or they would wait for each other forever.
+ * Returns whether no responding peer has data. A member that lost its data waits to be added again by a peer that has
+ * data. If the peers have since lost theirs too, all must go back to bootstrapping, or they would wait forever.
  */
 export function noPeerHasData(descriptions: readonly Description[]): boolean {
   return descriptions.every(({ members }) => members.length === 0);

@@ -1,7 +1,7 @@
 /**
- * Before a new cluster is bootstrapped, checks the members that joined an earlier one: they may still have its data
- * when all initial members have lost theirs. Such a member responds only after loading its state, so startup waits for
- * each one whose host name exists in DNS.
+ * Before the initial members bootstrap a new cluster, checks for members that were added to a previous cluster after
+ * its bootstrap. They may still have its data when all initial members have lost theirs. Such a member responds only
+ * after loading its state, so startup waits for each one whose host name exists in DNS.
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -10,7 +10,10 @@ import type { EndpointUrl } from '../lib/endpoint-url.js';
 import type { Description } from '../storage/codec/description.js';
 import type { Certificates } from '../tls/certificates.js';
 
-/** Longest wait for a host that resolves but does not respond: its pod may never start, or it may be unrelated. */
+/**
+ * How long bootstrap waits for a possible former member whose host name resolves but does not respond. The wait is
+ * limited because its pod may never start, or the host may not be a member at all.
+ */
 const SILENT_MAX_MS = 60_000;
 
 export interface LaterResponses {

@@ -12,7 +12,10 @@ export interface ListenParts extends WaitOptions {
   readonly certificates: Certificates | undefined;
 }
 
-/** How long to listen. Peers redial an unreachable member every 150 ms, and a busy peer may be late. */
+/**
+ * How long a member with an empty data directory listens for existing peers before it bootstraps. Peers redial an
+ * unreachable member every 150 ms, and a busy peer may be late.
+ */
 const LISTEN_MS = 800;
 
 /** Returns the peer URLs of members that dialed this member as part of their cluster, or undefined if none did. */

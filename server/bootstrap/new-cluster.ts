@@ -58,7 +58,8 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
     const theirs = answer.founders.get(other.id);
     if (answer.members.length > 0) {
       if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) bootstrapped = answer.founders;
-      // If any peer lists this member without its current disk id, the data was lost, whatever the other peers report.
+      // The peer lists this member, but not with the ID of its current data directory. This member has therefore lost
+      // its data, whatever the other peers report.
       else if (knows(answer, question)) return { kind: 'lost' };
       else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
     } else if (answer.clusterId !== clusterId || theirs === undefined) {
@@ -93,7 +94,10 @@ export class BootstrapRounds {
     this.#founders = this.#own;
   }
 
-  /** The initial members' disk ids that this member would bootstrap with, as of the last poll. Peers fetch them. */
+  /**
+   * The IDs of the initial members' data directories, as of the last poll of the peers. This member would bootstrap the
+   * cluster with these IDs, and the peers fetch them from it.
+   */
   get founders(): BootstrapDisks {
     return this.#founders;
   }
@@ -116,9 +120,9 @@ export class BootstrapRounds {
   }
 
   /**
-   * Returns the peers with timestamped disk ids that report a different set of disk ids than `founders`. The cluster's
-   * first revision derives from those timestamps, so all must agree on the set. Once they do, none can bootstrap with
-   * another set, because that would need this member's agreement.
+   * Returns the peers that have a timestamped disk id and have not reported the same set of disk ids as `founders`. The
+   * cluster's first revision derives from those timestamps, so all initial members must use the same set. A peer that
+   * has agreed cannot bootstrap with another set later, because that would need this member's agreement.
    */
   #disagreeingPeers(founders: BootstrapDisks, answers: Responses): readonly string[] {
     const apart = this.#question.others.filter(({ id, name }) => {
@@ -164,7 +168,8 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   const disk = stored?.founders.get(memberId) ?? newDiskId(joinsByItself);
   const note = (founders: BootstrapDisks): Promise<void> =>
     writeIdentity(identityFile, { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false });
-  // Persist the disk id before serving it, because peers may bootstrap with it as soon as they see it.
+  // Persist this data directory's random ID before peers can fetch it: they may at once bootstrap a cluster that
+  // records the ID.
   await note(new Map([[memberId, disk]]));
   const peerUrls = initialAdvertisePeerUrls.map(({ url }) => url);
   const question: Question = { clusterId, memberId, name, peerUrls, disk, others };
@@ -190,7 +195,10 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   });
 }
 
-/** Returns a log hint if a peer belongs to another cluster: the operator may have forgotten `member add` there. */
+/**
+ * Returns advice to log if a peer belongs to another cluster: the operator may have meant this member to join that
+ * cluster, and forgotten to run `member add`.
+ */
 function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
   return reasons.some((reason) => reason.endsWith(OTHER_CLUSTER))
     ? { advice: 'if this member is to join that cluster, add it: `etcdctl member add`' }
@@ -199,8 +207,8 @@ function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
 
 /**
  * Returns a random ID for this data directory. With `comesBackByItself` (the member rejoins without an operator), the
- * ID includes the current time. If such members all lose their disks, they bootstrap a new cluster unnoticed, and it
- * derives from that time revisions and fencing tokens above those of the lost cluster.
+ * ID includes the current time. If all such members lose their disks, they bootstrap a new cluster unnoticed. That
+ * cluster uses the time to start its revisions and fencing tokens above those of the lost cluster.
  */
 function newDiskId(comesBackByItself: boolean): string {
   const name = randomBytes(8).toString('hex');

@@ -18,8 +18,9 @@ type ReplacementConfig = Pick<
 const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_MISSING', 'IDENTITY_UNREADABLE'];
 
 /**
- * If the startup `error` means corrupt or lost data, requests a replacement and moves the data aside. Resolves with
- * true if the start should be repeated on the now empty directory.
+ * If the startup `error` means corrupt or lost data, requests that a peer admit this process as a new member in place
+ * of the old one, and moves the data aside. Resolves with true if the start should be repeated on the now empty
+ * directory.
  */
 export async function replaceIfCorrupt(
   error: unknown,

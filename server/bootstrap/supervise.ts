@@ -62,7 +62,8 @@ export function supervise(
   void Promise.race([corrupted, node.fatal]).then(fail);
   scrubber.start();
   void removed.then(() => {
-    // If the member is already stopping, it removed itself for a StatefulSet scale-down, which is not an error.
+    // This member was removed from the cluster. During a shutdown that is no error: the member removes itself when its
+    // StatefulSet is scaled down.
     if (stopping !== undefined) return undefined;
     logger.error('this member was removed from its cluster: its data directory cannot be used again');
     return end('removed');

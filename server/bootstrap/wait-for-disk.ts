@@ -10,7 +10,10 @@ import { SnapshotError } from '../storage/storage-errors.js';
 import { type WaitOptions, StartupWait } from './startup-wait.js';
 
 const RETRY_MS = 2_000;
-/** Retry a failed open after this many polls even if free space has not grown: a quota is invisible to `statfs`. */
+/**
+ * Retry opening the storage after this many polls even if the free space has not grown. The open may have failed on a
+ * disk quota, which `statfs` does not show.
+ */
 const OPEN_POLLS_MAX = 15;
 /** Free space required to start, or 1 % of the disk if that is less. With less, the member would soon fail again. */
 const FREE_BYTES_MIN = 16 * 1024 * 1024;
@@ -27,8 +30,8 @@ const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
  */
 const STATE_TRIES = 10;
 /**
- * For this long after a snapshot did not fit on the disk, a new transfer requires more free space than the failed
- * transfer had.
+ * After a snapshot transfer fails for lack of disk space, the member retries only once more space is free than at that
+ * transfer, or once this time has passed.
  */
 const TOO_LITTLE_MS = 600_000;
 

@@ -8,7 +8,7 @@ import { suggestion } from './nearest-name.js';
 const CLOCK_METHODS = ['now', 'wallTime', 'setTimer', 'defer'] as const satisfies readonly (keyof Clock)[];
 const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies readonly (keyof Logger)[];
 
-/** Fields that accept a second type, besides the type of their default value. */
+/** An option must have the `typeof` of its default value. The options listed here also accept the given second type. */
 const otherKinds: Readonly<Record<string, string>> = { authToken: 'object', grpcServer: 'undefined' } satisfies Partial<
   Record<keyof ServerConfig, string>
 >;

@@ -16,14 +16,20 @@ export function parsePodName(name: string): { readonly base: string; readonly nu
   return match === null ? undefined : { base: match[1] ?? '', number: Number(match[2]) };
 }
 
-/** The largest cluster size assumed when checking for pods beyond the initial members. Larger clusters are slow. */
+/**
+ * Bootstrap looks for former members among this many pods, counting the initial ones. Larger Raft clusters are slow, so
+ * they are not expected.
+ */
 const MEMBERS_MAX = 9;
 
 function initialOrdinals(values: OptionValues): readonly number[] {
   return Array.from({ length: values['bootstrap-size'] }, (_, place) => values['bootstrap-start'] + place);
 }
 
-/** Returns the peer URLs of the pods that could follow the initial members. Empty unless this is an initial member. */
+/**
+ * Returns the peer URLs of the StatefulSet pods whose ordinals come after those of the initial members, whether or not
+ * the pods exist. Empty unless this is an initial member.
+ */
 export function laterPeerUrls(values: OptionValues): readonly EndpointUrl[] {
   const own = parsePodName(values.name);
   const initial = initialOrdinals(values);

@@ -86,7 +86,7 @@ function portProblems(values: OptionValues, options: PortOptions, urls: readonly
   const secure = urls.find(isSecure);
   if (secure !== undefined && settings.certFile === '')
     return [[certFile, `is missing: ${secure.url} needs a certificate, or ${isSelfSigned}`]];
-  // The peer files are also used for outgoing connections, even if this member listens without TLS.
+  // The peer certificate files are also used for outgoing connections, even if this member listens without TLS.
   const isInUse = secure !== undefined || (options === peerTlsOptions && hasTls(settings));
   return isInUse ? unusableFiles(settings, options) : [];
 }

@@ -10,8 +10,8 @@ const DEFAULT_NICE = 0;
 /** Nice value of the main thread. It mainly shortens wake-up latency, which each write pays several times. */
 const MAIN_NICE = -10;
 /**
- * Nice value of V8's helper threads. The main thread waits for their garbage collection, but their compiling must not
- * delay it.
+ * Nice value of V8's helper threads. It is above normal priority because the main thread waits for their garbage
+ * collection, and below the main thread's so that their JIT compilation does not delay it.
  */
 const HELPER_NICE = -4;
 /** Nice offset of background threads: about half the parent's CPU share. At a tenth, backups take a third longer. */
@@ -30,7 +30,7 @@ export function prioritizeMainThread(): void {
   setWherePossible(MAIN_NICE);
 }
 
-/** Lowers the calling worker thread's priority below the main thread's, and at least to the default. */
+/** Lowers the calling worker thread's priority: it ends up below the main thread's, and never above the OS default. */
 export function deprioritizeThread(): void {
   // On other platforms the call would affect the whole process.
   if (process.platform === 'linux') setWherePossible(backgroundNice());

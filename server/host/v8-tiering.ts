@@ -6,8 +6,8 @@
 import { setFlagsFromString } from 'node:v8';
 
 /**
- * The V8 flag by Node.js major version. Node.js 20 counts executed bytecode (default 67,584), later versions count
- * calls (3,000).
+ * The V8 flag that lowers the threshold for optimizing a function, by Node.js major version. Node.js 20 counts executed
+ * bytecode (default 67,584), and later versions count calls (default 3,000).
  */
 const FLAGS: Readonly<Record<string, string>> = {
   20: '--interrupt-budget=4000',
@@ -16,9 +16,12 @@ const FLAGS: Readonly<Record<string, string>> = {
   26: '--invocation-count-for-turbofan=200',
 };
 
-/** Sets the flag for the whole process. Does nothing on unlisted Node.js versions. */
+/**
+ * Lowers V8's threshold for optimizing hot functions, for the whole process. Does nothing on a Node.js version that
+ * FLAGS does not list.
+ */
 export function optimizeEarly(release = process.versions.node): void {
   const flag = FLAGS[release.split('.')[0] ?? ''];
-  // V8 only prints a warning for an unknown flag.
+  // This is safe even if V8 does not know the flag: it then only prints a warning.
   if (flag !== undefined) setFlagsFromString(flag);
 }

@@ -62,7 +62,9 @@ export class OriginCheck {
   }
 }
 
-/** Returns a hint about the flag that allows `value`. It quotes the value only if that is safe in a log and a shell. */
+/**
+ * Returns a hint about the flag that allows `value`. It includes the value only if that is safe in a log and a shell.
+ */
 function advice(option: string, value: string): string {
   return /^(https?:\/\/)?[\w.-]{1,253}(:\d{1,5})?$/.test(value)
     ? `: --${option}=${value} allows it`

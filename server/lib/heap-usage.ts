@@ -10,7 +10,10 @@ export interface HeapUsage {
 /** Returns the latest heap usage, or undefined before the first measurement. */
 export type MeasuredHeap = () => HeapUsage | undefined;
 
-/** The heap counts as full below this many free bytes or this free fraction: V8 may then abort at any moment. */
+/**
+ * The heap counts as full when its free space falls to LEFT_BYTES_MIN, or to the fraction LEFT_SHARE_MIN of the heap
+ * limit. V8 may then abort the process at any moment.
+ */
 const LEFT_BYTES_MIN = 20 * 1024 * 1024;
 const LEFT_SHARE_MIN = 0.05;
 

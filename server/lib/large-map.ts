@@ -1,6 +1,6 @@
 /**
- * Entries in one Map. V8 throws when a Map needs more than 2^24 slots. Deleted entries occupy slots until a rehash, and a
- * full Map doubles unless half of its entries are deleted. So only 2^23 live entries are safe.
+ * Maximum entries in one Map: half of the 2^23 live entries that are safe. V8 throws when a Map needs more than 2^24
+ * slots. Deleted entries occupy slots until a rehash, and a full Map doubles unless half of its entries are deleted.
  */
 const MAP_ENTRIES_MAX = 2 ** 22;
 

@@ -21,7 +21,8 @@ export function append(memory: Buffer, filled: number, piece: Buffer, expected: 
   const needed = filled + piece.length;
   let target = memory;
   if (needed > memory.length) {
-    // Keep doubling when the sender exceeds the announced size, or each further byte would copy the whole buffer.
+    // If the data outgrows its announced size (`expected`), double the buffer. Growing it only as far as needed would
+    // copy the whole buffer for every further piece.
     const wanted = needed > expected ? 2 * filled : Math.min(expected, needed * GROWTH);
     target = Buffer.allocUnsafe(Math.max(needed, wanted));
     memory.copy(target, 0, 0, filled);

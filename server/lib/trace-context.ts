@@ -6,7 +6,7 @@ export interface TraceFields {
   readonly span_id: string;
 }
 
-/** Later versions of the header may append more fields. */
+/** Matches a W3C `traceparent` header and captures its trace and span IDs. Later versions may append more fields. */
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-[0-9a-f]{2}(?:-|$)/;
 
 /** Returns the trace and span IDs, or undefined if the header is missing or malformed. */

@@ -36,7 +36,10 @@ export class AdminMember implements Admin {
   #defragmenting: Promise<void> | undefined;
   #hashing = 0;
 
-  /** `removed` resolves when the peers report that this member was removed, which the leader may never confirm to it. */
+  /**
+   * `removed` resolves when peers report that this member was removed from the cluster. That report is needed because
+   * the leader may never tell a removed member that its removal was committed.
+   */
   constructor(node: RaftNode, store: MemberStore, clock: Clock, requests: Requests, removed: Promise<void>) {
     this.#node = node;
     this.#store = store;
@@ -73,8 +76,8 @@ export class AdminMember implements Admin {
     const { member, type } = change.alarm;
     if (change.change === 'clear') {
       const found = await this.#requests.read(command, LINEARIZABLE, options, () => this.#alarms());
-      // Do not propose clearing an absent alarm: the command would raise the cluster's feature level, after which older
-      // releases cannot be members.
+      // Do not propose clearing an alarm that is not raised: any alarm command raises the cluster's feature level (the
+      // version of its log commands), after which older releases cannot be members.
       if (!found.alarms.some((one) => one.member === member && one.type === type)) return { ...found, alarms: [] };
     }
     return this.#requests.propose(command, options, (applied) => ({

@@ -1,7 +1,8 @@
 /**
- * Serves requests about grants (ownership of locks, semaphore permits and elections), with the error guarantees of
- * member.ts. A waiter learns of its grant from this member's local state, which may lag: the grant was really given,
- * but only a transaction that compares its fencing token can prove that it is still held.
+ * Serves requests about grants (ownership of locks, semaphore permits and elections). As in member.ts, a failed request
+ * can have taken effect only if its error is OUTCOME_UNKNOWN. A waiter learns of its grant from this member's local
+ * state, which may lag: the grant was really given, but only a transaction that compares its fencing token can prove
+ * that it is still held.
  */
 import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
@@ -30,7 +31,10 @@ export interface GrantReply {
   readonly slots: readonly number[];
   /** The version of the cluster's lock state: a counter of the commands that changed any holder or waiter. */
   readonly change: number;
-  /** The acquire request ID of the awaited lock's current or last holder. Absent if the caller may see none. */
+  /**
+   * The acquire request ID of the holder that this request waits for, or last waited for. Empty or absent if there was
+   * none, or if the caller lacks permission to see it.
+   */
   readonly holder?: string;
 }
 
@@ -97,8 +101,9 @@ export interface GrantMember {
   /** Forcibly releases a lock. Rejects with GRANT_NOT_FOUND if it is not held. */
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }>;
   /**
-   * Long poll on an acquire request: resolves when its `until` condition holds, or at the deadline with its current
-   * state. Rejects with GRANT_NOT_FOUND if the request was lost or released.
+   * Long poll on an acquire request: resolves when the lock is granted, gets a waiter or is lost, as `place.until`
+   * selects, or with the request's current state at the deadline. Rejects with GRANT_NOT_FOUND if the request was lost
+   * or released.
    */
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply>;
   /** Returns the request ID of a holder that blocks the acquire request `attempt`, or ''. Reads local state. */
@@ -239,7 +244,10 @@ export class NodeGrantMember implements GrantMember {
     return this.#until({ name, action, options, check });
   }
 
-  /** Whether the local lock state has reached version `change`. False while a snapshot is replacing the state. */
+  /**
+   * Whether this member has applied at least `change` changes to lock state, counted over all locks. False while a
+   * snapshot is replacing the state.
+   */
   #isFresh(change: number): boolean {
     return this.#node.isServing && this.#node.machine.grants.clock.changes >= change;
   }

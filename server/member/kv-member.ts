@@ -45,7 +45,10 @@ export interface KvMemberOptions {
   readonly watchLimits?: Partial<WatchLimits>;
   /** Returns the retained heap size, or undefined before the first measurement. */
   readonly heap?: MeasuredHeap;
-  /** Resolves when the peers report that this member was removed, which the leader may never confirm to it. */
+  /**
+   * Resolves when peers report that this member was removed from the cluster. That report is needed because the leader
+   * may never tell a removed member that its removal was committed.
+   */
   readonly removed?: Promise<void>;
 }
 

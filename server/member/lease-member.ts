@@ -1,4 +1,7 @@
-/** Serves the lease API, with TTLs in whole seconds and the error guarantees of member.ts. */
+/**
+ * Serves the lease API, with TTLs in whole seconds. As in member.ts, a failed request can have taken effect only if its
+ * error is OUTCOME_UNKNOWN.
+ */
 import type { Clock } from '../lib/clock.js';
 import { type ByteString, compareBigints } from '../lib/bytes.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
@@ -84,7 +87,7 @@ export interface LeaseMemberParts {
   readonly random: Random;
   readonly clusterId: bigint;
   readonly electionMs: number;
-  /** Returns the retained heap size, or undefined before the first measurement. */
+  /** Returns the latest measurement of the V8 heap usage, or undefined before the first one. */
   readonly heap?: MeasuredHeap;
 }
 

@@ -85,7 +85,10 @@ export interface MemberStatus {
   readonly allocatedBytes: number;
   readonly liveBytes: number;
   readonly alarms: readonly Alarm[];
-  /** The cluster's feature level, like etcd's cluster version. Releases that lack it cannot be members. */
+  /**
+   * The version of the command set that the cluster's log may use, like etcd's cluster version. A release that does not
+   * support this level cannot run as a member.
+   */
   readonly featureLevel: number;
 }
 

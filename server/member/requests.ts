@@ -65,7 +65,10 @@ export class Requests {
     return pending.answer;
   }
 
-  /** Proposes a write, ignoring `options.signal`: the caller cancels with `abandon`, which is much cheaper. */
+  /**
+   * Proposes a write. It ignores `options.signal`: the caller cancels by calling `abandon` on the result, which is much
+   * cheaper than an AbortSignal.
+   */
   submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const { command, options } = write;
     if (!this.#needsFreshState(command, options)) return this.#propose(write, answer);
@@ -174,9 +177,9 @@ export class Requests {
   }
 
   /**
-   * Applies the request's deadline to a response that is built asynchronously, and rejects with the code `late` on
-   * timeout. For a write, `late` is OUTCOME_UNKNOWN and also replaces expected errors, because the write has already
-   * been applied.
+   * Waits for `answer`, a response that is still being built, and rejects with the error code `late` at the deadline.
+   * For a write, `late` is OUTCOME_UNKNOWN. It then also replaces a QuorateError from `answer`, which would wrongly
+   * suggest that the write was not applied.
    */
   within<T>(deadline: number, late: 'TIMEOUT' | 'OUTCOME_UNKNOWN' | 'TRANSFER_TIMEOUT', answer: Maybe<T>): Maybe<T> {
     if (!(answer instanceof Promise)) return answer;
@@ -245,7 +248,10 @@ function isKind<K extends CommandResult['kind']>(
   return result.kind === kind;
 }
 
-/** Converts a timeout during authorization to DEADLINE_EXCEEDED, which tells the client that nothing was proposed. */
+/**
+ * Rethrows an error from authorizing a write. TIMEOUT becomes DEADLINE_EXCEEDED, which tells the client that the write
+ * was never proposed.
+ */
 function asOfWrite(error: unknown): never {
   const isLate = error instanceof QuorateError && error.code === 'TIMEOUT';
   throw isLate

@@ -1,6 +1,6 @@
 /**
- * Handles a join request from a new process. Any caller on the peer port may send one, since it could impersonate a
- * member anyway.
+ * Handles a new process's request to join the cluster. The request needs no authorization, because any caller that can
+ * use the peer port could already impersonate a member.
  */
 import { type Admin, AS_MEMBER } from '../member/member.js';
 
@@ -22,7 +22,7 @@ export async function admit(
   const former =
     members.find((known) => known.peerUrls.some((url) => peerUrls.includes(url))) ??
     members.find((known) => known.name === name);
-  // The requester was already added and has never started, so it can use that id.
+  // An entry without a name was added but has never started, so the joining member can take over that entry's id.
   if (former?.name === '') return;
   await member.changeMember(
     former === undefined ? { change: 'add', id, peerUrls } : { change: 'replace', id, peerUrls, replaces: former.id },

@@ -4,7 +4,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import { type Admin, AS_MEMBER } from '../member/member.js';
 
 const POLL_MS = 200;
-/** A learner that is at most this many entries behind catches up within one round trip. */
+/** A learner may be promoted when it is at most this many entries behind: one round trip closes that gap. */
 const ENTRIES_BEHIND_MAX = 100;
 
 export class LearnerPromotion {

@@ -30,8 +30,8 @@ const RETRY_MS = 500;
 const READ_ATTEMPTS_MAX = 5;
 
 /**
- * Returns whether the pod's ordinal is outside the StatefulSet's range. A deleted set, or one with 0 replicas, keeps
- * its members.
+ * Returns whether a scale-down has put the pod's ordinal outside the StatefulSet's range. Returns false if the set is
+ * deleted or has 0 replicas: its pods then stay cluster members.
  */
 export function isSurplus(name: string, { firstNumber, replicas, isDeleted }: Scale): boolean {
   const number = parsePodName(name)?.number;

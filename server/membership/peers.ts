@@ -99,8 +99,8 @@ export class Peers {
   }
 
   /**
-   * Returns the URLs to dial for each other member in the replicated member list. Both its configured and its stored
-   * URLs are included, because a member may or may not have moved to a new address yet.
+   * Returns the URLs to dial for each other member: those in `--initial-cluster` and those in the replicated member
+   * list. When a member's address changes, either may be the one that works.
    */
   #urls(members: readonly MemberInfo[]): PeerUrls {
     const { identity, config } = this.#parts;

@@ -38,8 +38,8 @@ export class ClusterStats implements NodeObserver {
   readonly leases = { granted: 0, revoked: 0, expired: 0, renewed: 0 };
 
   /**
-   * Ended leases by cause. Only the leader counts these, `leaseMargins`, `fenceRefusals`, `sessionWindows`, `repeats`
-   * and `promotions`.
+   * Ended leases by cause. Only the leader updates this field and the five below it, so that a sum over all members
+   * counts each event once.
    */
   readonly leaseEnds = { expired: 0, revoked: 0 };
   readonly leaseMargins = new Histogram(SHARES);

@@ -11,9 +11,12 @@ const KINDS: ReadonlyMap<unknown, string> = new Map([
   [constants.NODE_PERFORMANCE_GC_INCREMENTAL, 'incremental'],
   [constants.NODE_PERFORMANCE_GC_WEAKCB, 'weakcb'],
 ]);
-/** The young generation's part of the heap limit, unusable for long-lived data. --max-semi-space-size raises it. */
+/**
+ * The part of V8's heap limit that is reserved for the young generation, and so cannot hold long-lived data. It is a
+ * minimum, because --max-semi-space-size can raise it.
+ */
 const YOUNG_BYTES_MIN = 48 * 1024 * 1024;
-/** The young generation has three equal parts, of which the `new_space` statistic covers two. */
+/** Converts V8's `new_space` size to that of the young generation, of whose three equal parts it covers only two. */
 const YOUNG_PARTS = 3 / 2;
 
 export class GcStats {

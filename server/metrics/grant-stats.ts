@@ -23,9 +23,9 @@ const NAMED_KINDS: Readonly<Record<string, GrantKind>> = {
 };
 const NAMED_KIND = /(mutex|cron|rwLock|semaphore|election)\//;
 /**
- * Matches a kind prefix such as `mutex/` at the start of a lock's name or after a separator. It is tried first, because
- * the looser NAMED_KIND would take `leader-election/mutex/a` for an election. NAMED_KIND is the fallback for a
- * namespace that does not end with a separator.
+ * Matches a prefix such as `mutex/` in a lock's name, but only at the start or after a separator. It is tried before
+ * NAMED_KIND, which matches anywhere and would take `leader-election/mutex/a` for an election. NAMED_KIND is still
+ * needed for names in a namespace that does not end with a separator, such as `appmutex/a`.
  */
 const SEPARATE_KIND = new RegExp(`(?:^|[^\\w.-])${NAMED_KIND.source}`);
 
@@ -79,7 +79,8 @@ export class GrantStats {
   }
 
   /**
-   * Tracks the locks that one command acquired or released. `isCounted` is true only on the leader, to count each once.
+   * Tracks the locks that one command acquired or released. Every member applies the command, so `isCounted` is true
+   * only on the leader, and sums over all members count each lock once.
    */
   applied(command: Command, writes: readonly StateWrite[], now: number, isCounted: boolean): void {
     for (const write of writes) {
@@ -112,7 +113,7 @@ export class GrantStats {
   }
 
   #enqueued(entry: GrantEntry, now: number): void {
-    // A waiter's entry is written again when it moves to the front of the queue; keep its original time.
+    // A waiter's entry is written again when it reaches the front of the queue. Do not restart its wait time then.
     if (!this.#waiting.has(entry.place)) this.#waiting.set(entry.place, { kind: kindOf(entry), since: now });
   }
 

@@ -19,7 +19,10 @@ export function diskFailure(error: unknown): Fatal {
   return { cause: error instanceof InvariantError ? 'invariant' : causeOf(error, 'storage'), error };
 }
 
-/** Classifies an exception from the node's loop: a bug, unless it is about lost entries, memory or a newer release. */
+/**
+ * Classifies an exception from the node's loop. It counts as a bug, unless it reports log entries lost from the disk, a
+ * lack of memory, or data from a newer release.
+ */
 export function loopFailure(error: unknown): Fatal {
   if (error instanceof LostEntriesError) return { cause: 'storage', error: lostEntriesError(error) };
   return { cause: causeOf(error, 'invariant'), error };

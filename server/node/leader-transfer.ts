@@ -16,7 +16,8 @@ export async function handOver(
   { transfer, until }: HandOverSteps,
 ): Promise<void> {
   if (raft.role !== 'leader' || raft.conf.voters.length === 1) return;
-  // All peers look inactive right after a CheckQuorum, so wait for a heartbeat response to pick a successor.
+  // Only an active peer can be the successor, but each CheckQuorum marks all peers inactive. So wait for the next
+  // heartbeat responses if necessary.
   await until(() => successorOf(raft) !== undefined, 2 * options.heartbeatMs);
   const to = successorOf(raft);
   if (to === undefined) return;

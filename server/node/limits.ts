@@ -3,7 +3,7 @@ export const LIMITS = {
   /** Pending proposals from this member's clients. More fail with TOO_MANY_REQUESTS. */
   proposalsMax: 16_384,
   proposalBytesMax: 128 * 1024 * 1024,
-  /** Pending reads that wait for the leader or for a revision. More fail with TOO_MANY_REQUESTS. */
+  /** Maximum pending reads that wait for the leader or for a revision. Further reads fail with TOO_MANY_REQUESTS. */
   readsMax: 16_384,
   /** Pending lease requests from this member's clients. More fail with TOO_MANY_REQUESTS. */
   leaseRequestsMax: 65_536,
@@ -15,7 +15,10 @@ export const LIMITS = {
   leasesPerCheckpoint: 1_000,
   /** Leases that the leader processes in one loop iteration. */
   leaseSlice: 2_000,
-  /** Recent forwarded proposals per follower that the leader remembers to detect duplicates. It ignores older ones. */
+  /**
+   * How many of a follower's latest forwarded proposals the leader remembers, to detect duplicates. A proposal that is
+   * older than this window is treated as a duplicate.
+   */
   forwardWindow: 4 * 16_384,
   /** Bytes at which a follower's message of forwarded proposals is full. The last proposal may exceed the limit. */
   forwardBytesMax: 1024 * 1024,
@@ -27,12 +30,12 @@ export const LIMITS = {
   /** Compaction deletes per disk batch. A batch is encoded synchronously, and client writes wait behind it. */
   pendingRemovalsMax: 4_000,
   /**
-   * The slowest disk that a leader tolerates, in records and in bytes written per ms. A disk batch gets the time that
-   * it would need at these rates as extra time before it counts as stalled.
+   * The lowest disk write rate that a leader tolerates, in records per ms (and, in the next field, bytes per ms). The
+   * timeout after which a disk batch counts as stalled is extended by the time that the batch needs at these rates.
    */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,
-  /** How long applied state may stay unwritten, in the hope of sharing a disk batch with an urgent write. */
+  /** How long applied state may stay unwritten, so that it can share a disk batch with a write that cannot wait. */
   lazyWriteMs: 50,
   /** How long the leader waits for an append to carry a new commit index before it sends the index separately. */
   commitNotifyMs: 1,
@@ -44,12 +47,18 @@ export const LIMITS = {
   stateCheckMs: 60_000,
   /** Interval at which the leader repeats unanswered state hash requests. */
   stateCheckRepeatMs: 1_000,
-  /** How long the leader waits for an absent voter, such as a restarting one, to break a tie between state hashes. */
+  /**
+   * When members' state hashes disagree and neither has a majority, how long the leader waits for an absent voter, such
+   * as a restarting one, to break the tie.
+   */
   stateTieTimeoutMs: 30_000,
   /** Records read per slice while the in-memory state is rebuilt from disk. */
   rebuildSliceRecords: 2_000,
   compactionSliceKeys: 1_000,
-  /** A deletion of more keys than this collects them before it is applied, this many per loop iteration. */
+  /**
+   * A command that deletes more keys than this has them collected before it is applied, this many per loop iteration,
+   * so that it does not block the event loop.
+   */
   deletionSliceKeys: 2_000,
   /** Keys that the compares of one transaction may examine in total: about 0.2 s of work. */
   comparedKeysMax: 10_000_000,

@@ -205,8 +205,9 @@ export class RaftNode implements PeerReceiver {
   }
 
   /**
-   * Calls `waiter` when a linearizable read may be served. With `revision`, which must not be applied yet, it waits
-   * only for that revision. Throws TOO_MANY_REQUESTS or STOPPED if the read is not accepted.
+   * Calls `waiter` when a linearizable read may be served. With `revision`, it skips ReadIndex and waits only until
+   * this member has applied that revision; pass only a revision that is not applied yet. Throws TOO_MANY_REQUESTS or
+   * STOPPED if the read is not accepted.
    */
   read(waiter: ReadWaiter, revision?: number): void {
     this.#assertAccepting();
@@ -297,7 +298,8 @@ export class RaftNode implements PeerReceiver {
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
       if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
-      // Drop a snapshot message that is not a stream: the Raft core would accept data that is not on disk.
+      // Drop an `installSnapshot` that arrives as an ordinary message instead of through a snapshot transfer. It comes
+      // without data, but the Raft core would assume that the snapshot is already on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
       if (message.kind === 'raft') this.#raft.step(message.message);
       else if (message.kind === 'forward') this.#router.take(from, message);
@@ -319,7 +321,8 @@ export class RaftNode implements PeerReceiver {
     });
     if (!this.#isReloading && !this.#isStopped) {
       await writer.abort();
-      // Reject a deposed leader's snapshot with an error: given an index, it would immediately send another.
+      // Reject a deposed leader's snapshot with an error. If it got a log index in reply, it would at once send another
+      // snapshot.
       if (term < this.#raft.term) throw new QuorateError('LEADER_CHANGED', `term ${this.#raft.term}`);
       return this.#raft.commitIndex;
     }

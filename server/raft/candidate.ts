@@ -46,8 +46,8 @@ export function handleVoteResponse(core: Core, message: VoteResponse): void {
   const isMine =
     (core.role === 'preCandidate' && message.pre && message.term === core.term + 1) ||
     (core.role === 'candidate' && !message.pre && message.term === core.term);
-  // A pre-vote rejection carries the voter's own term, not the requested `core.term + 1`, so `isMine` misses it. At
-  // this point, the voter's term equals this member's.
+  // A pre-vote rejection carries the voter's own term, not the requested `core.term + 1`, so `isMine` misses it. Its
+  // term needs no check here: `Raft.step` has already dealt with any rejection whose term differs from this member's.
   const isRefusal = core.role === 'preCandidate' && message.pre && !message.granted;
   if (isMine || isRefusal) countVote(core, message.from, message.granted);
 }

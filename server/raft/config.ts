@@ -30,7 +30,7 @@ export const RAFT_DEFAULTS = {
   inflightBytesMax: 16 * 1024 * 1024,
   uncommittedBytesMax: 64 * 1024 * 1024,
   applyPageEntriesMax: 1024,
-  // This many bytes of small commands take about 3 ms to apply.
+  // Committed entries are applied in batches of at most this size, which takes about 3 ms for small commands.
   applyPageBytesMax: 32 * 1024,
   pendingReadsMax: 8192,
 } as const satisfies Omit<RaftConfig, 'id' | 'boot'>;

@@ -222,8 +222,8 @@ export class RaftLog {
   }
 
   /**
-   * Replaces the whole log with a snapshot. Its index counts as stable before it is installed. That is safe because the
-   * stable index is not used until a later write completes, and writes complete in order.
+   * Replaces the whole log with a snapshot. `stableIndex` (durable on disk) moves to the snapshot's index before the
+   * snapshot is on disk. That is safe: it is not used until a later write completes, and writes complete in order.
    */
   restore(meta: SnapshotMeta): void {
     assert(meta.index > this.#commitIndex, 'snapshot goes back', { index: meta.index, commit: this.#commitIndex });

@@ -108,9 +108,9 @@ export class Progress {
   }
 
   /**
-   * Handles a peer's acceptance of a probe. If the match index did not advance, the response may be late or a
-   * duplicate. It then allows one more append but not replicate mode, or each such response would resend a whole
-   * inflight window.
+   * Handles a peer's acceptance of a probe, and enters replicate mode if the match index advanced. Otherwise the
+   * response may be late or a duplicate, so only one more probe is allowed: entering replicate mode on each such
+   * response would resend a whole inflight window.
    */
   probeAnswered(hasAdvanced: boolean): void {
     if (hasAdvanced) this.becomeReplicate();
@@ -157,8 +157,9 @@ export class Progress {
    */
   rejected(rejected: LogIndex, hint: LogIndex): boolean {
     const next = Math.min(rejected, hint + 1);
-    // Ignore a rejection below the match index. Either it was reordered, and acting on it would resend all inflight
-    // appends and cause more rejections, or the peer lost its disk, and retries would spin.
+    // Ignore a rejection that would move `next` back to entries that the peer has already acknowledged. Either it
+    // arrived out of order, and acting on it would resend all inflight appends and cause more rejections. Or the peer
+    // lost its disk, and would reject every retry in a busy loop.
     if (next <= this.#match) return false;
     if (this.#mode === 'replicate') {
       this.becomeProbe();

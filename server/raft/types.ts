@@ -89,7 +89,7 @@ export interface AppendResponse extends Envelope {
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat';
   readonly commit: LogIndex;
-  /** The newest unconfirmed ReadIndex round, or 0 if there is none. */
+  /** The ID of the newest ReadIndex round that a quorum has not yet confirmed, or 0 if there is none. */
   readonly readToken: number;
 }
 

@@ -62,8 +62,8 @@ export interface ClientServer {
 }
 
 /**
- * The HTTP/2 receive window: enough for 400 Mbit/s at a round trip of 40 ms. A larger window would delay pings, which
- * queue behind the data. Clients allow a ping 3 s, and a 6 Mbit/s link needs that long to carry this window.
+ * The HTTP/2 receive window: enough for 400 Mbit/s at a round trip of 40 ms. It is no larger because a client's ping
+ * can queue behind a full window of data. On a 6 Mbit/s link that takes 3 s, which is the clients' ping timeout.
  */
 const WINDOW_BYTES = 2 * 1024 * 1024;
 /** At shutdown, how long connections stay open so that the last responses are sent and clients can disconnect. */

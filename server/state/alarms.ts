@@ -48,7 +48,7 @@ export class AlarmTable {
   change({ change, alarm }: ChangeAlarmCommand): ChangedAlarms | Refusal {
     const known = this.find(alarm.member, alarm.type);
     if (change === 'clear') {
-      // Only an operator can clear an alarm that an operator raised.
+      // A member may clear only the alarms that it raised itself (`isOwn`). An operator may clear any alarm.
       const mayClear = known !== undefined && (known.isOwn || !alarm.isOwn);
       return mayClear ? { alarms: [known], writes: this.#remove([known]) } : { alarms: [], writes: [] };
     }
@@ -92,7 +92,9 @@ function needsSpace(action: Action | TxnOp): boolean {
   return action.kind === 'txn' && [...action.success, ...action.failure].some(needsSpace);
 }
 
-/** Whether CORRUPT blocks the action, as in etcd. Lease expiry continues, because locks depend on it. */
+/**
+ * Whether a CORRUPT alarm blocks the action, as in etcd. Leases still expire, so that a dead holder's lock is freed.
+ */
 function changesData(action: Action): boolean {
   switch (action.kind) {
     case 'put':

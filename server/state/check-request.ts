@@ -19,8 +19,9 @@ import { duplicateKey } from './duplicate-key.js';
 import { type Refusal, refuse } from './model/refusal.js';
 
 /**
- * Apply's limit on each list of a transaction (compares, success, failure). A nested transaction gets the limit minus
- * its parent's longest list. This value must never change; members may be configured to accept fewer.
+ * The maximum length of each list of a transaction (compares, success, failure), enforced when it is applied. A nested
+ * transaction gets the limit minus its parent's longest list. This value must never change; members may be configured
+ * to accept fewer.
  */
 export const TXN_OPS_MAX = 65_536;
 /** Maximum nesting of transactions. A transaction without nested ones has depth 1. */

@@ -68,7 +68,10 @@ export function revokeLease(
   };
 }
 
-/** Returns the leases that a command ends, in order. It does not check the term of an expiry. */
+/**
+ * Returns the leases that a revoke or expire command ends, in order. It does not check for an expire command from an
+ * outdated Raft term, which ends no leases when it is applied.
+ */
 export function leasesEndedBy(store: Store, command: Command): readonly bigint[] {
   if (command.kind === 'leaseRevoke') return [command.id];
   const ids = new Set<bigint>();

@@ -31,7 +31,7 @@ export class PreparedDeletion {
   readonly #sliceKeys: number;
   /** How many more keys the preparation may visit before it yields. */
   #budget = 0;
-  /** The command exceeds the write limits and will be refused, so allocating more would only waste memory. */
+  /** True once the command exceeds the write limits. It will be rejected, so preparing more keys would waste memory. */
   #isTooLarge = false;
 
   private constructor(store: Store, command: Command, sliceKeys: number) {

@@ -44,7 +44,7 @@ export class StateRebuild {
     for (const record of records) this.#sessions.restore(record);
   }
 
-  /** Adds grant records. The leases must have been added first. */
+  /** Adds the stored records of lock holders and waiters. The leases must have been added first. */
   addGrants(records: readonly GrantRecord[]): void {
     const { grants, leases } = this.#store;
     for (const record of records) {

@@ -85,7 +85,9 @@ export class MethodStats {
     this.#ended[status] = (this.#ended[status] ?? 0) + 1;
   }
 
-  /** Latency in seconds of all non-blocking calls, in the gRPC buckets. */
+  /**
+   * Latency in seconds of all calls except those that block by design, in the histogram buckets of the gRPC metrics.
+   */
   get durations(): Histogram {
     return Histogram.merge([this.#answered, this.#refused], GRPC_SECONDS);
   }

@@ -34,7 +34,10 @@ interface Counts {
 export class HotPrefixes {
   readonly #slots: RecentSlots<Slot>;
   #isSampling = false;
-  /** State of the pseudo-random generator. Sampling every eighth request would be biased by periodic workloads. */
+  /**
+   * State of the pseudo-random generator that picks the requests to sample. Taking exactly every eighth request instead
+   * would give biased counts for periodic workloads.
+   */
   #drawn = 1;
 
   constructor(clock: Pick<Clock, 'now'>) {

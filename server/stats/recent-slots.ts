@@ -31,7 +31,10 @@ export class RecentSlots<Content> {
     return content;
   }
 
-  /** The contents of the slots in the window that have been used, oldest first. */
+  /**
+   * The contents of the time slots in the sliding window, oldest first. Slots in which nothing was recorded are
+   * omitted.
+   */
   get all(): readonly Content[] {
     return this.#recent(this.#number).map(({ content }) => content);
   }

@@ -98,7 +98,7 @@ export function rocksdbRefusal(host: EngineHost): string | undefined {
   return undefined;
 }
 
-/** Node.js 20.12, and all versions from 21 on, abort when they load the prebuilt binding. */
+/** Whether this Node.js version can load RocksDB's prebuilt binding. 20.12 and all versions from 21 on abort. */
 function isTestedNode(version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   return major === 20 && minor >= 15;

@@ -43,8 +43,8 @@ export interface OpenedMember extends MemberIdentity {
 const TRIM_ENTRIES_PER_SAVE = 1000;
 const COPIED_ENTRIES_PER_WRITE = 1000;
 /**
- * The highest applied index at which the state still counts as that of a newly bootstrapped cluster. The log entry that
- * follows the bootstrap changes no state.
+ * The highest applied index at which the state still equals that of a newly bootstrapped cluster. It is 1 and not 0
+ * because the first log entry after the bootstrap changes no state.
  */
 const BOOTSTRAP_INDEX_MAX = 1;
 
@@ -102,7 +102,7 @@ export class EngineMemberStore implements MemberStore {
     this.#applied = applied;
     this.#lastIndex = entries.at(-1)?.index ?? this.#logStart.index;
     this.#checkPointers(entries);
-    // When it opened, the engine wrote all that it recovered to new, fsynced files.
+    // The loaded state is durable, because the engine wrote all recovered data to new, fsynced files when it opened.
     this.#durableAppliedIndex = this.#applied.index;
     this.#isLoaded = true;
     const { clusterId, memberId, boot } = this.#opened;
@@ -318,7 +318,10 @@ export class EngineMemberStore implements MemberStore {
     this.#cleaner.cleanLater(keys.logRange(old, 0));
   }
 
-  /** Adds the full hard state to every batch, so that a lost WAL block cannot pair newer entries with an older vote. */
+  /**
+   * Adds the Raft hard state (term, vote, commit) to a batch. Every batch repeats it, so that recovery after a lost WAL
+   * block cannot yield newer log entries together with an older vote.
+   */
   #saveHardState(ops: EngineOp[], hardState: HardState = this.#hardState): void {
     const { term, vote, commit } = this.#hardState;
     assert(hardState.term >= term, 'the term must not decrease', { from: term, to: hardState.term });
@@ -377,7 +380,10 @@ export class EngineMemberStore implements MemberStore {
     return statePut(this.#generation, keys.appliedSubkey, codec.encodeApplied(this.#applied, mark));
   }
 
-  /** Stores a raised feature level atomically with the first state at that level, to lock out older releases. */
+  /**
+   * If the feature level (version of the command set) has risen, adds it to `ops`. It is thus stored atomically with
+   * the first state that needs it, and an older release refuses to open that state.
+   */
   #saveLevel(ops: EngineOp[], level: number): void {
     if (level <= this.#version.level) return;
     this.#version = { level, format: Math.max(this.#version.format, formatAt(level)) };

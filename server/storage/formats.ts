@@ -16,12 +16,18 @@ const LEVEL_FORMAT = 2;
 /** The newest snapshot format that this release reads. */
 export const SNAPSHOT_FORMAT: number = LEVEL_FORMAT;
 
-/** Returns the oldest storage format version that can hold the data of a cluster at this feature level. */
+/**
+ * Returns the oldest storage format version that can hold the data of a cluster at feature level `level`, Quorate's
+ * counterpart of etcd's cluster version.
+ */
 export function formatAt(level: number): number {
   return level === 0 ? FIRST_FORMAT : LEVEL_FORMAT;
 }
 
-/** The version of stored data. A release may read the data only if it supports both the format and the level. */
+/**
+ * The version of stored data: its storage format, and the cluster's feature level (the version of the command set). A
+ * release may read the data only if it supports both.
+ */
 export interface StoreVersion {
   readonly format: number;
   /** The cluster's feature level, as last applied by this member. */
@@ -31,7 +37,7 @@ export interface StoreVersion {
 export interface Migration {
   /** The resulting format. The migration reads format `to - 1`. */
   readonly to: number;
-  /** The minimum feature level at which the migration runs. */
+  /** The migration runs only once the cluster's feature level (like etcd's cluster version) is at least this. */
   readonly level: number;
   /** Rewrites the stored data at startup. After a crash it runs again from the beginning, so it must be idempotent. */
   readonly run: (engine: Engine) => Promise<void>;

@@ -154,9 +154,9 @@ export interface MemberStore {
   /** The state hashes of recent log indexes. They include saves that have not reached the disk yet. */
   readonly hashes: StateHashes;
   /**
-   * Replaces the state with the finished snapshot before the member starts, even if the member has applied more. The
-   * vote and the log entries after the snapshot are kept, because the cluster relies on both. Rejects with
-   * SnapshotError if the snapshot is older than the start of the log.
+   * Replaces the state with a fully received snapshot before the member starts, even if the member's applied index is
+   * higher than the snapshot's. The vote and the log entries after the snapshot are kept, because a quorum may have
+   * counted on them. Rejects with SnapshotError if the snapshot is older than the start of the log.
    */
   replaceState(loaded: LoadedMember): Promise<LoadedMember>;
   /** Durably marks the state as diverged from the peers' at `index`. A new state, or index 0, clears the mark. */

@@ -52,7 +52,10 @@ export interface MemberBootstrap {
   /** The initial Raft configuration. Empty for a member that joins an existing cluster. */
   readonly conf: ConfState;
   readonly members: readonly MemberInfo[];
-  /** The initial value of the revision and the other counters. Lower revisions count as compacted. Default: 1. */
+  /**
+   * A new store's first revision, which also starts its other counters, such as fencing tokens. Lower revisions count
+   * as compacted. Default: 1.
+   */
   readonly firstNumber?: number;
 }
 
@@ -97,7 +100,8 @@ function describeIds({ clusterId, memberId }: MemberIdentity): string {
 
 /** Throws if the identity file and the database name different members, which means that two directories were mixed. */
 function checkFile(file: StoredIdentity | undefined, database: MemberIdentity): void {
-  // Until the first boot has finished, nothing was acknowledged, so a mismatch is harmless.
+  // Until the first boot has finished, the member has acknowledged nothing, so it is harmless if the identity file and
+  // the database name different members.
   if (file?.phase !== 'ready') return;
   const difference = differenceOf(file, database);
   if (difference === undefined) return;
@@ -201,7 +205,10 @@ or a newer one`;
   throw new DataDirectoryError('FORMAT_UNKNOWN', message);
 }
 
-/** Runs the pending migrations that the stored feature level allows, and returns the resulting format. */
+/**
+ * Runs the pending storage format migrations, except those that need a higher feature level (like etcd's cluster
+ * version) than the stored one. Returns the resulting format version.
+ */
 async function migrate(
   engine: Engine,
   stored: MemberIdentity & StoreVersion,

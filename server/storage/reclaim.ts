@@ -1,11 +1,17 @@
 /** Reclaims the space of deleted data on a nearly full disk, by compacting a key range in parts. */
 import type { Engine, KeyRange } from './engine/engine.js';
 
-/** The data per compaction. The engine needs this much free space, since it deletes the old files only afterwards. */
+/**
+ * The bytes of data that one engine compaction rewrites. The disk needs this much free space, because the engine
+ * deletes the old files only afterwards.
+ */
 const PART_BYTES = 64 * 1024 * 1024;
 const SLICE_ENTRIES = 1_000;
 
-/** Compacts the range in parts of about `partBytes`. It scans for the boundaries, because keys do not predict sizes. */
+/**
+ * Runs the engine's compaction on the range, in parts of about `partBytes`. It finds the end of each part by reading
+ * the records, because a key range does not show how many bytes it holds.
+ */
 export async function compactInParts(engine: Engine, { gte, lt }: KeyRange, partBytes = PART_BYTES): Promise<void> {
   for (let from: Buffer | undefined = gte; from !== undefined; ) {
     const end: Buffer | undefined = await endOfPart(engine, { gte: from, lt }, partBytes);

@@ -32,7 +32,7 @@ export class StateHashes {
   #origin = 0;
   #sum = 0;
   #index: LogIndex = 0;
-  /** The oldest log index from which hashes were recorded without a gap up to `#index`. */
+  /** The start of the unbroken run of log indexes, ending at the latest one, whose state hashes were recorded. */
   #oldest: LogIndex = 0;
   /** Ring buffers, indexed by log index modulo RECENT. */
   readonly #sums = new Uint32Array(RECENT);

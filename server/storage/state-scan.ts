@@ -20,7 +20,7 @@ import { StorageCorruptionError } from './storage-errors.js';
 
 /** Records per engine read for the head of the state: the applied index, the compacted revision and the members. */
 const HEAD_SLICE = 64;
-/** The revision of an empty store. It has no record. */
+/** The revision of an empty store. No write has this revision, so the stored history has no record for it. */
 const FIRST_REVISION = 1;
 
 /** An undecoded revision record. */
@@ -33,7 +33,10 @@ export function decodeRevisionRecord(subkey: Buffer, record: Buffer): StoredRevi
   return unpacked(openRevision(subkey, 0, record, true));
 }
 
-/** Parses the revision in place at offset `start` of `key`, because a subarray per record would slow down startup. */
+/**
+ * Parses a revision record's key, and verifies its checksum if `isChecked`. The revision is read in place at offset
+ * `start` of `key`, because a subarray per record would slow down startup.
+ */
 function openRevision(key: Buffer, start: number, record: Buffer, isChecked: boolean): PackedRevision {
   const revision = revisionOf(key, start);
   if (revision === undefined) {
@@ -221,7 +224,7 @@ export class StateScan implements StateRecords {
     }
   }
 
-  /** The history after this revision must be complete. */
+  /** The compacted revision, or FIRST_REVISION if that is higher. A revision missing after it means corruption. */
   get #firstKept(): number {
     return Math.max(this.compactedRevision, FIRST_REVISION);
   }
@@ -239,7 +242,10 @@ interface StateSource {
 }
 
 export interface ScanSource extends StateSource {
-  /** If `from` is set, covers the records before the key history. Create it after `iterator`, so it is never older. */
+  /**
+   * Needed if `from` is set: reads the applied index, compacted revision and members, which `iterator` then skips.
+   * Create it after `iterator`, so that its view of the database is at least as new.
+   */
   readonly head?: EngineIterator;
 }
 

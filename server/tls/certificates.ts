@@ -125,7 +125,8 @@ export class Certificates {
     const { logger } = this.#parts;
     const { certFile } = this.settings;
     const fingerprint = this.#fingerprintSync();
-    // The files changed again since the poll. Loading them now would load and log the same content twice.
+    // If the files changed again since they were polled, leave them to the next poll. That poll will see the change
+    // anyway, so loading them now would load and log the same content twice.
     if (fingerprint !== this.#polledFingerprint) return;
     try {
       this.#credentials = this.#nextCredentials();
@@ -162,7 +163,7 @@ export class Certificates {
     const { certificate, firstToExpire } = this.#credentials;
     if (certificate === undefined || firstToExpire === undefined) return;
     const now = clock.wallTime();
-    // A problem of the member's own certificate takes priority over one of a CA, because the operator can fix it.
+    // If the member's own certificate is expired or not yet valid, report it rather than a CA: the operator can fix it.
     const named = dateProblem(certificate, now) === undefined ? firstToExpire : certificate;
     const [problem, leftMs] = [dateProblem(named, now), expiryOf(named) - now];
     if (problem === undefined && leftMs > EXPIRY_WARNING_MS) return;

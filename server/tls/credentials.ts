@@ -14,7 +14,7 @@ export interface Credentials {
   /** The first to expire among `certificate` and its CAs in the files. The whole chain expires with it. */
   readonly firstToExpire: X509Certificate | undefined;
   readonly revoked: ReadonlySet<string>;
-  /** Set if this Node.js cannot trust every certificate of the CA file. */
+  /** A warning, set if the CA file has a certificate without its issuer, which this Node.js version cannot trust. */
   readonly caWarning: string | undefined;
 }
 

@@ -9,7 +9,8 @@ export function identityProblem(host: string, presented: PeerCertificate): Error
   const problem = checkServerIdentity(host, presented);
   const [, service] = /^[^.]+(\.[^.]+)\.?$/.exec(host.toLowerCase()) ?? [];
   if (problem === undefined || service === undefined) return problem;
-  // Node.js quotes a name that contains separators. Splitting such a list would allow name injection.
+  // Node.js joins the subject alternative names with ', ' and quotes a name that itself contains such characters.
+  // Ignore a list with quotes: splitting it could turn part of a crafted name into a matching wildcard.
   const names =
     presented.subjectaltname?.includes('"') === true ? [] : (presented.subjectaltname?.toLowerCase().split(', ') ?? []);
   return names.includes(`dns:*${service}`) ? undefined : problem;

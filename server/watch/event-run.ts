@@ -28,7 +28,7 @@ export class EventRun {
     return this.#next;
   }
 
-  /** Returns a run with all events of `later` appended. */
+  /** Returns an event list with this list's events followed by those of `later`. */
   withAll(later: EventRun): EventRun {
     if (later.count === 1) return this.with(later.last);
     return later.events.reduce<EventRun>((run, event) => run.with(event), this);

@@ -55,7 +55,10 @@ export class WatchHub {
   readonly #readable = new Set<WatchStream>();
   readonly #host: StreamHost;
   #revision: number;
-  /** The revision after the last history sent to lagging watchers. The round-robin in nextBehind() resumes there. */
+  /**
+   * The revision after the last batch of past events sent to lagging watchers. nextBehind() resumes its round-robin
+   * there.
+   */
   #fedTo = 0;
   /** The number of history batches sent to lagging watchers so far, which also identifies the current batch. */
   #feeds = 0;
@@ -156,9 +159,9 @@ export class WatchHub {
   }
 
   /**
-   * Returns the revision from which lagging watchers get history next, considering only streams that have room. It is
-   * the lowest revision that a watcher needs beyond the last batch sent, or else the lowest of all. With this
-   * round-robin, a watcher that is far behind cannot starve the others.
+   * Returns the revision at which the next batch of history for lagging watchers starts. Among watchers whose stream
+   * has room, it picks the lowest needed revision after the previous batch, or wraps around to the lowest of all. With
+   * this round-robin, a watcher that is far behind cannot starve the others.
    */
   nextBehind(): number | undefined {
     let lowest = Infinity;
@@ -214,7 +217,7 @@ export class WatchHub {
 
   /**
    * Adds the `events` of revisions `from` to `to` to the batches of the lagging watchers that need them. Returns the
-   * last revision processed, which is below `to` if the limit on watcher visits was reached.
+   * last revision processed. That is below `to` if it stopped early, after `sliceVisitsMax` event-watcher matches.
    */
   #collect(from: number, to: number, events: readonly Event[]): number {
     let visits = 0;
@@ -233,7 +236,10 @@ export class WatchHub {
     return to;
   }
 
-  /** Adds an event to a lagging watcher's batch, or skips the watcher in this round if its stream is full. */
+  /**
+   * Adds a past event to a lagging watcher's batch. If the batch is still empty and the watcher's stream has no room,
+   * the watcher gets no events in this catch-up step.
+   */
   #collectFor(watcher: StreamWatcher, single: EventRun): void {
     const { stream, spec } = watcher;
     if (watcher.skippedSlice === this.#feeds) return;
@@ -337,7 +343,10 @@ function keyBytesOf({ spec }: StreamWatcher): number {
   return spec.key.length + spec.rangeEnd.length;
 }
 
-/** Appends an event to a watcher's pending batch. `single` holds just that event, and all its watchers share it. */
+/**
+ * Appends an event to a watcher's pending batch. `single` is a list of just that event, shared by all watchers that
+ * receive it.
+ */
 function collect(watcher: StreamWatcher, single: EventRun): void {
   watcher.collected = watcher.collected?.with(single.last) ?? single;
 }

@@ -24,7 +24,10 @@ export const WATCH_LIMITS = {
 
 export type WatchLimits = { readonly [Name in keyof typeof WATCH_LIMITS]: number };
 
-/** At about 500 bytes per watcher, these ratios give watchers a quarter of the heap, and their keys a sixteenth. */
+/**
+ * One watcher is allowed per this many bytes of heap. A watcher takes about 500 bytes, so watchers can use a quarter of
+ * the heap. The next constant likewise limits their keys to a sixteenth.
+ */
 const HEAP_BYTES_PER_WATCHER = 2_048;
 const HEAP_BYTES_PER_KEY_BYTE = 16;
 

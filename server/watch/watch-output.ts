@@ -51,7 +51,10 @@ export type WatchOutput =
       readonly reason?: WatchRefusal;
     };
 
-/** Events for one watcher, in whole revisions in ascending order. Identical batches share the `events` array. */
+/**
+ * Events for one watcher, in ascending revision order. The events of a revision are never split across batches.
+ * Watchers that receive the same events share one `events` array.
+ */
 export interface WatchBatch {
   readonly kind: 'events';
   readonly watchId: bigint;

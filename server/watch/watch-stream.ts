@@ -60,7 +60,10 @@ export class WatchStream {
   /** The number of control responses (outputs other than events) queued so far. */
   #controlCount = 0;
   #isOpen = true;
-  /** The queue was full and has not drained to half. Lagging watchers wait, so that they catch up in large batches. */
+  /**
+   * True from when the output queue fills until it has drained to half. Lagging watchers get no events meanwhile, so
+   * that they catch up in large batches.
+   */
   #isStalled = false;
 
   constructor(host: StreamHost, reader: StreamReader, authorize: WatchAuthorizer = () => undefined) {
@@ -85,12 +88,12 @@ export class WatchStream {
     if (!hasRoom) this.#isStalled = true;
     return hasRoom;
   }
-  /** Whether the stream has room for history for its lagging watchers. */
+  /** Whether the output queue has room for past events, with which the stream's lagging watchers catch up. */
   get takesHistory(): boolean {
     return this.hasRoom && !this.#isStalled;
   }
 
-  /** The number of bytes of history that the stream can take now. */
+  /** The number of bytes of past events that the stream can queue now for its watchers that are catching up. */
   get roomForHistory(): number {
     return this.takesHistory ? this.#host.limits.streamBytesMax - this.#bytes : 0;
   }
@@ -108,7 +111,8 @@ export class WatchStream {
     const watcher: StreamWatcher = new Watcher(watchId, spec, this, revision);
     if (!this.#host.admit(watcher)) return this.#refuse('tooManyWatchers');
     this.#watchers.set(watchId, watcher);
-    // Some clients resume from the last revision they saw, so `created` must not report one ahead of their events.
+    // Some clients resume from the last revision that they saw in any response. So the `created` response must report a
+    // revision before the watcher's first event, or such a client would skip events after a reconnect.
     this.#enqueueControl({ kind: 'created', watchId, revision: Math.min(revision, watcher.next - 1) });
   }
 

@@ -19,8 +19,8 @@ export class Watcher<Stream> {
   readonly spec: WatchSpec;
   readonly stream: Stream;
   /**
-   * The lowest revision that may still be delivered. For a lagging watcher, all events below it are queued. For a
-   * synced watcher, all events up to the current revision are queued, so `next` is not updated.
+   * The lowest revision that may still be delivered. For a lagging watcher, all events below it are already in the
+   * stream's output queue. A synced watcher gets each event as it happens, so its `next` is not updated.
    */
   next: number;
   /** The watcher is unsynced: it gets its events from history, starting at `next`, instead of as they happen. */

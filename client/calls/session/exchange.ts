@@ -15,7 +15,10 @@ const METHOD = '/quorate.v1.Session/Exchange';
 /** The longest that `closeSession` waits for its reply. A session that is not closed expires later. */
 const SESSION_CLOSE_MS_MAX = 1_000;
 const CHECK_INTERVAL_MS = 1_000;
-/** Seconds of silence from a member, with replies pending, before the client probes it and before it disconnects. */
+/**
+ * While replies are pending, the client probes a member that has been silent for SILENT_CHECKS_BEFORE_PROBE seconds,
+ * and disconnects after SILENT_CHECKS_MAX seconds.
+ */
 const SILENT_CHECKS_BEFORE_PROBE = 2;
 const SILENT_CHECKS_MAX = 3;
 
@@ -50,7 +53,8 @@ export interface ExchangeHandler {
   /** Returns whether the client is waiting for the member, so that silence counts toward the timeout. */
   expectsReply(): boolean;
   /**
-   * Called when the member is silent with replies pending. A long poll may be the cause, so the handler may probe it.
+   * Called when the member has sent nothing although replies are pending. It may only be serving a long poll, so the
+   * handler may send a probe request to check that the member is alive.
    */
   onSilence?(): void;
 }
@@ -200,7 +204,8 @@ export class Exchange {
 
 /**
  * The initial timeout of the session handshake. Opening a session is a Raft write, which may wait for an election. The
- * timeout doubles each time that all members in turn have exceeded it, because then the whole cluster is slow.
+ * timeout doubles after each round in which the handshake timed out on every member, because then the whole cluster is
+ * slow.
  */
 const HANDSHAKE_MS = 3_000;
 const HANDSHAKE_MS_MAX = 24_000;

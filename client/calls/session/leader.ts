@@ -59,7 +59,7 @@ export class LeaderTimeout {
     this.#onTimeout = onTimeout;
   }
 
-  /** Restarts the timeout after the current member, or a newly connected one, reports whether it has a leader. */
+  /** Records whether the connected member has a leader. If not, starts the timer for trying another member. */
   update(hasLeader: boolean): void {
     this.stop();
     this.#hasLeader = hasLeader;
@@ -67,7 +67,7 @@ export class LeaderTimeout {
     if (!hasLeader) this.#wait(LEADERLESS_MS);
   }
 
-  /** Schedules another attempt after a move to the leader has failed. */
+  /** Schedules a retry, with exponential backoff, after the client failed to move its session stream to the leader. */
   missed(): void {
     if (!this.#hasLeader) return;
     this.#wait(Math.min(MISSED_MS_MAX, MISSED_MS * 2 ** this.#misses));

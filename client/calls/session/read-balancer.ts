@@ -38,7 +38,8 @@ export class ReadBalancer {
   }
 
   /**
-   * Sends the read to the next member in turn. Returns false if that is the client's `main` member or not connected.
+   * Sends the read to the next member in round-robin order. Returns false, without sending, if that member is not
+   * connected or is `main`, the member that serves the client's session stream.
    */
   take(call: PendingCall, main: string): boolean {
     const { addresses } = this.#options;

@@ -52,7 +52,8 @@ export class Reconnection {
       if (this.#timer === timer) connect();
     } catch (error) {
       if (this.#timer !== timer) return;
-      // Retry with the old token: authentication may have been disabled, or only one member may have rejected it.
+      // Getting a new auth token failed, so reconnect with the old one. It may work: authentication may have been
+      // disabled, or only one member may have rejected it.
       this.again();
       onRefused(error as QuorateError);
     }

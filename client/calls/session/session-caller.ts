@@ -329,7 +329,8 @@ export class SessionCaller implements Caller {
   }
 
   /**
-   * On the first connect, checks whether the stream's end shows an etcd server or a fatal error. If so, ends `start`.
+   * While `start` is pending, checks whether the way the session stream ended shows an etcd server or a fatal error. If
+   * so, resolves or rejects `start` accordingly and returns true.
    */
   #detectProtocol(end: ExchangeEnd): boolean {
     const found = this.#detected === undefined ? undefined : detectProtocol(end);

@@ -113,7 +113,7 @@ export class KeptLease implements HeldLease {
     return this.#isOver;
   }
 
-  /** When the next renewal is due. A lease that is at risk is due immediately. */
+  /** When the next renewal is due: immediately if the machine seems to have been suspended (state `atRisk`). */
   get dueAt(): number {
     return this.state === 'atRisk' ? -Infinity : this.#deadline.renewAt;
   }
@@ -175,7 +175,8 @@ export class KeptLease implements HeldLease {
   answered({ ttlMs, clusterId }: Pick<Renewed, 'ttlMs' | 'clusterId'>): void {
     const sent = this.#unanswered.shift();
     if (sent === undefined || this.#isOver) return;
-    // A cluster that was restored from a backup may have the lease, but not the locks and keys attached to it since.
+    // A different cluster ID means that the cluster was restored from a backup. The lease may exist there, but without
+    // the locks and keys attached to it after the backup, so treat it as lost.
     const isElsewhere = this.#clusterId !== '' && clusterId !== '' && clusterId !== this.#clusterId;
     if (ttlMs === 0 || isElsewhere) return this.lose();
     const marginMs = this.remainingMs;

@@ -18,7 +18,10 @@ export interface WatchFeedHooks {
   readonly onRoom: () => void;
   /** Called when the reader ends the watch, possibly more than once. */
   readonly onEnd: () => void;
-  /** Returns whether the cluster ID has changed and the resulting `resetHistory` call is still pending. */
+  /**
+   * Returns true from a change of the cluster ID (as after a restore) until `resetHistory` has moved the watches to the
+   * new cluster's history.
+   */
   readonly isChanging: () => boolean;
 }
 
@@ -38,7 +41,9 @@ export class WatchFeed {
   #isFull = false;
   #hasBegun = false;
   /**
-   * True if this watch got its position after the cluster ID changed, so the coming `resetHistory` must not move it.
+   * True if the cluster ID changed (as after a restore) and this watch has already got its revision from the new
+   * cluster. The pending `resetHistory` call, which moves watches to the new cluster's history, must then leave it
+   * unchanged.
    */
   #isOnNewHistory = false;
   /**

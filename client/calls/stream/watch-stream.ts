@@ -34,7 +34,10 @@ const RESPONSE_MS_MAX = 120_000;
 const CHECK_INTERVAL_MS = 1_000;
 /** How long the stream stays open without watches. Servers close connections that reset streams too often. */
 const IDLE_MS = 1_000;
-/** The attempt number that selects the maximum backoff, for retrying a temporarily rejected watch. */
+/**
+ * The retry count passed to `backoffMs` when a member temporarily rejects a watch. It is high enough to always select
+ * the maximum backoff.
+ */
 const REFUSALS = 10;
 
 const ignore = (): void => undefined;
@@ -53,7 +56,7 @@ export class WatchStream {
   /** The watches whose create request has no response yet. Members respond in this order. */
   #pending = new Queue<WatchFeed>();
   readonly #refused = new Map<WatchFeed, Timer>();
-  /** Undefined while the client has no watches, apart from a short idle period. */
+  /** The gRPC stream that carries the watches. It is closed and unset once there has been no watch for IDLE_MS. */
   #stream: MemberStream | undefined;
   #lastMessageAt = 0;
   #silence: Timer | undefined;

@@ -36,7 +36,10 @@ const MUTEX = Buffer.from('mutex/');
 const TTL_S = 60;
 const TTL_S_MAX = 86_400;
 const WAIT_S_MAX = 86_400;
-/** How often per TTL the member renews the lease of a client that waits for a lock and has no lease ID yet. */
+/**
+ * Renewals per TTL while an HTTP client waits for a lock. The member renews the lease, because the client learns the
+ * lease ID only from the response.
+ */
 const RENEWALS = 3;
 /** The delay before a failed revoke is retried. A lease cannot be revoked while there is no leader. */
 const RETRY_MS = 1_000;
@@ -44,8 +47,9 @@ const RETRY_MS = 1_000;
 const AGENT_LENGTH_MAX = 200;
 
 /**
- * Lease operations that run with the member's own permissions. A client may wait longer than its token is valid, and
- * its lease must be revoked even after it has lost its permissions or the member has stopped serving clients.
+ * Renews and revokes the leases of REST locks with the member's own permissions, not the client's. The client's auth
+ * token may expire while it waits for the lock, and its lease must be revoked even after it has lost its permissions or
+ * the member has stopped serving clients.
  */
 export type OwnLeases = Pick<LeaseMember, 'keepAlive' | 'revoke'>;
 
@@ -169,8 +173,8 @@ function namesOf({ name }: Target): Names {
 }
 
 /**
- * Returns true for PERMISSION_DENIED. A user may have access to the lock `mutex/NAME` but not to the legacy lock
- * `NAME`, which is then skipped.
+ * Returns true for PERMISSION_DENIED. The REST API takes both the lock `mutex/NAME` and the lock `NAME`, which earlier
+ * releases used. It skips `NAME` if the user has no access to it.
  */
 function isForbidden(error: unknown): boolean {
   return error instanceof CallFailed && error.status.name === 'PERMISSION_DENIED';

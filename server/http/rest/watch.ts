@@ -142,7 +142,8 @@ class KeyWatch {
   #scheduleHeartbeat(): void {
     this.#timer = this.#ports.clock.setTimer(() => {
       this.#events.heartbeat();
-      // Progress advances an idle client's event ID, so that it can resume even after a compaction.
+      // A progress notification advances the SSE event ID, the revision from which the client resumes. Without it, the
+      // ID of an idle watch would grow old and its revision could be compacted.
       this.#request({ $case: 'progressRequest', value: {} });
       this.#scheduleHeartbeat();
     }, HEARTBEAT_MS);

@@ -1,4 +1,7 @@
-/** Serves authentication, authorization and user and role management, with the error guarantees of member.ts. */
+/**
+ * Serves authentication, authorization and user and role management. As in member.ts, a failed request can have taken
+ * effect only if its error is OUTCOME_UNKNOWN.
+ */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';

@@ -51,7 +51,10 @@ export function hostOf(address: string): string {
   return address.replace(/:\d+$/, '');
 }
 
-/** Returns the failure counter's key. No host contains a space. Overlong user names share a key to bound memory. */
+/**
+ * Returns the map key under which failed logins are counted. The separator is a space, which no host contains. All
+ * overlong user names of a host share one key, to bound memory.
+ */
 function keyOf(user: string, host: string): string {
   return `${host} ${user.length > NAME_LENGTH_MAX ? '' : user}`;
 }

@@ -40,9 +40,14 @@ export class Logins {
   readonly #key: string;
   /** Recent successful logins: maps the signature of (user, hash, password) to the time when the entry expires. */
   readonly #valid = new LruMap<string, number>(CACHED_MAX);
-  /** Recent failed logins. A client that keeps retrying an old password is not guessing, so it counts only once. */
+  /**
+   * Recent failed logins. Repeating the same wrong password is not guessing, so it counts once toward the rate limit.
+   */
   readonly #invalid = new LruMap<string, number>(CACHED_MAX);
-  /** Password checks in progress, keyed by the signature of (user, hash, password). */
+  /**
+   * Password checks in progress, so that identical concurrent logins share one. The map key is a signature over the
+   * user, the stored hash and the given password.
+   */
   readonly #checks = new Map<string, Promise<boolean>>();
   /** A dummy hash for unknown users, so that response time does not reveal which user names exist. */
   #dummyHash: Promise<string> | undefined;
@@ -78,8 +83,8 @@ export class Logins {
   /** Verifies a password once for identical concurrent logins, as when a service's clients all reconnect. */
   async #sharedCheck(login: Login, user: UserRecord | undefined, signature: string): Promise<boolean> {
     for (let theirs = this.#checks.get(signature); theirs !== undefined; theirs = this.#checks.get(signature)) {
-      // The identical login's password check rejects if its client host is rate-limited. One waiting login then runs a
-      // check of its own.
+      // Wait for the password check of the identical login. It rejects if that login's host is rate-limited, and one of
+      // the waiting logins then runs a check of its own.
       const isValid = await theirs.catch(() => undefined);
       if (isValid !== undefined) return isValid;
     }

@@ -54,7 +54,8 @@ export class Tokens implements TokenScheme {
     const key = settings.tokenKey;
     const known = this.#known.get(token) ?? this.#checked(key, token);
     if (known === undefined || known.key !== key) return undefined;
-    // The replicated clock advances in steps, so it may have lagged by one step at the token's last use.
+    // Allow one extra step of the replicated clock. That clock advances in steps, so `expiresAt`, which was computed
+    // from it at the token's last use, may be up to one step too early.
     if (known.expiresAt + CLUSTER_TIME_PERIOD_MS < timeMs) return undefined;
     known.expiresAt = Math.max(known.expiresAt, timeMs + this.#parts.ttlMs);
     return known.login;

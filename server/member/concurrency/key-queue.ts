@@ -92,7 +92,10 @@ export class KeyQueue {
     return { header: response.header, kv: result?.kind === 'range' ? result.kvs[0] : undefined };
   }
 
-  /** Creates or reuses the caller's key. It is not abortable, because cleanup must know if a key was created. */
+  /**
+   * Creates or reuses the caller's key in the queue. It cannot be aborted, because the cleanup after an aborted wait
+   * must know whether this call created the key.
+   */
   async #take({ key, lease, value }: Entry, caller: RequestOptions): Promise<Entered> {
     const entering: TxnCommand = {
       kind: 'txn',
@@ -109,7 +112,8 @@ export class KeyQueue {
   async #untilFirst(place: Place, isFirst: boolean, options: RequestOptions): Promise<Header> {
     const { key, createRevision } = place;
     const { signal } = options;
-    // An aborted caller must not get the lock: continue and throw, so its key is deleted and blocks no waiter.
+    // An aborted caller must not get the lock, even if it is first in the queue. It falls through to the loop below,
+    // which throws, so that its key is deleted and blocks no waiter.
     if (isFirst && signal?.aborted !== true) return place.header;
     for (;;) {
       const ranges = [keyQuery(key), this.#youngestBefore(createRevision)];
@@ -140,7 +144,10 @@ export class KeyQueue {
     return { ...this.#oldest(), sortOrder: 'descend', maxCreateRevision: createRevision - 1, keysOnly: true };
   }
 
-  /** Deletes a failed `enter` call's key, unless a later call reused it. On error, the key ends with its lease. */
+  /**
+   * Deletes the queue key that a failed `enter` call created, unless a later call has rewritten the key. If the delete
+   * fails, the key remains until its lease ends.
+   */
   async #leave({ key, createRevision }: Place, caller: RequestOptions): Promise<void> {
     const compares = [unchangedSince(key, createRevision)];
     try {

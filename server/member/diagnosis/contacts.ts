@@ -27,7 +27,7 @@ export interface Contact {
 
 export class Contacts {
   readonly #parts: ContactsParts;
-  /** Since when a message from each peer has been expected. Any message after that time ends the silence. */
+  /** For each peer, the time since which a message from it is expected. The peer counts as silent until one arrives. */
   readonly #expectedSince = new Map<NodeId, number>();
   /** The last time at which each peer was seen to be connected. */
   readonly #connectedAt = new Map<NodeId, number>();

@@ -70,7 +70,8 @@ export class Elections {
     else if (message.type === 'timeoutNow')
       this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(to)}`;
     else if (message.type === 'voteRequest') {
-      // Record the leader loss before the election, to keep events in order. The node reports the loss later.
+      // A vote request means that the leader is lost. Record that now, so that the event precedes that of the election:
+      // the Raft node reports the loss only later.
       this.#lose();
       this.#parts.contacts.requestSent(to);
       this.#roundOf(to, message.pre, message.term).votes.set(to, 'none');
@@ -78,7 +79,7 @@ export class Elections {
   }
 
   received(from: NodeId, message: Message): void {
-    // Track leader contact here: the peer stats drop a removed member, even if it was the leader.
+    // Record the leader's last message here, because `peerStats` loses that time if the leader is removed.
     if (from === this.#leader) this.#lastLeaderContactAt = this.#parts.clock.now();
     if (message.type === 'timeoutNow') this.#transfer = 'it is transferring leadership to this member';
     else if (message.type === 'voteRequest' && message.transfer) {
@@ -169,7 +170,10 @@ export class Elections {
     return round;
   }
 
-  /** Records a failed election unless it failed like the previous one. Without a quorum, they fail constantly. */
+  /**
+   * Records an event for a failed election, unless the reason is the same as last time. Without a quorum, elections
+   * fail constantly and would flood the event log.
+   */
   #failed({ votes }: Round): void {
     const { events, nameOf } = this.#parts;
     const named = (wanted: string): string =>

@@ -222,8 +222,8 @@ const TOGETHER_MS = 5_000;
 const KNOWN_MS = 600_000;
 
 /**
- * Detects many leases expiring together, which suggests a client or network outage. A few expiries are normal, and
- * where mass expiry is routine it is reported only rarely.
+ * Detects many leases expiring together, which suggests a client or network outage. For KNOWN_MS after a report, only a
+ * group at least twice as large is reported, so that routine mass expiry does not flood the event log.
  */
 class MassExpiry {
   readonly #clock: Pick<Clock, 'now'>;
@@ -241,7 +241,10 @@ class MassExpiry {
     this.#count += leases;
   }
 
-  /** Returns how many leases expired in the window that has ended, or undefined if that is not worth reporting. */
+  /**
+   * Returns how many leases expired together, once TOGETHER_MS has passed since the first of them. Returns undefined
+   * before then, if they are too few, or if a similar mass expiry was reported recently.
+   */
   take(): number | undefined {
     const now = this.#clock.now();
     if (this.#count === 0 || now - this.#since < TOGETHER_MS) return undefined;

@@ -13,7 +13,7 @@ interface Span {
  * request that lasted through all the kept ones.
  */
 const SPANS_MAX = 100;
-/** Delay periods closer together than this are merged, because a slow disk causes many in a row. */
+/** Two delays with the same cause and at most this gap are recorded as one, since a slow disk causes many in a row. */
 const GAP_MS = 20;
 
 export class SlowCauses {

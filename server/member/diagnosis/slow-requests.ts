@@ -35,7 +35,10 @@ export interface SlowRequestsParts {
 /** Requests that take at least this long count as slow. */
 export const SLOW_MS = 100;
 export const SLOW_REQUESTS_MAX = 20;
-/** The slowest requests are kept per time slot of this length, so the list stays correct as old ones age out. */
+/**
+ * Each time slot of this length keeps its own slowest requests, so that when an old slot expires, the slowest of the
+ * newer requests are still known.
+ */
 const SLOT_MS = 300_000;
 const SLOTS = 12;
 /** A cause is reported only if it accounts for at least this fraction of a request's duration. */
@@ -48,7 +51,7 @@ const REASONS: Readonly<Record<SlowCause, string>> = {
   disk: "waited for this member's disk",
   process: 'waited because the process was busy',
 };
-/** Methods that are slow because of their own work rather than consensus, with the reason to report. */
+/** Maps the gRPC methods that are slow because of their own work, not consensus, to the cause to report. */
 const OWN_WORK: ReadonlyMap<string, string> = new Map([
   ['/etcdserverpb.Maintenance/Status', 'queried the size of the store'],
   ['/etcdserverpb.Maintenance/Hash', 'read all data'],

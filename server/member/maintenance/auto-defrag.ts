@@ -13,7 +13,7 @@ const CHECK_INTERVAL_MS = 60_000;
 /** Smaller stores are never defragmented: the engine's write-ahead log dominates their size. */
 const BYTES_MIN = 64 * 1024 * 1024;
 const USED_SHARE_MIN = 0.55;
-/** After a defragmentation, the size on disk must change by this fraction before the next one. */
+/** Defragment again only if the size on disk differs by more than this fraction from what the last run left. */
 const CHANGED_SHARE = 0.2;
 
 export interface AutoDefragParts {

@@ -11,11 +11,14 @@ import { REQUEST_WRITES_MAX } from '../../state/model/write-limits.js';
  * limit it crashes: on all members at once, and again on every restart.
  */
 const HEAP_FULL = 0.8;
-/** Heap fraction allowed at the peak of the largest possible delete. A restart replays the delete, so it must fit. */
+/**
+ * The heap also counts as full if the largest possible delete request would temporarily raise its usage above this
+ * fraction of the limit. A delete that exhausted the heap would be replayed, and crash again, on every restart.
+ */
 const HEAP_FULL_DELETING = 0.9;
 /**
- * Estimated heap bytes per key: needed temporarily while the key is being deleted (DELETED_KEY_BYTES), and permanently
- * in addition to its name and value (KEY_BYTES).
+ * Estimated heap bytes that deleting one key needs temporarily. KEY_BYTES, below, is the permanent overhead per key in
+ * addition to its name and value.
  */
 const DELETED_KEY_BYTES = 440;
 const KEY_BYTES = 150;
@@ -29,8 +32,8 @@ const DATA_SHARE_MIN = 0.1;
 /** A full heap or quota counts as full until usage drops below this fraction, so that the alarm does not flap. */
 export const RECOVERED_SHARE = 0.9;
 /**
- * Consecutive checks (30 s) with a full heap after which a new measurement is forced. The last one may be outdated, and
- * with writes rejected no garbage collection would come by itself.
+ * After this many consecutive checks (30 s) with a full heap, a new measurement is forced. The heap is measured at a
+ * full garbage collection, and none may occur while writes are rejected, so the last figure may be outdated.
  */
 const FULL_CHECKS_MAX = 150;
 

@@ -39,7 +39,7 @@ export class SpaceAlarm {
   /** Whether the quota or the heap is full, and a write has already triggered an immediate space check. */
   #isReached = false;
   #hasWarnedOfHistory = false;
-  /** The usage threshold of the last logged warning. */
+  /** The fraction of space in use (one of WARNED_SHARES) for which the last low-space warning was logged, or 0. */
   #warnedShare = 0;
   /** When the leader last had contact with each member that has an alarm. */
   readonly #lastContactAt = new Map<bigint, number>();
@@ -134,7 +134,10 @@ export class SpaceAlarm {
     return raised.isOwn && this.#space.hasEnough ? { change: 'clear', alarm } : undefined;
   }
 
-  /** On the leader, returns a change that clears an unreachable member's alarm. The member can raise it again. */
+  /**
+   * On the leader, returns a change that clears the alarm of a member that has been unreachable for MISSING_MS, so that
+   * writes resume. If that member returns and is still out of space, it raises the alarm again.
+   */
   #missingChange(): AlarmChange | undefined {
     const { node, clock } = this.#parts;
     const alarms = node.machine.alarms.all().filter(({ member, isOwn }) => isOwn && member !== node.id);

@@ -6,19 +6,30 @@ import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import { RECOVERED_SHARE, HeapSpace, type HeapSpaceParts } from './heap-space.js';
 
-/** The minimum free disk space. A starting member waits until half of it is free; see bootstrap/wait-for-disk.ts. */
+/**
+ * Lower bound of the free disk space that a member needs. Startup waits for half of it (bootstrap/wait-for-disk.ts).
+ */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 /** On a small disk, the minimum free space is this fraction of its size instead. */
 const FREE_SHARE_MIN = 0.02;
-/** The most data that a storage engine rewrites at once, however large the store is. */
+/**
+ * Caps the free disk space that a member requires. To reclaim space, a storage engine copies live data before it
+ * deletes old files, but at most this much at once, however large the store is.
+ */
 const REWRITTEN_BYTES_MAX = 1024 * 1024 * 1024;
-/** The disk counts as full until the ratio of needed to free space drops below this, because disk usage fluctuates. */
+/**
+ * A full disk counts as full until the member needs less than this fraction of the free space. The margin keeps
+ * fluctuating disk usage from toggling the NOSPACE alarm.
+ */
 const DISK_ENOUGH = 0.5;
-/** The ratio of needed to free disk space at which the storage engine starts to reclaim space. */
+/**
+ * Reclaiming of disk space starts when the free space that the member needs reaches this fraction of the free space
+ * that the disk has.
+ */
 const DISK_TIGHT = 0.7;
 /**
- * Disk space is reclaimed again only after the size of the stored data has changed by this fraction of the free disk
- * space that the member needs.
+ * Prevents repeated, useless attempts to reclaim disk space: the next attempt waits until the stored data has grown or
+ * shrunk by `RECLAIM_SHARE * neededBytes`, where `neededBytes` is the free space that the member requires.
  */
 const RECLAIM_SHARE = 0.1;
 
@@ -45,13 +56,13 @@ export class Space {
   #disk: DiskUsage | undefined;
   #hasChecked = false;
   /**
-   * Set when free disk space falls to the amount that the member needs. Cleared when needed / free space drops below
-   * DISK_ENOUGH.
+   * Set when free disk space falls to the amount that the member needs. Cleared when that amount is less than the
+   * fraction DISK_ENOUGH of the free space.
    */
   #isDiskFull = false;
   #isChecking = false;
   #isReclaiming = false;
-  /** The size of the state and the log when space was last reclaimed. */
+  /** The bytes of state plus Raft log at the time when disk space was last reclaimed. */
   #reclaimedAt = -Infinity;
 
   constructor(parts: SpaceParts) {
@@ -76,7 +87,9 @@ export class Space {
     return this.#heap.share;
   }
 
-  /** The used fraction of the quota or the heap, whichever is higher. Both are known right after each write. */
+  /**
+   * The used fraction of the quota or the heap, whichever is higher. Unlike disk usage, it is current after each write.
+   */
   get grownShare(): number {
     return Math.max(this.quotaShare, this.heapShare);
   }
@@ -107,7 +120,8 @@ export class Space {
     if (this.#isReclaiming || !isNew || node.machine.hasCompactionWork) return;
     this.#isReclaiming = true;
     node.trimTail();
-    // Record the data size before reclaiming, because the engine may miss data that is deleted meanwhile.
+    // Record the data size before reclaiming, not after. The engine may not free data that is deleted while it
+    // reclaims, so those deletions must count toward triggering the next reclaim.
     this.#reclaimedAt = this.#keptBytes;
     // Ignore reclaim errors: a storage engine that fails here will also fail the next write, which reports it.
     await node

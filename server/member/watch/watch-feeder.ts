@@ -104,7 +104,10 @@ export class WatchFeeder {
     if (this.#node.isServing) this.#schedule();
   }
 
-  /** Ends the streams that need the unreadable revision `position`, so that their clients can try another member. */
+  /**
+   * Called when the history at revision `position` cannot be read from disk. Ends the streams whose watchers need it
+   * next, so that their clients can try another member.
+   */
   #end(position: number): void {
     for (const stream of this.#hub.streams) {
       const isConcerned = [...stream.behind].some(({ next }) => next === position);

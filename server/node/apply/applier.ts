@@ -62,7 +62,10 @@ export class Applier {
   get point(): AppliedPoint {
     return this.#point;
   }
-  /** Index of the entry being applied, or of the last applied one. Proposal callbacks run before `point` advances. */
+  /**
+   * Index of the entry being applied, or of the last applied one. Unlike `point`, it already includes an entry while
+   * that entry's proposal callback runs.
+   */
   get lastIndex(): LogIndex {
     return this.#lastIndex;
   }
@@ -136,8 +139,8 @@ export class Applier {
   }
 
   /**
-   * Does one step of collecting the keys of a large deletion before it is applied, and returns whether more steps
-   * remain. Only the entry's first command is checked, because only puts are batched into one entry.
+   * Collects the next slice of the keys that a large deletion will remove, before the deletion is applied. Returns
+   * whether more slices remain. Checking the first command is enough: an entry with several commands holds only puts.
    */
   #mustPrepare(commands: readonly LoggedCommand[]): boolean {
     const command = commands[0]?.command;

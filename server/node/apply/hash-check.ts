@@ -92,10 +92,11 @@ export class HashCheck {
     }
     const isOld = now - round.beganAt >= (options.stateCheckMs ?? LIMITS.stateCheckMs);
     const isDue = isOld || round.compactedRevision !== this.#parts.state().compactedRevision;
-    // Start a new comparison for a newly connected peer, which lacks the hash for the old index. If the hashes are
-    // tied, keep the start time, so that the timeout for breaking the tie is not reset.
+    // A newly connected peer lacks the state hash for the log index being compared, so start a new comparison. If the
+    // hashes differ and none has a majority (a tie), keep the start time, so that the tie-break timeout is not reset.
     if (this.#hasNewlyConnected) this.#begin(now, this.#isTied(round) ? round.beganAt : now);
-    // Do not restart a comparison whose hashes differ: that would reset the timeout for breaking a tie.
+    // Do not restart a comparison in which the members' hashes differ. If no hash has a majority, the tie is broken
+    // after a timeout, which a restart would reset.
     else if (isDue && !differs(round)) this.#begin(now);
     else if (now - round.requestedAt >= LIMITS.stateCheckRepeatMs) this.#repeat(round, now);
   }
@@ -147,8 +148,8 @@ export class HashCheck {
     this.#requestMissing(round);
     const diverged = this.#divergedMembers(round);
     this.#reportDiverged(round, diverged);
-    // Start a new comparison: a diverged peer that is still running missed the message that stops it, and may no longer
-    // have its hash for the old index.
+    // A diverged peer that is still running missed the message that tells it to stop. Start a new comparison, because
+    // the peer may no longer have its state hash for the log index of this one.
     if (diverged.length > 0) this.#begin(now);
   }
 
@@ -210,7 +211,8 @@ export class HashCheck {
   #stopAsDiverged({ index, sum }: StateCheck): void {
     const { store, stop } = this.#parts;
     const own = store.hashes.at(index);
-    // Ignore a divergence report about a hash that this member does not have: that state has since been replaced.
+    // Ignore the leader's report of divergence unless it quotes this member's hash at `index`. Otherwise the report is
+    // about a state that has since been replaced.
     if (this.#hasDiverged || own === undefined || !isEqual(own, sum)) return;
     this.#hasDiverged = true;
     const where = `at index ${index}, revision ${store.hashes.revisionAt(index)}`;

@@ -11,7 +11,7 @@ export type { AppendRequest };
 
 const tag = { from: 0x09, to: 0x11, term: 0x18, appendRequest: 0x32 } as const;
 const appendTag = { prevIndex: 0x08, prevTerm: 0x10, entry: 0x1a, commit: 0x20 } as const;
-/** Encoded size of the `from` and `to` fields. */
+/** The encoded size of a Raft message's `from` and `to` member IDs: two tags and two fixed64 values. */
 const ADDRESS_BYTES = 18;
 
 /** Returns the number of bytes that `writeAppend` writes. */

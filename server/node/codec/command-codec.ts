@@ -33,7 +33,8 @@ export function encodeCommand(id: ProposalId, command: Command, { stamp, caller 
   if (command.kind === 'put' && command.lease === 0n) return encodePut(id, command, stamp, caller);
   const message: wire.LogCommand = {
     version: COMMAND_VERSION,
-    // `raiseLevel` has no id, so that old releases stop on it instead of skipping it. See command.proto.
+    // `raiseLevel` deliberately has no ID. Builds that predate this command skip unknown commands but stop on a missing
+    // ID, and they must stop here instead of diverging.
     id: command.kind === 'raiseLevel' ? undefined : idToWire(id),
     command: toWire(command),
     stamp: stamp && stampToWire(stamp),

@@ -37,7 +37,10 @@ export interface KeeperRequest {
   /** Address of the renewing client. */
   readonly caller?: string | undefined;
   answered(time: LeaseTime): void;
-  /** Called if this leader cannot serve the request. No renewal is promised; retry at the current leader. */
+  /**
+   * Called if this member cannot serve the request as leader. Do not count the lease as renewed; retry at the current
+   * leader.
+   */
   refused(): void;
 }
 
@@ -63,11 +66,16 @@ export class LeaseKeeper {
   readonly #parts: KeeperParts;
   readonly #since: number;
   readonly #deadlines = new LeaseDeadlines();
-  /** Iterates over leases from earlier terms that have no deadline yet. Undefined once all have one. */
+  /**
+   * Iterates over the leases that existed when this member became leader, to give each an expiry deadline, a batch at a
+   * time. Undefined once all have one.
+   */
   #untimed: Iterator<LeaseInfo> | undefined;
   /** All requests that have no response yet. */
   readonly #open = new Set<KeeperRequest>();
-  /** Requests that arrived since the last loop iteration. No leadership confirmation covers them yet. */
+  /**
+   * Lease requests since the last loop iteration. They still need a ReadIndex round to confirm that this member leads.
+   */
   #arrived: KeeperRequest[] = [];
   /** The expiry command in flight: its log index, its leases, and the renewals that wait for its outcome. */
   #expiry:
@@ -78,8 +86,8 @@ export class LeaseKeeper {
       }
     | undefined;
   /**
-   * Renewals, by lease ID, that wait until a log entry has reset the lease's checkpointed remaining TTL. `#clear` is
-   * the command in flight that does this.
+   * Renewals, by lease ID, that wait for a log entry to clear the lease's checkpointed remaining TTL. Otherwise a new
+   * leader would resume from that checkpoint and expire the lease early. `#clear` is that entry, while in flight.
    */
   readonly #clearing = new Map<bigint, KeeperRequest[]>();
   #clear: { readonly index: LogIndex; readonly ids: readonly bigint[] } | undefined;
@@ -133,7 +141,10 @@ export class LeaseKeeper {
     );
   }
 
-  /** Whether leases from earlier terms still lack a deadline. If so, the node's loop should run again at once. */
+  /**
+   * Whether this new leader has yet to set a deadline for some of the leases that it inherited. It sets them in
+   * batches, so the node's loop should run again at once while this is true.
+   */
   get isTiming(): boolean {
     return this.#untimed !== undefined;
   }
@@ -147,7 +158,10 @@ export class LeaseKeeper {
     this.#checkpointIdleLeases(now);
   }
 
-  /** Updates deadlines and in-flight state after any command was applied. */
+  /**
+   * Called for every applied command. Tracks created and revoked leases, and completes this leader's pending expiry and
+   * checkpoint proposals.
+   */
   applied(index: LogIndex, command: Command, { outcome }: Applied): void {
     if (!outcome.ok) return;
     if (command.kind === 'leaseGrant') this.#deadlines.add(command.id, this.#parts.clock.now() + command.ttlMs);
@@ -159,7 +173,10 @@ export class LeaseKeeper {
 
   // Requests
 
-  /** Starts one ReadIndex round for all newly arrived requests. The round must start after they arrived. */
+  /**
+   * Confirms that this member still leads, with one ReadIndex round for all newly arrived lease requests. A round that
+   * started before they arrived could miss a leader change.
+   */
   #confirmLeadership(now: number): void {
     const requests = this.#arrived;
     if (requests.length === 0) return;
@@ -171,7 +188,8 @@ export class LeaseKeeper {
       this.#parts.read({
         deadline: now + this.#parts.requestTimeoutMs,
         ready: () => {
-          // Refuse a stale leadership confirmation, as after a process pause: clients count the TTL from now.
+          // Refuse the requests if confirming leadership took too long, as after a process pause. Another member may
+          // lead by now and expire the leases earlier than the responses would promise.
           if (this.#parts.clock.now() - now > this.#parts.staleMs) refuseAll();
           else for (const request of requests) this.#serve(request);
         },
@@ -238,8 +256,9 @@ export class LeaseKeeper {
   }
 
   /**
-   * Extends an unexpired lease as soon as its renewal arrives, before a quorum confirms this leader. A large log entry
-   * can delay that confirmation.
+   * Postpones a lease's expiry as soon as a renewal arrives, without waiting for a quorum to confirm that this member
+   * still leads. A large log entry can delay that confirmation past the lease's deadline. An expired lease stays
+   * expired.
    */
   #postponeExpiry(id: bigint): void {
     const lease = this.#parts.leases.get(id);
@@ -272,7 +291,8 @@ export class LeaseKeeper {
   #proposeExpiry(now: number): void {
     if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
-    // Do not expire a lease whose renewal only waits for its TTL checkpoint to be cleared. Recheck it later.
+    // Do not expire a lease whose renewal has arrived but waits for a log entry that clears the lease's checkpointed
+    // remaining TTL. Check that lease again later.
     const { expired, spared } = this.#splitSpared(due);
     for (const timed of spared) this.#deadlines.requeue(timed);
     if (expired.length === 0) return;
@@ -303,7 +323,8 @@ export class LeaseKeeper {
     const { taken = [], waiting } = this.#expiry ?? {};
     for (const timed of taken) {
       if (this.#parts.leases.get(timed.id) === undefined) this.#ended(timed.id);
-      // The expiry command reached its size limit before this lease, which stays due unless it is renewed.
+      // The lease still exists: the expiry command hit its size limit before reaching it. Queue it for the next
+      // command.
       else if (!timed.isGone) this.#deadlines.requeue(timed);
     }
     this.#expiry = undefined;

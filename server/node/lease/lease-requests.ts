@@ -94,8 +94,9 @@ export class LeaseRequests {
   }
 
   /**
-   * Requeues rejected lease requests and those sent by the time `before`, which are probably lost. Fails those past
-   * their deadline. Rejected requests wait for a tick because an immediate retry would reach the same former leader.
+   * Requeues the lease requests that were rejected, and those sent at or before the time `before`, which are probably
+   * lost. Fails requests past their deadline. A rejected request waits for this tick, because an immediate retry would
+   * go to the same member, which no longer leads.
    */
   tick(now: number, before: number, isLeaderKnown: boolean): void {
     for (const pending of this.#refused.splice(0)) if (this.#isOpen(pending)) this.#unsent.add(pending);

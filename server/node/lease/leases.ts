@@ -24,7 +24,7 @@ export interface LeasesParts {
   readonly boot: number;
   /** Returns the current lease table and the term of the last applied entry. */
   readonly state: () => { readonly leases: LeaseView; readonly appliedTerm: Term };
-  /** Encodes a command as entry data that no client waits for. */
+  /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
   readonly encode: (command: Command) => Uint8Array;
   readonly read: KeeperParts['read'];
   readonly options: NodeOptions;
@@ -100,7 +100,8 @@ export class Leases {
 
   tick(now: number): void {
     const { raft, options } = this.#parts;
-    // A lease request takes two round trips. After an election timeout without a response, it is probably lost.
+    // A lease request needs only two round trips: one to the leader, and one from the leader to a quorum. If it has no
+    // response after an election timeout, it is probably lost and is resent.
     this.#requests.tick(now, now - options.electionMs, raft.leader !== 0n);
   }
 

@@ -38,15 +38,16 @@ export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions
   if (durableIndex - startIndex <= options.snapshotCount && !isFull) return undefined;
   const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);
   const kept = Math.min(wanted, ...log.peers.filter(isReplicating).map(({ match }) => match));
-  // An oversized log drops its older half even if a follower needs it. The rest serves followers that lag less.
+  // An oversized log drops its older half even if a follower needs it. Followers that lag less can still catch up from
+  // the newer half.
   const half = Math.min(startIndex + Math.ceil((durableIndex - startIndex) / 2), neededIndex);
   const target = isFull ? Math.max(kept, half) : kept;
   return target > startIndex ? target : undefined;
 }
 
 /**
- * Whether a peer is active and receiving log entries rather than a snapshot. The log is kept from such a peer's match
- * index, or it would need a snapshot. Under a new leader, that index is 0 until the peer responds.
+ * Whether a peer is active and receiving log entries rather than a snapshot. The leader keeps the entries after such a
+ * peer's match index, so that it needs no snapshot. Under a new leader, that index is 0 until the peer responds.
  */
 function isReplicating({ mode, recentActive, wasActive }: LogView['peers'][number]): boolean {
   return (recentActive || wasActive) && mode !== 'snapshot';

@@ -175,7 +175,9 @@ export class SaveQueue {
     this.#pending.trimTo = trimTo;
   }
 
-  /** Whether a sync is in progress or pending. Later messages that promise durability must wait for it. */
+  /**
+   * Whether a write with fsync is running or queued. Raft messages that need durable state (`afterSave`) wait for it.
+   */
   get isSyncing(): boolean {
     return this.#isSyncInFlight || this.#pending.mustSync;
   }
@@ -240,7 +242,8 @@ export class SaveQueue {
 
   async #write(pending: Pending): Promise<void> {
     if (pending.snapshot !== undefined) {
-      // The saved commit index must not exceed the snapshot's, because later entries are written separately.
+      // Cap the commit index that is saved with the snapshot at the snapshot's index. The entries after it go in a
+      // separate write, so they may be missing after a crash.
       const commit = Math.min(this.#lastHardState.commit, pending.snapshot.index);
       await this.#store.installSnapshot(pending.snapshot, { ...this.#lastHardState, commit });
     }

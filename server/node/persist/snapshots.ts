@@ -46,7 +46,7 @@ export class Snapshots {
     this.#diskFailed = diskFailed;
   }
 
-  /** The lowest index of a snapshot being sent, after which the log must be kept. Infinity if none is being sent. */
+  /** The lowest index among the snapshots being sent, or Infinity if none. The log entries after it must be kept. */
   get neededIndex(): LogIndex {
     return Math.min(Infinity, ...this.#sending.values());
   }
@@ -96,7 +96,9 @@ export class Snapshots {
     }
   }
 
-  /** Runs a store call and reports disk failures. Transport calls bypass it: their errors may be the peer's. */
+  /**
+   * Runs a storage call and reports disk failures. Not for transport calls, whose errors may come from the peer's disk.
+   */
   async #onDisk<T>(work: () => Promise<T>): Promise<T> {
     try {
       return await work();

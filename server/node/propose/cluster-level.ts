@@ -24,7 +24,10 @@ export interface ClusterLevelParts {
 /** The message that the leader logs when it raises the feature level. */
 export const LEVEL_RAISED = 'feature level raised: older releases cannot join this cluster any more';
 
-/** Result of raising the feature level. `reached`: append the command. `later`: retry. `refusal`: why it failed. */
+/**
+ * Result of raising the feature level for a command that needs it. `reached`: the leader may append that command.
+ * `later`: try again later. `refusal`: why the level cannot be raised.
+ */
 export type LevelResult = 'reached' | 'later' | { readonly refusal: string };
 
 export class ClusterLevel {
@@ -37,14 +40,15 @@ export class ClusterLevel {
   }
 
   /**
-   * On the leader, raises the feature level to `level` if needed, and returns whether the command that needs it may be
-   * appended next. `isRepair` ignores disconnected members; one that returns with an older release stops with an error.
+   * On the leader, raises the cluster's feature level (the version of the command set) to `level` if needed, and
+   * returns whether a command that needs it may be appended next. All members must be known to support `level`. With
+   * `isRepair`, disconnected members are not checked; if one returns with an older release, it stops with an error.
    */
   reach(level: number, isRepair = false): LevelResult {
     const { raft, state, encode, logger } = this.#parts;
     const { machine, applied } = state();
     if (level <= machine.level) return 'reached';
-    // An earlier leader may have raised the feature level. That is known once an entry of this term is applied.
+    // An unapplied entry of an earlier leader may raise the feature level, so wait until one of this term is applied.
     if (applied.term !== raft.term) return 'later';
     if (this.#raised.term === raft.term && level <= this.#raised.level) return 'reached';
     const refusal = this.#whyNot(level, isRepair);

@@ -17,7 +17,7 @@ export interface ClusterTimeParts {
     readonly machine: Pick<StateMachine, 'sessions' | 'grants' | 'auth'>;
     readonly applied: EntryId;
   };
-  /** Encodes a command as entry data that no client waits for. */
+  /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
   readonly encode: (command: Command) => Uint8Array;
 }
 

@@ -39,13 +39,19 @@ export type Appended =
 const LEARNERS_MAX = 1;
 /** The fraction of the leader's log that a learner must have before it can be promoted. */
 const IN_SYNC_SHARE = 0.9;
-/** Ticks without a retry after which the leader forgets a requested member removal. Live proposals retry sooner. */
+/**
+ * The leader forgets a pending member removal if it is not retried for this many ticks. A removal that a client still
+ * waits for is retried more often.
+ */
 const FORGET_TICKS = 20;
 const CHANGES_LEVEL = levelOf({ kind: 'changeMember', change: 'promote', id: 0n, peerUrls: [] });
 
 export class ConfChanges {
   readonly #parts: ConfChangesParts;
-  /** The member being removed, and each peer's count of heartbeat responses when the removal was first requested. */
+  /**
+   * The voter whose removal is pending, and each peer's count of heartbeat responses when the removal was first
+   * requested. The removal proceeds once the counts show that a quorum of the remaining voters has responded since.
+   */
   #leaving: { readonly id: NodeId; readonly term: Term; readonly answers: ReadonlyMap<NodeId, number> } | undefined;
   #idleTicks = 0;
 
@@ -53,12 +59,16 @@ export class ConfChanges {
     this.#parts = parts;
   }
 
-  /** Appends any command on the leader, validating it if it changes the membership. `level` is its feature level. */
+  /**
+   * Appends a command of any kind to the leader's log, and first validates it if it changes the membership. `level` is
+   * the feature level (version of the log's command set) that the command requires.
+   */
   append(data: Uint8Array, level: number): Appended {
     const { raft } = this.#parts;
     const logged = changeIn(data, level);
     if (logged === undefined) return raft.propose(data);
-    // Wait until earlier membership changes are applied: validating against stale members could wrongly reject.
+    // Wait until earlier membership changes are applied: a check against an outdated member list could reject a valid
+    // change.
     if (!raft.isConfKnown) return { ok: false, reason: 'confChangePending' };
     const { command, caller } = logged;
     // Validate now: a configuration change takes effect when it is appended, and cannot be rejected at apply time.
@@ -135,7 +145,7 @@ export class ConfChanges {
       case 'promote':
         return this.#checkPromotion(members, id);
       case 'replace':
-        // Never replace a connected member: it may be the real one, and its replacement a mistake.
+        // Never replace a member that is still connected: it is evidently running, so the request may be a mistake.
         if (this.#isConnected(replaces))
           return refuse('UNHEALTHY_CLUSTER', `${memberName(replaces)} is still connected`);
         return isLearner(conf, replaces) ? undefined : this.#checkRemoveVoter(members, replaces);
@@ -147,7 +157,8 @@ export class ConfChanges {
   #checkPromotion(members: readonly MemberInfo[], id: NodeId): Refusal | undefined {
     const { raft } = this.#parts;
     if (isVoter(raft.conf, id)) return refuse('MEMBER_NOT_LEARNER', memberName(id));
-    // Until a learner has started, any process with its URL and an empty disk can take its id and vote twice.
+    // Until a learner has started, any process with its URL and an empty disk can take its member ID. If it were
+    // promoted now, two processes could vote under that ID.
     if (!isStarted(members, id)) return refuse('LEARNER_NOT_READY', `${memberName(id)} has not started yet`);
     const { peers, lastIndex } = raft.status();
     const match = peers.find((peer) => peer.id === id)?.match ?? 0;
@@ -157,7 +168,8 @@ export class ConfChanges {
 
   #checkAddVoter(members: readonly MemberInfo[]): Refusal | undefined {
     const voters = this.#voters();
-    // Skip the quorum check for a single voter: the cluster could never grow if it needed two running voters first.
+    // A single voter may always add a second one. The check below would demand two running voters, the quorum of the
+    // new configuration, so the cluster could never grow.
     if (voters.length === 1) return undefined;
     const quorum = quorumSize(voters.length + 1);
     const running = voters.filter((id) => isStarted(members, id)).length;
@@ -172,8 +184,9 @@ export class ConfChanges {
     const running = rest.filter((voter) => isStarted(members, voter)).length;
     if (running < quorum)
       return refuse('NOT_ENOUGH_STARTED', `${running} of the ${quorum} members that are needed would remain`);
-    // A removal takes effect when it is appended. If the remaining voters are unreachable and cannot commit it, this
-    // leader can never be elected again without them, not even with the vote of the removed member.
+    // Require a connected quorum of the remaining voters. A removal takes effect as soon as it is appended, so the
+    // removed member's vote no longer counts. Without that quorum, this leader could neither commit the removal nor be
+    // reelected.
     return this.#checkConnected(rest, quorum);
   }
 
@@ -203,7 +216,10 @@ export class ConfChanges {
   }
 }
 
-/** Returns the membership change in `data`, if any. It skips decoding when the feature level rules one out. */
+/**
+ * Returns the membership change in `data`, if any. `level` is the feature level that the proposal needs. Every
+ * membership change needs CHANGES_LEVEL or higher, so a proposal with a lower level is not decoded.
+ */
 function changeIn(data: Uint8Array, level: number): { command: ChangeMemberCommand; caller: Caller } | undefined {
   if (level < CHANGES_LEVEL) return undefined;
   const { command, caller } = decodeCommand(data);

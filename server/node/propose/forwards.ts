@@ -1,8 +1,8 @@
 /**
  * Deduplicates the proposals that followers forward to the leader. The network may duplicate or delay them, even into a
  * later term. So a proposal is appended only in the term that it was sent for, and only if its ID (the sender's restart
- * count and a send counter) is new in that term. Also determines whether a proposal was certainly never appended: only
- * then may it be rejected, because the sender retries a rejected proposal.
+ * count and a send counter) is new in that term. A proposal may be rejected only if it was certainly never appended,
+ * because the sender retries a rejected proposal, which would then be applied twice.
  */
 import type { NodeId, Term } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
@@ -60,7 +60,10 @@ export class SeenForwards {
     return this.#senderOf(key)?.refused.has(key.attempt) === true;
   }
 
-  /** Whether this member certainly never appended a forwarded proposal. Call only while not leading `key.term`. */
+  /**
+   * Whether it is certain that this member never appended the forwarded proposal `key` to its log. Call it only while
+   * this member is not the leader of `key.term`.
+   */
   isCertainlyNotTaken(key: ForwardKey): boolean {
     if (key.term <= this.#startupTerm || key.term < this.#term) return false;
     if (key.term > this.#term) return true;

@@ -40,7 +40,9 @@ export interface Proposal {
 
 const WAITING: Place = { kind: 'waiting' };
 
-/** The default traits of a proposal. */
+/**
+ * The defaults of a proposal: it gets a log entry of its own, and needs no particular feature level (cluster version).
+ */
 const PLAIN: Pick<Proposal, 'isBatchable' | 'level'> = { isBatchable: false, level: 0 };
 
 /** One attempt to forward a proposal to the leader. */
@@ -117,7 +119,10 @@ export class Proposals {
     this.#waiting.add(proposal);
   }
 
-  /** Marks a proposal as forwarded and returns the attempt number to send with it. */
+  /**
+   * Marks a proposal as forwarded to the leader. Returns a new number that identifies this transmission, to be sent
+   * with the proposal.
+   */
   forwarded(proposal: Proposal, term: Term, now: number): number {
     this.#lastAttempt += 1;
     this.#sent(proposal, term, this.#lastAttempt, now);
@@ -148,7 +153,10 @@ export class Proposals {
     if (proposal !== undefined) this.placed(proposal, term, index);
   }
 
-  /** Handles the leader's rejection of a forwarded proposal. It fails with `error`, or without one is retried. */
+  /**
+   * Handles the leader's rejection of a forwarded proposal. The proposal fails with `error`, or is retried if `error`
+   * is undefined.
+   */
   forwardRefused(term: Term, attempt: number, error: QuorateError | undefined): void {
     const proposal = this.#takeAttempt(term, attempt);
     if (proposal === undefined) return;
@@ -178,7 +186,10 @@ export class Proposals {
     proposal.waiter.applied(applied, term);
   }
 
-  /** Fails with OUTCOME_UNKNOWN the proposals that a snapshot up to `index` may contain. */
+  /**
+   * Called after a snapshot up to `index` was installed. Fails with OUTCOME_UNKNOWN every pending proposal that the
+   * snapshot may include, because this member will never apply that entry and see its result.
+   */
   snapshotInstalled(index: LogIndex): void {
     for (const proposal of [...this.#bySeq.values()]) {
       const { place } = proposal;

@@ -89,7 +89,8 @@ export class ProposalRouter {
     for (const { attempt, data } of forward.proposals) {
       const key = { term, from, boot, attempt };
       if (!isLeader) {
-        // Reject only if certainly not appended: otherwise the sender would repeat a write that is in the log.
+        // This member does not lead `term`, but may have appended the proposal while it did. A rejection makes the
+        // sender propose it again, so reject it only if it was certainly never appended.
         if (this.#seen.isCertainlyNotTaken(key)) refused.push({ attempt, reason: 'retry' });
         continue;
       }

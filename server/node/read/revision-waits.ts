@@ -31,7 +31,7 @@ export class RevisionWaits {
         waiter.ready();
       }
     } finally {
-      // A read's callback that throws stops the node. Keep the remaining reads, so that the shutdown fails them.
+      // If a read's callback threw, the node stops. Keep the reads not yet notified, so that the shutdown rejects them.
       if (notified < reached.length) this.#waiting.push(...reached.slice(notified));
     }
   }

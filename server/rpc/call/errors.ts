@@ -53,7 +53,8 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
   MEMBER_NOT_FOUND: { status: status.NOT_FOUND, text: 'etcdserver: member not found' },
   MEMBER_BAD_URLS: { status: status.INVALID_ARGUMENT, text: 'etcdserver: given member URLs are invalid' },
   PEER_URL_EXISTS: { status: status.FAILED_PRECONDITION, text: 'etcdserver: Peer URLs already exists' },
-  // etcd declares FAILED_PRECONDITION and sends UNKNOWN.
+  // etcd's source defines this error as FAILED_PRECONDITION, but its server actually sends UNKNOWN, so Quorate does
+  // too.
   NOT_ENOUGH_STARTED: {
     status: status.UNKNOWN,
     text: 'etcdserver: re-configuration failed due to not enough started members',
@@ -195,7 +196,10 @@ export interface WireStatus extends GrpcStatus {
   readonly isUnexpected: boolean;
 }
 
-/** The error codes whose detail names a lease ID. Other details are not rewritten because they may quote user input. */
+/**
+ * The error codes whose detail has a lease ID, which `displayDetail` converts to hexadecimal. The details of other
+ * codes stay unchanged, because they may quote user input.
+ */
 const CODES_WITH_LEASE_ID: ReadonlySet<ErrorCode> = new Set([
   'LEASE_NOT_FOUND',
   'LEASE_EXISTS',

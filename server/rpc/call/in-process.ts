@@ -59,8 +59,9 @@ export interface LocalCallOptions {
 /** Calls the gRPC services of a member in the same process. `method` is a path such as `/etcdserverpb.KV/Put`. */
 export interface InProcessTransport {
   /**
-   * Starts a unary call and returns a function that cancels it. `done` is called once, asynchronously. With
-   * `options.from`, always call that function afterwards: the response counts against the memory limit until then.
+   * Starts a unary call and returns a cancel function. `done` is called once, asynchronously. For a call on behalf of
+   * an HTTP client (`options.from`), call the cancel function even after `done`: the response counts against the memory
+   * limit until then.
    */
   unary(method: string, request: Uint8Array, options: LocalCallOptions, done: LocalDone): () => void;
   /** Opens a streaming call. `from` is the socket of the HTTP client on whose behalf the call is made, if any. */
@@ -77,7 +78,7 @@ const OK: LocalStatus = { name: 'OK', text: '', wasSent: true };
 const CANCELED: GrpcStatus = { code: status.CANCELLED, details: 'the client canceled the call' };
 /** `write` reports backpressure when this many writes wait for the client. */
 const QUEUED_WRITES_MAX = 16;
-/** `write` also reports backpressure when this many bytes wait for the client. */
+/** `write` reports backpressure when this many bytes are queued for the client, even below QUEUED_WRITES_MAX writes. */
 const QUEUED_BYTES_MAX = 256 * 1024;
 
 export class InProcessServer implements InProcessTransport {

@@ -45,7 +45,7 @@ export class IncomingMessages implements StreamReader, AsyncIterable<Buffer> {
         if (this.#waiting.length === 0) this.#stream.resume();
         yield next;
       } else if (this.#isClosed) {
-        // A close overrides a half-close, because a Node.js client that cancels sends END_STREAM before its reset.
+        // Fail even if the sender half-closed first: a Node.js client that cancels sends END_STREAM before RST_STREAM.
         throw new Error('the sender disconnected');
       } else if (this.#isHalfClosed) return undefined;
       else {

@@ -29,14 +29,14 @@ export class ReadThrottle {
     this.#idleMs = idleMs;
   }
 
-  /** Returns true if a connection with `open` pending calls must be throttled: it and the member are backlogged. */
+  /** Whether to throttle a connection: both its `open` pending calls and the member's backlog exceed OPEN_MAX. */
   isBehind(open: number): boolean {
     return open > OPEN_MAX && this.#backlog() > OPEN_MAX;
   }
 
   /**
-   * Resolves when a throttled connection may be read again: it is no longer behind (`open` counts its pending calls),
-   * the event loop has been idle for IDLE_MS, or WAIT_MS_MAX has passed.
+   * Resolves when a throttled connection may be read again: `isBehind` is false for its number of pending calls
+   * (`open`), the event loop has been idle for IDLE_MS, or WAIT_MS_MAX has passed.
    */
   async caughtUp(open: () => number): Promise<void> {
     const until = this.#clock.now() + WAIT_MS_MAX;

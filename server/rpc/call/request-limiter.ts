@@ -57,7 +57,10 @@ export class RequestLimiter {
     this.#bytesHeld += bytes;
   }
 
-  /** Counts a response that already exists until `release`, even over the limit. A slow client keeps it in memory. */
+  /**
+   * Counts an unsent response against the memory limit until `release`, because a slow client keeps it in memory. It
+   * never fails, even over the limit, because the response is already allocated.
+   */
   hold(bytes: number): void {
     this.#bytesHeld += bytes;
   }

@@ -43,7 +43,8 @@ export class StreamGuard {
   }
 
   /**
-   * Calls `end` at most once, possibly synchronously, when the stream must end. Returns a function that unsubscribes.
+   * Calls `end` at most once, possibly synchronously, when the stream must end: the member is a learner, shuts down or
+   * lacks a required leader, or the user's login is no longer valid. Returns a function that unsubscribes.
    */
   subscribe(call: CallInfo, end: (error: QuorateError) => void): () => void {
     const subscriptions: (() => void)[] = [];
@@ -67,7 +68,8 @@ export class StreamGuard {
   #subscribeToUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
     try {
       const caller = this.#auth.callerOf(call.credentials);
-      // End the stream unless the user is valid. The check is asynchronous because local auth state may be stale.
+      // End the stream unless the user is valid. The check is asynchronous: before it denies access, the member catches
+      // up with the leader, because its own auth state may be stale.
       this.#auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
       return this.#auth.onCallerRevoked(caller, end);
     } catch (error) {

@@ -6,7 +6,10 @@ export function hasGrpcContentType({ 'content-type': type }: CallHeaders): boole
   return typeof type === 'string' && type.startsWith('application/grpc');
 }
 
-/** Returns whether the headers describe an uncompressed gRPC POST whose `hasleader` header is absent or "true". */
+/**
+ * Returns whether the built-in gRPC server can handle these headers: an uncompressed gRPC POST in which etcd's
+ * `hasleader` (require leader) header is absent or "true".
+ */
 export function isUncompressedGrpc(headers: CallHeaders): boolean {
   const { 'grpc-encoding': encoding, hasleader } = headers;
   return (

@@ -4,8 +4,8 @@
  * which are copied only once, into the final frames.
  *
  * This relies on how grpc-js frames a serializer's result: it allocates `byteLength` + 5 bytes, writes one message
- * header, and calls `copy(buffer, 5)`. A bundle implements both members, and overwrites the whole buffer with its own
- * frames. message-bundle.test.ts checks this against the installed grpc-js.
+ * header, and calls `copy(buffer, 5)`. A bundle implements `byteLength` and `copy`, and overwrites the whole buffer
+ * with its own frames. message-bundle.test.ts checks this against the installed grpc-js.
  */
 import { FRAME_HEADER_BYTES, writeFrameHeader } from './message-frame.js';
 

@@ -12,7 +12,10 @@ export interface MessageShape {
 /** The shape of a message without nested messages. */
 export const FLAT: MessageShape = {};
 
-/** Returns why `bytes` are malformed, or undefined. Decode first: only the decoder limits the nesting depth. */
+/**
+ * Returns why `bytes` are not well-formed protobuf, or undefined if they are. Call it only after the message has been
+ * decoded: this check is recursive and relies on the decoder to reject excessive nesting.
+ */
 export function wireFault(bytes: Uint8Array, shape: MessageShape): string | undefined {
   try {
     new WireWalk(bytes).message(bytes.length, shape);

@@ -112,8 +112,9 @@ class RelayedStream implements DataReader {
   readonly #request: ClientHttp2Stream;
   readonly #cancellation: AbortController;
   /**
-   * Delays the end of the request by one PING round trip, because a canceling Node.js client sends END_STREAM before
-   * RST_STREAM. Undefined if the request declares its content length.
+   * Used to delay the end of the relayed request by one PING round trip. A canceling Node.js client sends END_STREAM
+   * before RST_STREAM, so without the delay a truncated request would look complete. Undefined if the request declares
+   * its content length.
    */
   readonly #roundTrips: RoundTrips | undefined;
   #pendingEnd: Timer | undefined;
@@ -150,7 +151,8 @@ class RelayedStream implements DataReader {
     request.on('drain', () => stream.resume());
     request.on('error', () => undefined);
     request.on('close', () => {
-      // If the response has ended, do not reset: its last bytes may still be queued for the client.
+      // Reset the client's stream only if grpc-js's response was cut off. A reset after a complete response could
+      // discard bytes that are still queued for the client.
       if (!request.readableEnded) stream.reset(request.rstCode);
     });
   }

@@ -94,7 +94,7 @@ export class GrpcJsServer {
       Object.defineProperty(session, 'socket', { value: client });
       accepted = session;
     };
-    // Node.js emits 'session' synchronously.
+    // Node.js emits 'session' synchronously inside `injectConnection`, so the listener sees only this connection.
     this.#http2.on('session', onSession);
     this.#injector.injectConnection(connection);
     this.#http2.off('session', onSession);
@@ -112,7 +112,10 @@ export class GrpcJsServer {
   }
 }
 
-/** Returns the private HTTP/2 server inside grpc-js. The version is pinned, and stream-hook.test.ts covers this access. */
+/**
+ * Returns the private HTTP/2 server inside grpc-js. This is safe because the grpc-js version is pinned and
+ * stream-hook.test.ts covers this access.
+ */
 function http2ServerOf(server: Server): Http2Server {
   const { http2Servers } = server as unknown as { readonly http2Servers?: unknown };
   assert(http2Servers instanceof Map && http2Servers.size === 1, 'grpc-js does not have exactly one HTTP/2 server');

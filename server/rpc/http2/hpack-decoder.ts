@@ -10,8 +10,8 @@ export type { RequestHeaders };
 /** Maximum size of a request's header list, counted as in RFC 7541: names, values and 32 bytes per field. */
 export const headerBytesMax = 64 * 1024;
 /**
- * Maximum frames per header block; more close the connection. This many frames hold more than `headerBytesMax`, so
- * oversized headers usually hit that limit first, which fails only their stream.
+ * The most frames in one header block; a block with more closes the connection. This many full frames exceed
+ * `headerBytesMax`, so oversized headers usually hit that size limit first, which fails only their stream.
  */
 export const HEADER_PARTS_MAX = 16;
 /** Maximum number of header fields, far above what real clients send. */
@@ -110,7 +110,10 @@ export class HeaderDecoder {
   }
 }
 
-/** Returns false if the field is invalid, misplaced, or repeated although it must be unique. */
+/**
+ * Adds `field` to `headers`. Returns false if it is malformed, is a pseudo-header after a regular field, or repeats a
+ * pseudo-header or `content-length`.
+ */
 function add(headers: Record<string, string | undefined>, field: HeaderField, followsRegularField: boolean): boolean {
   const { name, value, isMalformed } = field;
   if (isMalformed) return false;

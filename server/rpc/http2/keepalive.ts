@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../lib/clock.js';
 export interface KeepaliveMs {
   /** Silence before a ping is sent. */
   readonly interval: number;
-  /** Further silence before the connection counts as dead. */
+  /** How long the connection may stay silent after the ping before it counts as dead. */
   readonly timeout: number;
 }
 

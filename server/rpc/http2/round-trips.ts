@@ -1,4 +1,7 @@
-/** Waits for the acknowledgment of a PING, and so for every frame that the client had already queued. */
+/**
+ * Waits for a PING round trip. Frames arrive in order, so by then every frame that the client sent before its
+ * acknowledgment has arrived too.
+ */
 import type { Clock, Timer } from '../../lib/clock.js';
 
 /** The longest wait for a PING acknowledgment. After that, the round trip is treated as complete. */

@@ -48,7 +48,10 @@ export interface ConnectionOptions {
 }
 
 const ANY_STREAM = 2 ** 31 - 1;
-/** Sets the HPACK dynamic table size to 0. It precedes the first response, in case the client lowered its limit. */
+/**
+ * An HPACK instruction that sets the dynamic table size to 0. It starts the first response's headers, because HPACK
+ * requires a size update if the client has lowered SETTINGS_HEADER_TABLE_SIZE.
+ */
 const NO_TABLE = Buffer.of(0x20);
 const NOTHING = Buffer.alloc(0);
 /** Smaller reads are never throttled, so that light clients do not wait behind heavy ones. */
@@ -232,7 +235,7 @@ export class Http2Connection implements StreamTransport {
   }
 
   #takeInSlices(): (frame: Frame) => boolean {
-    // Called only to start timing how long this event loop iteration spends on reading.
+    // The result is ignored: the call only starts timing how long this event loop iteration spends on reading.
     isSliceUsedUp();
     let count = 0;
     return (frame) => {
@@ -384,7 +387,10 @@ export class Http2Connection implements StreamTransport {
     stream?.receiveEnd();
   }
 
-  /** Resets a stream for a client error. It counts as a client reset, or errors could evade the rapid-reset limit. */
+  /**
+   * Resets a stream because of a client's error. This counts toward the client's limit of stream resets; otherwise a
+   * client could mount a Rapid Reset attack by provoking errors.
+   */
   #resetForError(stream: Http2Stream | undefined, code: number): void {
     if (stream === undefined) return;
     this.#resets.chargeReset();
@@ -409,7 +415,8 @@ export class Http2Connection implements StreamTransport {
     const stream = this.#streams.get(frame.stream);
     if (frame.payload.length === PRIORITY_BYTES) checkDependency(frame, 0);
     else if (stream !== undefined) this.#resetForError(stream, constants.NGHTTP2_FRAME_SIZE_ERROR);
-    // RST_STREAM is not allowed on an idle or closed stream, so a malformed PRIORITY fails the connection.
+    // A PRIORITY frame of the wrong size normally resets only its stream. This stream is idle or closed, where
+    // RST_STREAM is not allowed, so the whole connection fails.
     else throw frameSizeError(frame);
   }
 

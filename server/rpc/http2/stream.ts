@@ -80,7 +80,10 @@ export class Http2Stream {
     return this.#isClosed;
   }
 
-  /** Whether response data has been written. Headers do not count: streaming calls send them before they do any work. */
+  /**
+   * Whether response data has been written, after which a reset by the client does not count toward the rapid-reset
+   * limit. Headers are not enough, because streaming calls send them before they do any work.
+   */
   get isAnswered(): boolean {
     return this.#isAnswered;
   }
@@ -105,10 +108,11 @@ export class Http2Stream {
     this.#isAnswered = true;
     this.#toSend.push(bytes);
     this.#bytesToSend += bytes.length;
-    // Do not call `drained` from here: the handler's next write would overtake the rest of the message that it is
-    // writing.
+    // Schedule `drained` instead of calling it here. The handler may be partway through a message that takes several
+    // writes, and data that it wrote from `drained` would land in the middle of that message.
     if (this.#sendData() && this.#isFull) this.#transport.wait(this);
-    // Only `drained` clears this flag, not a later write that finds room, because the handler waits for `drained`.
+    // Once `#isFull` is set, it stays set until `drained` is called, even if a later write finds room: the handler has
+    // stopped writing and waits for that callback.
     if (this.#bytesToSend >= FULL_BYTES) this.#isFull = true;
     return !this.#isFull;
   }
@@ -159,7 +163,9 @@ export class Http2Stream {
     this.#bodyBytesLeft = contentLength;
   }
 
-  /** Accounts for a frame of the request before it is delivered. Returns false if the body contradicts the content-length. */
+  /**
+   * Counts a request frame's bytes against `content-length`. Returns false if the body is too long or ends too early.
+   */
   admit(bodyBytes: number, endsStream: boolean): boolean {
     this.#isRemoteClosed = endsStream;
     if (this.#bodyBytesLeft === undefined) return true;

@@ -1,4 +1,4 @@
-/** The fields of a TxnRequest that hold nested messages, by field number, for the well-formedness check. */
+/** The fields of a TxnRequest that hold nested messages, by field number, so that `wireFault` can check them too. */
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 interface RecursiveShape extends MessageShape {

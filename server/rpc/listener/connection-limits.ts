@@ -18,7 +18,10 @@ export function connectionsMaxOf(limits: string): number {
   return Math.min(MOST, Math.max(descriptors - KEPT, Math.floor(descriptors / 2)));
 }
 
-/** Returns the connection limit of a peer listen address. These connections use the reserved descriptors. */
+/**
+ * Returns the connection limit of a peer listen address. `limits` is the content of /proc/self/limits. Peer connections
+ * use the file descriptors that the client limit leaves free.
+ */
 export function peerConnectionsMaxOf(limits: string): number {
   return Math.min(INNER, Math.floor(descriptorsOf(limits) * INNER_SHARE));
 }

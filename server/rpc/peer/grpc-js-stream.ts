@@ -31,7 +31,7 @@ export class GrpcJsPeerStream {
     this.#call = this.#client.makeBidiStreamRequest(EXCHANGE_PATH, passBytes, passBytes);
     this.#call.on('data', (bytes: Buffer) => this.#receive(bytes));
     this.#call.on('drain', () => this.#isClosed || handler.drained());
-    // The 'status' event reports the same failure.
+    // Errors are handled in the 'status' event. This listener only keeps an 'error' event from crashing the process.
     this.#call.on('error', () => undefined);
     this.#call.on('status', ({ code, details }: StatusObject) => {
       const reason = this.#tlsProblem ?? (code === status.OK ? 'closed by the peer' : details);

@@ -58,7 +58,8 @@ class PeerClient extends Client {
       });
     super(target, channelCredentials, { ...PEER_CHANNEL_OPTIONS, ...options, interceptors: [explainTimeout] });
     this.#sockets = sockets;
-    // Not waitForReady: after `close` it makes the channel connect again, and that channel then retries forever.
+    // Use a timer for the connect timeout. After `close`, grpc-js's waitForReady would make the channel connect again
+    // and retry forever.
     this.#connectTimer = setTimeout(() => {
       if (this.getChannel().getConnectivityState(false) === connectivityState.READY) return;
       isLate = true;

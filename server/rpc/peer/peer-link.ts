@@ -164,7 +164,8 @@ export class PeerLink {
         this.#isBlocked = false;
         this.#flush();
       },
-      // Measure round trips only on the heartbeat connection. On the bulk one, pings wait behind log entries.
+      // Measure round trips only on the `control` connection, which carries heartbeats. On the connection that carries
+      // log entries, pings wait behind them.
       ...(lane === 'control' && { roundTrip: (ms: number) => peerStats.roundTrips.add(ms) }),
       ended: (reason, isRefusal) => this.#onBroken(stream, reason, isRefusal),
     });

@@ -57,7 +57,7 @@ export interface PeerTransportParts {
   readonly peers: PeerUrls;
   /** Returns the encoded DescribeReply for a process that is about to join. */
   readonly describe?: () => Buffer;
-  /** Adds the requesting process to the cluster. */
+  /** Handles a new member's request to join, by adding it to the cluster's membership. */
   readonly admit?: (applicant: { readonly name: string; readonly peerUrls: readonly string[] }) => Promise<void>;
   /** Opens a snapshot to repair a member whose state hash has diverged. Rejects unless this member is the leader. */
   readonly openState?: () => Promise<StateSource>;
@@ -278,7 +278,8 @@ export class GrpcPeerTransport implements PeerTransport {
     }
     stream.write(helloFrame(identity, greeting.from, greeting.lane));
     this.#senders.set(stream, greeting.from);
-    // Use the advertised URLs too, so that replies reach a peer that joined or moved since our last membership change.
+    // Also dial the URLs that the peer advertises in its handshake. Our member list may be too old to have its current
+    // address, and our replies would then not reach it.
     this.#advertisedUrls.set(greeting.from, greeting.peerUrls.flatMap(canonical));
     this.#link(greeting.from);
     const links = this.#links.get(greeting.from);

@@ -52,7 +52,10 @@ export interface ExchangeParts {
 
 /** A batch of requests that arrived in one message from the client. */
 interface Frame {
-  /** Requests not started yet, in reverse order. A started request is dropped from here because it may be large. */
+  /**
+   * The requests of this batch that have not started yet, last one first. Each is removed when it starts, so that a
+   * large request is not kept in memory until the whole batch is done.
+   */
   readonly unstarted: SizedRequest[];
   readonly settled: number;
   /** Set if the request limiter rejected the frame. All its requests then fail with this error. */
@@ -62,7 +65,10 @@ interface Frame {
    * batch was rejected.
    */
   readonly bytes: number;
-  /** A reference count: one per request without a written reply, plus one until all requests have started. */
+  /**
+   * The number of requests in this batch whose reply is not written yet, plus one until all of them have started, so
+   * that the count cannot reach 0 early.
+   */
   unanswered: number;
 }
 
@@ -156,7 +162,7 @@ export class Exchange implements SessionExchange {
     this.#unread.length = 0;
   }
 
-  // Opening
+  // The handshake that opens the stream.
 
   #open({ protocolVersion: version, sessionId, clientName }: Open): void {
     if (this.#stage !== 'first') {
@@ -190,7 +196,8 @@ export class Exchange implements SessionExchange {
     if (session === undefined) return undefined;
     const isNamed = clientName !== '' && session.clientName !== '';
     const isSame = session.clientName === clientName;
-    // A session from before authentication was enabled has no user. Resuming it requires its hard-to-guess client name.
+    // A session that was opened before authentication was enabled has no owner to check. An authenticated user may
+    // resume it only by presenting its client name, which is hard to guess.
     const predatesAuth = this.#caller !== NOBODY && session.user === 0;
     return (predatesAuth ? isNamed && isSame : !isNamed || isSame) ? session : undefined;
   }
@@ -372,7 +379,7 @@ export class Exchange implements SessionExchange {
   }
 
   #written({ number, frame }: InFlight): void {
-    // The request is gone if the stream was closed while the replies before this one were being handled.
+    // The request is no longer in flight if the stream closed while earlier replies were being handled.
     if (!this.#inFlight.delete(number)) return;
     this.#answered(frame);
     this.#proceed();

@@ -90,7 +90,10 @@ export function goodbyeFrame(value: Goodbye): Buffer {
   return encodeMessage(ServerFrame, { frame: { $case: 'goodbye', value } });
 }
 
-/** A reply for the generated encoder, or one for the hand-written fast encoder. */
+/**
+ * A reply that is yet to be encoded: a `Reply` for the generated protobuf encoder, or a `plain` response for the faster
+ * hand-written one.
+ */
 export type FramedReply = Reply | { readonly number: number; readonly plain: PlainResponse };
 
 /** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */
@@ -114,7 +117,7 @@ export function repliesFrame(replies: readonly FramedReply[], wallTime: number):
   return writer.take();
 }
 
-/** The field numbers in Reply of the responses that can be too large to encode without yielding. */
+/** Protobuf field numbers, in Reply, of the responses that can be too large to encode in one event loop iteration. */
 export const responseField = { range: 3, deleteRange: 5, txn: 6 } as const;
 const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3 } as const;
 const LENGTH_DELIMITED = 2;

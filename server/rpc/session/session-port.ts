@@ -10,7 +10,10 @@ import type { Caller } from '../../state/model/caller.js';
 export interface SessionSink {
   /** Sends a frame, and always accepts it. Returns false if the member should wait for `SessionExchange.drained`. */
   write(frame: Buffer): boolean;
-  /** Requests that the transport stop delivering client frames. Frames that still arrive are buffered, so stop soon. */
+  /**
+   * Requests that the transport stop delivering client frames. It should stop promptly, because the member buffers
+   * every frame that still arrives.
+   */
   pause(): void;
   resume(): void;
   /** Ends the stream after the frames already written. */

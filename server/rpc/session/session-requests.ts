@@ -154,7 +154,8 @@ export class SessionRequests {
       return this.#consumeSequence(error, stamp, options).answer;
     };
     const toContent = (written: WriteReply): Content => {
-      // A resent write whose first attempt was rejected and replaced by a no-op. It was not applied and never will be.
+      // This write is a retry, and its first attempt was rejected: a no-op (`void`) took its sequence number in the
+      // log. So the write was not applied and never will be.
       if (written.kind === 'void' && writing.command.kind !== 'void') {
         throw new QuorateError('SEQUENCE_SETTLED', 'the write was refused when it was sent before');
       }

@@ -63,7 +63,7 @@ export class WatchCall implements StreamReader {
   }
 
   halfClosed(): void {
-    // A client that has sent its last request still receives events.
+    // Keep the stream open: a client that has half-closed it still receives events.
   }
 
   drained(): void {
@@ -92,7 +92,8 @@ export class WatchCall implements StreamReader {
     while (!this.#isOver && !this.#isEncoding && !this.#isFull && this.#writeSome());
     if (this.#isOver || !this.#isPaused || this.#stream.queued.outputs >= outputsMax) return;
     this.#isPaused = false;
-    // Deferred because `resume` may deliver requests at once, and this may run while the member notifies its watchers.
+    // Defer `resume`: it may synchronously deliver requests that add or cancel watchers, and this code can run while
+    // the member is notifying its watchers.
     this.#parts.clock.defer(() => this.#isPaused || this.#call.resume());
   }
 

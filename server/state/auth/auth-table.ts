@@ -103,7 +103,8 @@ export class AuthTable {
       case 'enable':
         return this.#enable(change.tokenKey);
       case 'disable':
-        // Disabling authentication revokes no token: enabling it again invalidates all with a new signing key.
+        // Tokens need not be revoked here: enabling authentication again sets a new signing key, which invalidates
+        // them.
         return this.isEnabled ? [this.#next({ isEnabled: false })] : [];
       case 'addUser':
         return this.#addUser(change.name, change.password);

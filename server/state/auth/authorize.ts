@@ -138,8 +138,9 @@ class PermissionCheck {
   }
 
   /**
-   * Whether the caller may read all lock names in the range. A name that is a prefix of `rangeEnd` can have lock keys
-   * (`name/...`) beyond `rangeEnd`, so it is checked separately.
+   * Whether the caller may read all lock names in the range. Reading a lock requires read permission for the keys
+   * `name/...`. If a name is a prefix of `rangeEnd`, those keys can lie beyond `rangeEnd`, so they are checked
+   * separately.
    */
   #mayReadGrants({ key, rangeEnd }: KeyRange): boolean {
     const rights = this.#rights;

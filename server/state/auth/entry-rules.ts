@@ -25,12 +25,16 @@ interface LeaseUse {
   readonly attached: readonly KeyRange[];
 }
 
-/** Checks lease ownership and fence permissions before a request is proposed. Returns undefined if it is allowed. */
+/**
+ * Checks, before a request is proposed, that the caller may use the leases that it names and may read the keys of its
+ * fence operations (fencing token checks). Returns undefined if the request is allowed.
+ */
 export function authorizeAtEntry(state: EntryState, caller: Caller, action: Action): Refusal | undefined {
   const rights = restrictedRightsOf(state.auth, caller);
   if (rights === undefined) return undefined;
   for (const op of operationsOf(action)) {
-    // A fence operation needs read permission too, because its outcome reveals the token stored at its key.
+    // A fence operation compares a fencing token with the one stored at its key. Its outcome reveals the stored token,
+    // so it needs read permission too.
     if (op.kind === 'fence' && !rights.mayRead(keyOf(op.key))) return refuse('PERMISSION_DENIED', '');
     const use = leaseUseOf(op);
     if (use !== undefined && !mayUseLease(state, rights, use)) {
@@ -74,9 +78,10 @@ function mayUseLease({ auth, leases }: EntryState, rights: KeyRights, { kind, id
   const ownerRights = auth.rightsOf(owner);
   // The lease's owner must be able to write all attached keys, or it could no longer use, renew or revoke the lease.
   if (!attached.every((range) => ownerRights.mayWrite(range))) return false;
-  // A user with all of the lease owner's write permissions can release each of the owner's locks anyway.
+  // Allow a user who may write everything that the lease's owner may write: such a user can already release each of the
+  // owner's locks, so using the lease gives no new power.
   if (rights.includesWritesOf(ownerRights)) return true;
-  // As in etcd, any user may use a lease of root. A user may also use a lease that has keys, except to acquire a lock;
-  // authorize.ts checks that the user may write all of those keys.
+  // As in etcd, any user may use a lease that root owns. A user may also use another user's lease if keys are attached
+  // to it, except to acquire a lock: authorize.ts checks that the user may write all of those keys.
   return ownerRights.isRoot || (kind !== 'grantAcquire' && leases.keyCount(id) > 0);
 }

@@ -37,7 +37,10 @@ export class GrantQueue {
     return this.#waiting[0];
   }
 
-  /** Returns the current holder of a fencing token. A holder that reserved several tokens is the lock's only holder. */
+  /**
+   * Returns the current holder that owns the fencing token, if any. A holder that reserved a range of tokens is indexed
+   * by only one of them. It is always the lock's only holder, so the lookup falls back to the first holder.
+   */
   held(token: number): GrantEntry | undefined {
     const entry = this.#granted.get(token) ?? this.#granted.values().next().value;
     return entry !== undefined && isHeld(entry) && hasToken(entry, token) ? entry : undefined;

@@ -54,7 +54,7 @@ export type GrantView = Pick<
 
 export class GrantTable {
   readonly #queues = new SortedKeys<GrantQueue>();
-  /** Holders and waiters by acquire request ID, without lost holders that still block their lock. */
+  /** Current holders and waiters, by acquire request ID. Excludes former holders that are still in their lock-delay. */
   readonly #attempts = new Map<string, GrantEntry>();
   readonly #leases = new Map<bigint, Map<number, GrantEntry>>();
   /**
@@ -74,7 +74,10 @@ export class GrantTable {
   get size(): number {
     return this.#attempts.size + this.#delayed.size;
   }
-  /** Whether advancing the replicated clock to `timeMs` would start or end the delay that blocks a lost lock. */
+  /**
+   * Whether advancing the replicated clock to `timeMs` would start or end a lock-delay: the period for which a lock
+   * stays blocked after its holder lost it without releasing it.
+   */
   needsClusterTime(timeMs: number): boolean {
     for (const { barsUntilMs } of this.#delayed.values()) {
       if (barsUntilMs >= DELAY_STARTING || barsUntilMs <= timeMs) return true;
@@ -171,7 +174,10 @@ export class GrantTable {
     return this.#finish(timeMs);
   }
 
-  /** Removes the holders and waiters of all these leases, and only then grants the freed locks. */
+  /**
+   * Removes the holders and waiters of all these leases before it passes the freed locks on, so that no lock goes to a
+   * waiter whose lease is also ending.
+   */
   endLeases(leases: readonly bigint[], end: 'leaseRevoked' | 'leaseExpired', timeMs: number): GrantChanges {
     for (const lease of leases) for (const entry of this.#leases.get(lease)?.values() ?? []) this.#end(entry, end);
     return this.#finish(timeMs);
@@ -254,7 +260,7 @@ export class GrantTable {
     };
     for (const name of this.#dirty) check(name);
     for (let next = ready.pop(); next !== undefined; next = ready.pop()) {
-      // A waiter for several locks can be a candidate more than once. Skip it if it was granted already.
+      // A request that waits for several locks can be in `ready` more than once. Skip it if it was granted already.
       if (this.#attempts.get(next.attempt) !== next) continue;
       const token = this.#clock.lastToken + 1;
       this.#clock = { ...this.#clock, lastToken: token + next.tokens - 1 };

@@ -69,7 +69,7 @@ export class LeaseTable {
     return true;
   }
 
-  /** Adds a lease, or replaces it after a checkpoint. */
+  /** Adds a lease, or replaces it when a checkpoint has recorded its remaining TTL. */
   set(lease: LeaseInfo): void {
     this.#leases.set(lease.id, lease);
   }

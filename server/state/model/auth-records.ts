@@ -32,7 +32,7 @@ export interface AuthSettings {
   readonly isEnabled: boolean;
   /** Increases with every change to users, roles and permissions, as in etcd. */
   readonly revision: number;
-  /** The last number assigned as a user ID or as a user's `login` number. Numbers are never reused. */
+  /** The last number assigned as a user's `id` or `login` (its identifier in tokens). Numbers are never reused. */
   readonly lastId: number;
   /** The key that signs auth tokens. It is '' until authentication is first enabled. */
   readonly tokenKey: ByteString;

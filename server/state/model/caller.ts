@@ -8,5 +8,8 @@ export type Caller = number;
 export const NOBODY: Caller = 0;
 /** A cluster member acting on its own behalf. */
 export const MEMBER: Caller = 1;
-/** The highest reserved caller number. User IDs and logins start above it. */
+/**
+ * The highest `Caller` value with a fixed meaning (NOBODY and MEMBER). The IDs of users and their logins start above
+ * it.
+ */
 export const LAST_RESERVED = 1;

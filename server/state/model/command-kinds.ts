@@ -49,7 +49,10 @@ export function isSessionWriteKind(kind: Command['kind']): kind is SessionWriteK
   return COMMAND_KINDS[kind].isSessionWrite;
 }
 
-/** The feature level that https peer URLs need. Older members reject them as invalid. */
+/**
+ * The feature level (like etcd's cluster version) from which peer URLs may use https. Members of older releases reject
+ * such URLs as invalid.
+ */
 const SECURE_PEERS_LEVEL = 3;
 
 export function levelOf(command: Command): number {

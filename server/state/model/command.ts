@@ -128,7 +128,7 @@ export interface LeaseExpireCommand {
 export interface LeaseCheckpointCommand {
   readonly kind: 'leaseCheckpoint';
   readonly term: number;
-  /** A `remainingMs` of 0 clears the checkpoint, so that the full TTL applies again. */
+  /** A `remainingMs` of 0 clears the lease's recorded remaining TTL, so that its full TTL applies again. */
   readonly leases: readonly (LeaseGranted & { readonly remainingMs: number })[];
 }
 
@@ -256,5 +256,5 @@ export type AuthChange =
   | { readonly kind: 'addUser' | 'setPassword'; readonly name: string; readonly password: string }
   | { readonly kind: 'deleteUser' | 'addRole' | 'deleteRole'; readonly name: string }
   | { readonly kind: 'grantRole' | 'revokeRole'; readonly user: string; readonly role: string }
-  /** A revocation matches the permission by its key range and ignores `right`. */
+  /** `revokePermission` finds the permission by its key range and ignores `right`. */
   | { readonly kind: 'grantPermission' | 'revokePermission'; readonly role: string; readonly permission: Permission };

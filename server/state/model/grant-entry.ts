@@ -40,7 +40,10 @@ export interface GrantEntry extends AcquireRequest {
   /** When the request was queued, in milliseconds on the replicated clock. */
   readonly cameMs: number;
   readonly grantedMs: number;
-  /** The holder's first fencing token, or 0 for a waiter. It exceeds all earlier tokens of any lock. */
+  /**
+   * The holder's fencing token (the first, if it reserved several), or 0 for a waiter. It exceeds all earlier tokens of
+   * any lock.
+   */
   readonly token: number;
   /**
    * The numbers of the semaphore permits that this holder has, sorted. Successive holders of one permit have increasing
@@ -48,10 +51,10 @@ export interface GrantEntry extends AcquireRequest {
    */
   readonly slots: readonly number[];
   /**
-   * When a lost holder stops blocking its lock (end of the lock-delay), on the replicated clock. 0 for a holder or
-   * waiter. After the loss it is DELAY_NOT_STARTED, and after the next clusterTime command DELAY_STARTING. Only the
-   * second such command starts the delay, because the first may have been proposed before the loss, and the leader
-   * proposes the second only after applying the first.
+   * The end of the lock-delay, during which a holder that lost its lock still blocks it, on the replicated clock. 0 for
+   * a current holder or a waiter. The loss sets it to DELAY_NOT_STARTED, the next `clusterTime` command (which advances
+   * that clock) to DELAY_STARTING, and the second such command to the real end time. The first command cannot start the
+   * delay, because its time may predate the loss. The second is proposed only after the first has been applied.
    */
   readonly barsUntilMs: number;
 }

@@ -42,7 +42,7 @@ export interface LeaseInfo {
   readonly remainingMs: number;
   /** The index of the log entry that granted the lease. It distinguishes leases that reuse an ID. */
   readonly grantedIndex: number;
-  /** The id of the user that granted it. Older releases do not record it, so apply must not depend on it. */
+  /** The ID of the user that created the lease. Older releases do not record it, so apply must not depend on it. */
   readonly owner?: number;
 }
 
@@ -79,7 +79,10 @@ export interface SessionInfo {
   readonly user: number;
 }
 
-/** The stored outcome of a session write. It also carries the session's updated fields, to save a second record. */
+/**
+ * The stored outcome of a session write. It also carries the session's new `settled` and `contactMs`, so that the
+ * session's own record need not be rewritten for each write.
+ */
 export interface SessionReply extends Pick<SessionInfo, 'settled' | 'contactMs'> {
   readonly session: number;
   readonly sequence: number;
@@ -108,7 +111,10 @@ export type CommandResult =
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' }
   | { readonly kind: 'sessionOpen'; readonly id: number; readonly ttlMs: number }
-  /** `expired` lists the sessions that were ended. If too many are due, the rest is left to the next command. */
+  /**
+   * The result of advancing the replicated clock. `expired` lists the client sessions that this ended. If too many have
+   * expired, the next `clusterTime` command ends the rest.
+   */
   | { readonly kind: 'clusterTime'; readonly expired: readonly number[] }
   | { readonly kind: 'void' }
   /**
@@ -144,7 +150,7 @@ export type TxnOpResult =
 export interface PendingRange {
   readonly kind: 'range';
   readonly query: RangeQuery;
-  /** The read sees every write at or before this position. */
+  /** The position in MVCC history at which the read runs. It sees every write at or before this position. */
   readonly at: Revision;
   /** The revision for the operation's response header. */
   readonly revision: number;
@@ -183,7 +189,10 @@ export type StateWrite =
   | { readonly kind: 'sessionClock'; readonly clock: SessionClock }
   | { readonly kind: 'putSession'; readonly session: SessionInfo }
   | { readonly kind: 'deleteSession'; readonly id: number }
-  /** Stores a session reply, overwriting the one WINDOW_REPLIES sequence numbers older, as in a ring buffer. */
+  /**
+   * Stores the reply to a session write. A session's replies form a ring buffer of WINDOW_REPLIES entries, so this
+   * overwrites the reply whose sequence number is lower by WINDOW_REPLIES.
+   */
   | { readonly kind: 'putReply'; readonly reply: SessionReply }
   | { readonly kind: 'deleteReply'; readonly session: number; readonly sequence: number }
   | { readonly kind: 'grantClock'; readonly clock: GrantClock }

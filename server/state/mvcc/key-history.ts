@@ -109,8 +109,8 @@ export class KeyHistory {
 
   /**
    * Removes up to `maxVersions` of the oldest versions that a compaction at revision `bound` does not keep. Returns
-   * them oldest first, as `STRIDE` numbers each. If they include the final tombstone, the caller must discard this
-   * history.
+   * them oldest first, as four numbers each: main and sub revision, version, stored bytes. If the key is deleted and
+   * its tombstone is among them, the caller must discard this history.
    */
   compact(bound: number, maxVersions = Infinity, chunkVersions = HISTORY_CHUNK_VERSIONS): readonly number[] {
     const count = Math.min(this.#firstKept(bound), maxVersions);

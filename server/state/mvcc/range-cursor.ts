@@ -24,7 +24,10 @@ export type RangeProgress = 'more' | 'missing' | 'done';
 type Missing = PastVersion & { readonly position: number };
 
 type Phase = 'select' | 'fetch' | 'sort' | 'shape';
-/** Old values are fetched after the limit is applied, unless the sort is by value. */
+/**
+ * The phases of a range read. Values of old revisions are fetched from disk after sorting and applying the limit. A
+ * sort by value needs them first, and uses PHASES_BY_VALUE.
+ */
 const PHASES: readonly Phase[] = ['select', 'sort', 'fetch', 'shape'];
 const PHASES_BY_VALUE: readonly Phase[] = ['select', 'fetch', 'sort', 'shape'];
 
@@ -38,7 +41,7 @@ export class RangeCursor {
   readonly #phases: readonly Phase[];
   #phase = 0;
   #pin: Pin | undefined;
-  /** The key at which the select phase resumes. */
+  /** The key at which the next step resumes scanning the range for matching keys (the `select` phase). */
   #nextKey: ByteString;
   #count = 0;
   #pastCount = 0;
@@ -68,7 +71,7 @@ export class RangeCursor {
     return this.#phase < this.#phases.length ? 'more' : 'done';
   }
 
-  /** The number of versions selected so far, which measures the cursor's memory use. */
+  /** The number of key versions collected for the result so far, as a measure of the cursor's memory use. */
   get held(): number {
     return this.#versions.length;
   }
@@ -83,7 +86,10 @@ export class RangeCursor {
     return this.progress;
   }
 
-  /** Returns the revisions that the caller must fetch from disk, at most as many as one step handles. */
+  /**
+   * Returns the next batch of revisions whose values are not in memory. The caller must read them from disk and pass
+   * them to `supply`.
+   */
   missing(): readonly Revision[] {
     return this.#missing.map(({ modRevision, sub }) => ({ main: modRevision, sub }));
   }
@@ -121,8 +127,8 @@ export class RangeCursor {
   }
 
   /**
-   * Runs the read's current phase (select, sort, fetch or shape) on up to `max` keys, and moves to the next phase when
-   * it is finished. Returns the number of keys processed.
+   * Runs the read's current phase on up to `max` keys: select keys, sort them, fetch old versions from disk, or build
+   * the result. Moves to the next phase when it is finished. Returns the number of keys processed.
    */
   #run(max: number): number {
     switch (this.#phases[this.#phase]) {

@@ -39,8 +39,8 @@ export class RevisionWriter {
   readonly #begin: number;
   readonly #prepared: PreparedKeys | undefined;
   /**
-   * Keys that this request has created. A large range deletion collects its keys before the request runs (`#prepared`),
-   * so it must also delete any of these that are in its range.
+   * Keys that this request has created so far. A large range deletion uses a key list that was collected before the
+   * request started (`#prepared`). That list lacks these keys, so the deletion looks them up here.
    */
   #created: SortedKeys<KeyHistory> | undefined;
 
@@ -93,7 +93,7 @@ export class RevisionWriter {
     return prevKv;
   }
 
-  /** Stores the token of a fence operation, unless its key already holds that token. */
+  /** Writes the fencing token in `op` to the key in `op`, unless the key already holds that token. */
   fence(op: FenceOp): void {
     const raised = raiseFence(this.#store, op);
     if (raised !== undefined) this.put(raised);

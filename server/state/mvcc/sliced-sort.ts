@@ -11,7 +11,9 @@ export class SlicedSort<T> {
   #runs: T[][] = [];
   #merge: Merge<T> | undefined;
 
-  /** `compare` must never return 0 for distinct items. Otherwise the result would depend on the slice size. */
+  /**
+   * `compare` must never return 0 for distinct items, or their order would depend on how many items each step sorts.
+   */
   constructor(items: readonly T[], compare: (a: T, b: T) => number, keepMax: number) {
     this.#items = items;
     this.#compare = compare;

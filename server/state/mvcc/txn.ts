@@ -139,8 +139,8 @@ export function validateDeleteRange(
 class PutValidation {
   readonly #store: Store;
   /**
-   * The start key of an earlier delete without an upper bound in this transaction. Only such a delete may overlap a
-   * put; duplicate-key.ts rejects all others.
+   * The lowest start key of this transaction's earlier deletes that have no upper bound. Only such a delete may cover
+   * the key of a put in the same transaction: duplicate-key.ts rejects every other overlap.
    */
   #deletedFrom: ByteString | undefined;
 
@@ -247,12 +247,15 @@ interface Load {
 
 /**
  * Checks the keys that one request attaches to leases against the per-lease limits, before anything is written. Keys
- * that the request detaches are not subtracted, so near the limit every member may reject a request that would just
- * fit.
+ * that the request detaches are not subtracted, so a request that would just fit may be rejected. All members decide
+ * alike.
  */
 class LeaseRoom {
   readonly #store: Store;
-  /** The keys and bytes added to each lease. Allocated lazily, because most puts have no lease. */
+  /**
+   * The number of keys and bytes that this transaction attaches to each lease, by lease ID. Allocated lazily, because
+   * most puts have no lease.
+   */
   #loads: Map<bigint, Load> | undefined;
 
   constructor(store: Store) {

@@ -13,7 +13,7 @@ export function replyBytes(outcome: Outcome): number {
   return REPLY_BYTES;
 }
 
-/** The result of a transaction operation or of a standalone request. The revision is covered by REPLY_BYTES. */
+/** The result of a transaction operation or a standalone request, without `revision`, whose size is in REPLY_BYTES. */
 type Op = TxnOpResult extends infer Result ? (Result extends unknown ? Omit<Result, 'revision'> : never) : never;
 
 function bytesOf(op: Op): number {

@@ -21,5 +21,8 @@ export const REPLIES_BYTES_MAX = 256 * 1024 * 1024;
 
 /** The interval at which the leader advances the replicated clock, and the most that one command can advance it. */
 export const CLUSTER_TIME_PERIOD_MS = 10_000;
-/** One command expires sessions only up to this total of deleted records. The first session is always expired. */
+/**
+ * Limits the stored records that one command deletes when it expires sessions. The first session is always expired,
+ * even if it alone has more records.
+ */
 export const EXPIRE_RECORDS_TARGET = 8_192;

@@ -65,7 +65,10 @@ export class SessionTable {
   get lastId(): number {
     return this.#lastId;
   }
-  /** Whether the last clusterTime command hit its limit of session expiries, so the leader should propose another. */
+  /**
+   * Whether expired sessions remain because the last `clusterTime` command, which advances the replicated clock,
+   * removed as many as one command may. The leader should then propose another.
+   */
   get hasOverdue(): boolean {
     return this.#hasOverdue;
   }
@@ -102,7 +105,10 @@ export class SessionTable {
     return { id, writes: [this.#clockWrite(), { kind: 'putSession', session: session.info }] };
   }
 
-  /** Classifies a write as new, a retry or invalid. `user` is 0 without auth. Call `keep` right after a new one. */
+  /**
+   * Classifies a session write as new, a retry or invalid. `user` is the caller's user ID, or 0 without authentication.
+   * Right after applying a new write, call `keep` to store its reply.
+   */
   admit({ session: id, sequence, settled }: Stamp, user = 0): Admission {
     const session = this.#sessions.get(id);
     if (session === undefined) return refused(refuse('SESSION_EXPIRED', `session ${id}`), []);
@@ -128,8 +134,9 @@ export class SessionTable {
   }
 
   /**
-   * Advances the replicated clock and expires idle sessions. It moves by at most CLUSTER_TIME_PERIOD_MS per command, so
-   * a session's recorded last activity is at most that much too early, however long the cluster had no leader.
+   * Advances the replicated clock and expires idle sessions. The clock moves by at most CLUSTER_TIME_PERIOD_MS per
+   * command. A session's last activity is recorded by this clock, so it is at most that much too early, however long
+   * the cluster had no leader.
    */
   advance({ term, ms }: ClusterTimeCommand, entryTerm: number): { expired: readonly number[]; writes: StateWrite[] } {
     const expired: number[] = [];
@@ -235,7 +242,10 @@ function firstLost(results: readonly TxnOpResult[], compactedRevision: number): 
   return undefined;
 }
 
-/** Whether a read position is compacted. Of the compacted revision, only the state after its last write remains. */
+/**
+ * Whether compaction has removed the state that a read at this position needs. `sub` is a position between the writes
+ * of revision `main`. At `compactedRevision`, only the state after its last write remains.
+ */
 function isLost({ main, sub }: Revision, compactedRevision: number): boolean {
   return main < compactedRevision || (main === compactedRevision && sub !== afterAllOf(main).sub);
 }

@@ -88,7 +88,10 @@ export class Session {
     return true;
   }
 
-  /** Records activity and the client's acknowledgment. Returns whether the stored record must be updated. */
+  /**
+   * Records that the client was active at `timeMs` and no longer needs the replies up to sequence number `settled`.
+   * Returns whether the session's stored record must be updated.
+   */
   contact(timeMs: number, settled: number): boolean {
     const hasChanged = timeMs > this.#contactMs || settled > this.#settled;
     this.#contactMs = timeMs;

@@ -208,7 +208,10 @@ export function revisionSubkey(revision: Revision): Buffer {
   return writer.take();
 }
 
-/** Parses the MVCC revision in `key`, whose table byte is at offset `start`. Returns undefined for other records. */
+/**
+ * Parses the MVCC revision from a storage key. `start` is the offset of the byte that identifies the record type.
+ * Returns undefined if the key belongs to another type of record.
+ */
 export function revisionOf(key: Buffer, start = 0): Revision | undefined {
   if (key.length - start !== REVISION_SUBKEY_BYTES || key[start] !== stateTable.revision) return undefined;
   return { main: readUint64(key, start + 1), sub: key.readUInt32BE(start + 9) };

@@ -4,7 +4,7 @@ import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { RangeQuery, SortOrder, SortTarget } from '../../state/model/command.js';
 
-/** Both arrays are indexed by protobuf enum number. */
+/** SORT_ORDERS and SORT_TARGETS are indexed by protobuf enum number. */
 const SORT_ORDERS: readonly SortOrder[] = ['none', 'ascend', 'descend'];
 const SORT_TARGETS: readonly SortTarget[] = ['key', 'version', 'create', 'mod', 'value'];
 

@@ -50,8 +50,8 @@ export class StateOps {
       this.#endRun();
       if (this.#run.add(write.reply)) return;
     } else if (write.kind !== 'putRevision') {
-      // First emit the cached session replies that were deferred to share one record, because this write may delete one
-      // of them.
+      // Consecutive session replies are buffered so that they share one record. Emit that record first, because this
+      // write may delete one of those replies.
       this.#endRun();
     }
     const op = stateOp(this.#generation, write);
@@ -91,7 +91,8 @@ class ReplyRun {
   }
 
   /**
-   * Returns one write that represents all the collected replies, and clears them. Returns undefined if there are none.
+   * Ends the current run of consecutive put replies, and returns one write for all of them: the last reply, with the
+   * number of earlier ones. Returns undefined if the run is empty.
    */
   take(): StateWrite | undefined {
     const last = this.#last;

@@ -32,8 +32,8 @@ export function hashTermOfWrite(write: StateWrite): number | undefined {
     const { lastPlace, lastToken, changes } = write.clock;
     return mixed(mixed(mixed(GRANT_CLOCK, lastPlace), lastToken), changes) >>> 0;
   }
-  // Hash a lease without its owner, which older releases do not store. The record's checksum does not depend on which
-  // copy of the state (generation) holds it, so pass generation 0.
+  // Hash a lease without its owner, so that the hash matches that of older releases, which do not store owners. The
+  // first argument of `stateOp` (which stored copy of the state to write) does not affect the hash, so 0 will do.
   if (write.kind === 'putLease' && write.lease.owner !== undefined) {
     return hashTermOfRecord(stateOp(0, { ...write, lease: { ...write.lease, owner: 0 } }));
   }
@@ -66,7 +66,10 @@ function termOfReply(reply: SessionReply): number | undefined {
   return mixed(mixed(mixed(mixed(mixed(seed, session), sequence), settled), contactMs), revision) >>> 0;
 }
 
-/** Mixes the bits of `number` into `hash`. In a plain sum of CRCs, two equal errors could cancel each other out. */
+/**
+ * Mixes the bits of `number` into `hash` nonlinearly. The state hash is a sum over all writes, and in a sum of plain
+ * CRCs the same corruption in two records could cancel out.
+ */
 function mixed(hash: number, number: number): number {
   let mix = Math.imul(hash ^ number, 0x9e37_79b1);
   mix = Math.imul(mix ^ (mix >>> 15), 0x85eb_ca6b);

@@ -18,11 +18,15 @@ export const FIRST_NUMBER = 1;
 
 const ORIGIN_MS = Date.UTC(2026, 0);
 /**
- * How much a new cluster's first revision and fencing token grow per millisecond of bootstrap time. No cluster counts
- * faster: 10,000 locks per second with 256 tokens each use 2,560 per millisecond. The safe integers run out in 2097.
+ * A cluster that replaces a lost one must not reuse its revisions and fencing tokens, so both start at this number
+ * times the milliseconds from ORIGIN_MS to bootstrap. No cluster uses them up faster: 10,000 locks per second that
+ * reserve 256 tokens each use 2,560 per millisecond. The safe integers run out in 2097.
  */
 const NUMBERS_PER_MS = 4_000;
-/** Revisions and tokens left for use even if the clock shows a date after 2088: 14 years' worth at the highest rate. */
+/**
+ * A new cluster's first revision and fencing token grow with the date, but stay this far below MAX_SAFE_INTEGER. The
+ * cap applies if the clock shows a date after 2088, and leaves 14 years of numbers at the highest rate.
+ */
 const NUMBERS_LEFT_MIN = 2 ** 50;
 
 /** Returns a disk ID that consists of the unique `name` and the creation time. */

@@ -58,7 +58,7 @@ async function makeDurableDirectory(path: string): Promise<void> {
     await syncDirectoryEntries(dirname(made));
 }
 
-/** Returns the topmost directory that had to be created, or undefined if `path` existed. */
+/** Creates `path` and its missing parents. Returns the topmost directory created, or undefined if `path` existed. */
 async function makeDirectory(path: string): Promise<string | undefined> {
   try {
     return await mkdir(path, { recursive: true, mode: DIRECTORY_MODE });

@@ -20,7 +20,7 @@ export async function canSetDataAside(directory: string): Promise<boolean> {
 export async function setDataAside(directory: string): Promise<string> {
   const path = await realpath(directory);
   const former = formerOf(path);
-  // Delete the data that an earlier removal left.
+  // Delete the data that was moved aside when this member was last removed from a cluster.
   await rm(former, { recursive: true, force: true });
   await rename(path, former);
   // Recreate the directory, because a dangling symlink would look like an unmounted volume.

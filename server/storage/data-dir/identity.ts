@@ -25,7 +25,10 @@ export interface StoredIdentity extends MemberIdentity {
    * - `restoring`: the directory holds part of a backup, and no member may start from it.
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'ready';
-  /** The random IDs of the initial members' disks. Empty if the member bootstrapped alone, joined, or predates them. */
+  /**
+   * The random disk IDs of the members that bootstrapped the cluster together. Empty if this member bootstrapped alone,
+   * joined later, or was created by a release without disk IDs.
+   */
   readonly founders: BootstrapDisks;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
   readonly isAlone: boolean;
@@ -77,10 +80,10 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
 }
 
 /**
- * Returns the key under which identity.json stores the IDs of the initial members' data directories. IDs with a
- * timestamp raise the cluster's first revision, and use the key `datedFounders`, which older releases do not know. An
- * older release then generates a new ID, which its peers notice, instead of bootstrapping at revision 1 while they
- * start higher.
+ * Returns the identity.json field for the disk IDs of the initial members. IDs that contain a timestamp make the
+ * cluster start at a higher revision, which older releases do not implement, so they go in `datedFounders`, a field
+ * that those releases ignore. An older release then generates a new ID, which its peers notice, instead of silently
+ * bootstrapping at revision 1.
  */
 function foundersField(founders: BootstrapDisks): 'founders' | 'datedFounders' {
   return [...founders.values()].every(isDated) ? 'datedFounders' : 'founders';

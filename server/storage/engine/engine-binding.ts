@@ -23,7 +23,7 @@ export interface EngineBinding {
   iterate(range: KeyRange): BindingIterator;
   compactRange(range: KeyRange): Promise<void>;
   allocatedBytes(): Promise<number>;
-  /** See `Engine.checkFiles`. */
+  /** Verifies the checksums of the open database's table files. Rejects with CORRUPTION on a mismatch. */
   checkFiles(pause: Pause): Promise<void>;
 }
 

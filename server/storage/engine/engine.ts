@@ -10,10 +10,12 @@ export type EngineOp =
 export const engineLimits = {
   keyBytesMax: 64 * 1024,
   valueBytesMax: 64 * 1024 * 1024,
-  /** The total size of a batch's keys and values. It is far above that of a Raft Ready or a snapshot chunk. */
+  /**
+   * The maximum total size of a batch's keys and values. It is far above the size of a Raft Ready or snapshot chunk.
+   */
   batchBytesMax: 256 * 1024 * 1024,
   batchOpsMax: 1_000_000,
-  /** Batches queued behind the write in flight. Callers await their writes, so only a runaway loop reaches this. */
+  /** Maximum batches queued behind the write in flight. Callers await their writes, so only a bug reaches this. */
   waitingBatchesMax: 4096,
   getKeysMax: 10_000,
   iterateEntriesMax: 10_000,

@@ -198,7 +198,7 @@ class GuardedIterator implements EngineIterator {
     try {
       await this.#nexting;
     } catch {
-      // The caller of `next` receives the error. `close` only waits for the call to end.
+      // Ignore the error of the pending `next` call: its caller receives it. Closing only has to wait for that call.
     }
     await this.#binding.close();
     this.#onClosed();

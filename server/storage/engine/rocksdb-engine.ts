@@ -82,7 +82,8 @@ class RocksdbBinding implements EngineBinding {
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    // Unlike the binding's `get`, its `getMany` takes the snapshot synchronously.
+    // The binding's `getMany` takes its RocksDB snapshot during the call, so it sees no later write. Its `get` does
+    // not.
     const values = await call<(Buffer | undefined)[]>((done) => {
       this.#database.getMany([...keys], { asBuffer: true }, done);
     });

@@ -2,7 +2,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EngineOp, Pause } from './engine.js';
 
-/** A slice at either limit takes a few milliseconds to process. */
+/**
+ * The most items and bytes in one slice of a large batch. A slice at either limit takes a few milliseconds to process.
+ */
 const SLICE_ITEMS_MAX = 2_000;
 const SLICE_BYTES = 1024 * 1024;
 

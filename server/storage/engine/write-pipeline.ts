@@ -12,7 +12,10 @@ export class WritePipeline {
     this.#most = most;
   }
 
-  /** Starts a write, and resolves when the pipeline has room. Once a write fails, later calls reject with its error. */
+  /**
+   * Starts an unsynced write, and resolves once at most `#most` writes are outstanding, which may be before this one
+   * finishes. Once a write fails, later calls reject with its error.
+   */
   async write(ops: readonly EngineOp[]): Promise<void> {
     const write = this.#engine.write(ops, { sync: false });
     // Avoid an unhandled rejection. A later `write` or `end` reports the error.

@@ -15,10 +15,16 @@ import { isDiskFull } from '../files.js';
 import { EngineError, engineLimits, type EngineOp } from './engine.js';
 
 type Batch = readonly EngineOp[];
-/** Performs one engine write. The first `repeated` batches were already written without fsync. */
+/**
+ * Performs one engine write. Its first `repeated` batches were written before without fsync, and are written again so
+ * that a power failure cannot lose them while it keeps the later ones.
+ */
 type WriteBatches = (batches: readonly Batch[], sync: boolean, repeated: number) => Promise<void>;
 
-/** The size limit for merging batches. The binding copies a write on the main thread, at about 1 ms per MiB. */
+/**
+ * The size limit for merging batches into one write. The engine's native addon copies each write on the main thread,
+ * which blocks the event loop for about 1 ms per MiB.
+ */
 const GROUP_BYTES_MAX = 1024 * 1024;
 /**
  * The largest batch that is written without fsync. The next write must repeat an unsynced batch for crash safety, and
@@ -44,13 +50,16 @@ export class WriteQueue {
   readonly #mayLose: boolean;
   readonly #waiting: WaitingBatch[] = [];
   #running: Promise<void> | undefined;
-  /** The batches of the last write, if it was not fsynced. The next write repeats them. */
+  /**
+   * The batches of the last write, if it was not fsynced. They are written again with the next write, so that a power
+   * failure cannot lose them and keep a later batch.
+   */
   #carried: readonly Batch[] = [];
   #failure: EngineError | undefined;
 
   /**
-   * By default, the next write repeats each unsynced batch, so that a power failure cannot lose that batch and keep a
-   * later one. `mayLose` turns this off, for a bulk load that is not relied on until it is fsynced.
+   * By default, a batch written without fsync is written again with the next write, so that a power failure cannot lose
+   * it and keep a later batch. `mayLose` turns this off, for a bulk load that is not relied on until it is fsynced.
    */
   constructor(write: WriteBatches, mayLose = false) {
     this.#write = write;

@@ -64,7 +64,10 @@ export async function openBackupOf(engine: Engine, generation: () => number, hos
   }
 }
 
-/** Builds a backup from two iterators over the same state, and closes them if it rejects. `spare` is a buffer pool. */
+/**
+ * Builds a backup from two iterators over the same state: one to count the file's pages, one to write them. Closes both
+ * if it rejects. `spare` is a buffer pool.
+ */
 export async function openBackup(iterators: readonly EngineIterator[], spare?: Buffer[]): Promise<BackupReader> {
   const close = async (): Promise<void> => {
     await Promise.all(iterators.map((iterator) => iterator.close()));

@@ -23,7 +23,10 @@ export interface BoltFile {
   readonly pieces: AsyncIterable<Buffer>;
 }
 
-/** Builds the file from two iterables with the same content. The caller may return used chunks to `spare` for reuse. */
+/**
+ * Builds a bbolt file from two iterables with the same content: `first` to count the pages, `second` to write them. The
+ * caller may put consumed output chunks into `spare` for reuse.
+ */
 export async function boltFileOf(first: Slices, second: Slices, spare: Buffer[] = []): Promise<BoltFile> {
   const layout = new Layout();
   for await (const [bucket, elements] of first) layout.add(bucket, elements);

@@ -9,14 +9,17 @@ import { assert } from '../../lib/assert.js';
 import { type BranchElement, ELEMENT_BYTES, HEADER_BYTES, type LeafElement } from './bolt-page.js';
 import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.js';
 
-/** The most children of a branch page. With etcd's revision keys, one more child would fill the page. */
+/** The maximum number of children of a branch page: one fewer than would fill the page with etcd's revision keys. */
 const CHILDREN_MAX = 119;
-/** A leaf ends once at most this share of its pages is unused, so that large values waste little space. */
+/**
+ * A leaf takes no more elements once at most this fraction of its pages' bytes is unused, so that large values waste
+ * little space.
+ */
 const EMPTY_SHARE_MAX = 1 / 16;
 const LEAF_PAGES_MAX = 16;
 /**
- * A full branch page is written only once this many children are pending. Two are then left over, so the last branch
- * page of a tree level has the two children that etcd requires.
+ * A branch page is written only once the pending children fill it with two to spare. This ensures that the last branch
+ * page of a tree level has at least two children, as etcd requires.
  */
 const WAITING_MAX = CHILDREN_MAX + 2;
 

@@ -57,8 +57,9 @@ const writer = new WireWriter();
 const keyWriter = new WireWriter();
 
 /**
- * Converts a stored revision record to etcd's format without decoding it: a put has the same fields in both, so they
- * are only reordered. With `isSizingPass`, the payload is returned as it is, because only its (equal) length matters.
+ * Converts a stored revision record to etcd's format. A put has the same fields in both, so they are only reordered.
+ * `isSizingPass` means that the caller only measures the backup's size: the reordering, which does not change the
+ * length, is then skipped.
  */
 export function packedElement(packed: PackedRevision, isSizingPass: boolean): LeafElement {
   const { revision, record } = packed;

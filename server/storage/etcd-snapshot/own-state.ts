@@ -17,7 +17,10 @@ import type { LeafElement } from './bolt-page.js';
 
 export const OWN_BUCKET = 'quorate';
 
-/** Returns the first entry of Quorate's bucket: the last applied log position, to which the other entries belong. */
+/**
+ * Returns the first entry of Quorate's own bucket in a backup: the last applied log position. The bucket's other
+ * entries describe the state at that position.
+ */
 export function appliedElement(applied: AppliedPoint): LeafElement {
   return elementOf(statePut(0, appliedSubkey, encodeApplied(applied)));
 }
@@ -46,7 +49,9 @@ export function* ownRecords(backup: BoltReader): Generator<OwnRecord> {
   }
 }
 
-/** Returns undefined for a record of a later release, which is safe to ignore. */
+/**
+ * Decodes a Quorate-specific backup record. Returns undefined for a later release's record, which is safe to ignore.
+ */
 function ownRecord(subkey: Buffer, record: Buffer): OwnRecord | undefined {
   if (subkey.equals(appliedSubkey)) {
     const what = 'the applied point';

@@ -17,10 +17,13 @@ import { leaseFrom, revisionFrom, roleFrom, userFrom } from './etcd-records.js';
 import { ownRecords } from './own-state.js';
 
 export interface RestoreOptions {
-  /** The amount to add to the backup's revision. Default: enough to exceed any revision issued so far. */
+  /**
+   * The amount to add to the backup's revision. Default: enough to exceed every revision that the original cluster can
+   * have issued since the backup.
+   */
   readonly bumpRevision?: number;
   readonly nowMs: number;
-  /** The log index that the restored state is attributed to. */
+  /** The index at which the new cluster's Raft log starts. Restored leases count as granted at this index. */
   readonly startIndex: number;
   /** The highest ID that is reserved for built-in callers. Restored users get IDs above it. */
   readonly lastReservedId: number;
@@ -33,8 +36,8 @@ export interface RestoreOptions {
 export interface RestoredState {
   readonly revision: number;
   /**
-   * The compacted revision, or 0 if none. The caller must store it: its database key sorts before the keys of all
-   * restored records.
+   * The compacted revision, or 0 if none. The restore does not write it, because its database key sorts before all
+   * restored records and would make table files overlap. The caller must store it separately.
    */
   readonly compactedRevision: number;
   /** A summary of the backup's content. */
@@ -48,11 +51,15 @@ export interface RestoredState {
   readonly warnings: readonly string[];
 }
 
-/** The least that a restore adds to the revision by default, in case this machine's clock is behind or shows 1970. */
+/**
+ * By default a restore raises the revision to a number derived from the wall clock, but by at least this much, in case
+ * this machine's clock is behind or shows 1970.
+ */
 const BUMP_MIN = 1_000_000_000;
 /**
- * The minimum that a restore adds to the counters of fencing tokens and IDs. The fastest possible cluster needs four
- * days to issue this many, and thousands of restores still fit in the safe integers.
+ * The minimum that a restore adds to the counters of fencing tokens and IDs, to skip the values issued after the backup
+ * was taken. The fastest possible cluster needs four days to issue this many, and the counters remain safe integers
+ * even after thousands of restores.
  */
 const COUNTERS_BUMP_MIN = 1_000_000_000_000;
 /**
@@ -85,7 +92,8 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   const bump = options.bumpRevision ?? defaultBump;
   const revision = checkedNumber(found.revision + bump, found.revision);
   const compactedRevision = bump > 0 ? revision : found.compacted;
-  // Fencing tokens and IDs can advance without a new revision, so they are bumped even if the revision is not.
+  // Clients may know fencing tokens and IDs that were issued after the backup, even if no revision was created since.
+  // So these counters are raised even if the restore keeps the revision.
   const bumped = (number: number): number => {
     const next = Math.max(number, found.revision) + Math.max(options.bumpRevision ?? 0, COUNTERS_BUMP_MIN);
     return checkedNumber(Math.max(next, numberAt(options.nowMs)), number);
@@ -103,7 +111,10 @@ function checkRecordCount(backup: BoltReader, bucket: string): void {
   throw new BackupError('TOO_LARGE', `its bucket "${bucket}" has ${count} records, at most ${RESTORED_RECORDS_MAX}`);
 }
 
-/** Returns `next`, the bumped value of the counter `last`. Throws BackupError if it exceeds NUMBER_MAX. */
+/**
+ * Returns `next`, the value to which the restore raises a counter that was `last` in the backup. Throws BackupError if
+ * `next` exceeds NUMBER_MAX.
+ */
 function checkedNumber(next: number, last: number): number {
   if (next <= NUMBER_MAX) return next;
   throw new BackupError('DAMAGED', `a counter would be bumped from ${last} to ${next}, the limit is ${NUMBER_MAX}`);
@@ -173,7 +184,7 @@ class RestoredHistory {
   add(element: LeafElement<Buffer>): readonly StateWrite[] {
     const { revision, stored } = revisionFrom(element);
     if (stored === undefined) {
-      // etcd writes an empty entry where it has skipped revisions.
+      // An entry without a value marks revisions that etcd skipped. Treat the history up to it as compacted.
       this.#compacted = Math.max(this.#compacted, revision.main);
       this.#last = revision;
       return [];
@@ -193,7 +204,8 @@ class RestoredHistory {
   }
 
   /**
-   * Yields writes that detach the keys whose lease is missing or has too many keys. They overwrite the earlier records.
+   * Yields a write without a lease for each key whose lease is missing from the backup or has too many keys attached.
+   * Each write overwrites the record that was already restored for the key's latest version.
    */
   *orphans(): Generator<StateWrite> {
     for (const { write } of this.#orphans.values()) yield write;
@@ -269,7 +281,10 @@ function shouldRestore({ token, lease, barsUntilMs }: GrantEntry, leases: Readon
   return barsUntilMs > 0 || (token > 0 && leases.has(lease));
 }
 
-/** Clears a restored lock's owner ID, so that the former holder can queue again. It stays held until its lease ends. */
+/**
+ * Clears the owner ID of a restored lock, so that a new request by the former holder is queued instead of rejected as a
+ * self-deadlock. The lock stays held until its lease ends.
+ */
 function withoutOwner(entry: GrantEntry): GrantEntry {
   return { ...entry, owner: '' };
 }

@@ -124,7 +124,7 @@ export interface PeerFrame {
     /** The leader's responses to lease renewals and TTL queries. */
     { $case: "leaseAnswers"; value: LeaseAnswers }
     | //
-    /** Forwarded proposals that all members must be new enough to apply, as stated by a required feature level. */
+    /** Forwarded proposals, with the feature level (version of the command set) that all members must support first. */
     { $case: "leveledForward"; value: LeveledForward }
     | //
     /** A message with which members compare hashes of their replicated state, to detect divergence. */
@@ -161,7 +161,10 @@ export interface LeveledForward {
 
 /** One attempt to forward a proposal. */
 export interface ForwardedProposal {
-  /** Numbers each forwarding uniquely since the sender started, so that the leader can ignore duplicated frames. */
+  /**
+   * Identifies this attempt to forward the proposal, so that the leader can ignore duplicated frames. It is unique
+   * since the sender last started.
+   */
   attempt: bigint;
   /** An encoded LogCommand. */
   data: Buffer;
@@ -247,7 +250,10 @@ export interface StateCheck {
   purpose: StateCheckPurpose;
   /** The applied index that the hash refers to. */
   index: bigint;
-  /** The hash of the replicated state at `index`: the sender's own, or in a REFUTE message the receiver's diverged one. */
+  /**
+   * The sender's hash of the replicated state at `index`. In a REFUTE message, which tells the receiver that its state
+   * has diverged, it is the receiver's hash instead.
+   */
   sum: StateSum | undefined;
 }
 
@@ -2222,7 +2228,10 @@ export const PeerDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
+    /**
+     * Streams a snapshot of the leader's state to a member whose own state has diverged. Unlike InstallSnapshot, the
+     * stream does not begin with a SnapshotOpening handshake.
+     */
     fetchState: {
       name: "FetchState",
       requestType: FetchStateRequest as typeof FetchStateRequest,
@@ -2275,7 +2284,10 @@ export const PeerService = {
     responseSerialize: (value: SnapshotReply): Buffer => Buffer.from(SnapshotReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): SnapshotReply => SnapshotReply.decode(value),
   },
-  /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
+  /**
+   * Streams a snapshot of the leader's state to a member whose own state has diverged. Unlike InstallSnapshot, the
+   * stream does not begin with a SnapshotOpening handshake.
+   */
   fetchState: {
     path: "/quorate.internal.Peer/FetchState" as const,
     requestStream: false as const,
@@ -2312,7 +2324,10 @@ export interface PeerServer extends UntypedServiceImplementation {
   exchange: handleBidiStreamingCall<PeerFrame, PeerFrame>;
   /** Streams a snapshot: a SnapshotOpening, then its bytes. Returns once it is installed or turns out to be unnecessary. */
   installSnapshot: handleClientStreamingCall<SnapshotChunk, SnapshotReply>;
-  /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
+  /**
+   * Streams a snapshot of the leader's state to a member whose own state has diverged. Unlike InstallSnapshot, the
+   * stream does not begin with a SnapshotOpening handshake.
+   */
   fetchState: handleServerStreamingCall<FetchStateRequest, SnapshotChunk>;
   /** Tells a member with an empty data directory whether a cluster exists, or this member is also about to bootstrap. */
   describe: handleUnaryCall<DescribeRequest, DescribeReply>;
@@ -2342,7 +2357,10 @@ export interface PeerClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SnapshotReply) => void,
   ): ClientWritableStream<SnapshotChunk>;
-  /** Streams a snapshot of the leader's state, without a SnapshotOpening, to a member whose own state has diverged. */
+  /**
+   * Streams a snapshot of the leader's state to a member whose own state has diverged. Unlike InstallSnapshot, the
+   * stream does not begin with a SnapshotOpening handshake.
+   */
   fetchState(request: FetchStateRequest, options?: Partial<CallOptions>): ClientReadableStream<SnapshotChunk>;
   fetchState(
     request: FetchStateRequest,

@@ -173,7 +173,10 @@ export interface StoredReply {
     /** The write failed. */
     { $case: "refusal"; value: StoredRefusal }
     | //
-    /** The result of a put, delete or transaction. Its own top-level `revision` is ignored. */
+    /**
+     * The result of a put, delete or transaction. `operation.revision` is ignored in favor of this message's
+     * `revision`.
+     */
     { $case: "operation"; value: StoredOpResult }
     | //
     /** The result of a compaction. */

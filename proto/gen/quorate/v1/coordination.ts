@@ -135,8 +135,8 @@ export interface GrantAwaitRequest {
   /** The name of one of the locks in the acquire request. */
   name: Buffer;
   /**
-   * The lock state version (`change`) from the Acquire response. The member ignores older states, which lack the
-   * request.
+   * The `change` counter from the Acquire response. A member whose own counter is lower has not applied the acquire
+   * request yet, so it waits instead of reporting that the request does not exist.
    */
   change: bigint;
   /** Instead of waiting to acquire the lock, wait until it is lost or released, which is reported as GRANT_NOT_FOUND. */

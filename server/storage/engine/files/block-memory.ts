@@ -11,8 +11,8 @@ const PAGES_KEPT = 2;
 interface SparePiece {
   readonly memory: Buffer;
   /**
-   * The iterator returns its results in numbered pages. This is the first page that may reuse the buffer; until then,
-   * results already returned may still point into it.
+   * The number of the first page (batch of iterator results) that may reuse this buffer. Until that page is read,
+   * results that the caller still holds may point into the buffer.
    */
   readonly from: number;
 }
@@ -43,8 +43,8 @@ export class BlockMemory {
   }
 
   /**
-   * Returns buffers to the pool. Only the iterator's current batch of results (page) and earlier ones may still refer
-   * to them.
+   * Returns buffers to the pool, for reuse once PAGES_KEPT more pages (batches of iterator results) have begun. The
+   * current page may still point into them, but no later page may.
    */
   release(pieces: readonly Buffer[]): void {
     if (!this.#isReused) return;

@@ -9,7 +9,7 @@ export function storedCrc(state: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282_ead8) | 0;
 }
 
-/** Returns the masked CRC of the bytes from `start` to `end`, as a signed 32-bit integer. */
+/** Returns the CRC of the bytes from `start` to `end`, masked as LevelDB stores it, as a signed 32-bit integer. */
 export function storedCrcOf(bytes: Buffer, start: number, end: number): number {
   return storedCrc(crcOver(CRC32C, CRC_START, bytes, start, end));
 }

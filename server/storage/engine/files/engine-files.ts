@@ -36,9 +36,9 @@ export class EngineFiles {
   }
 
   /**
-   * Verifies all files, and rejects with EngineError CORRUPTION, naming the corrupt file. `tryLock` tests the engine's
-   * directory lock with an open call that always fails. If that call fails with LOCKED, another process is changing the
-   * files, and LOCKED is reported instead of CORRUPTION.
+   * Verifies all files, and rejects with EngineError CORRUPTION, naming the corrupt file. Files that another process is
+   * changing can look corrupt, so it first calls `tryLock`, an attempt to open the engine that always fails. If that
+   * fails with LOCKED, another process has the directory, and LOCKED is reported instead.
    */
   async check(tryLock: () => Promise<void>): Promise<void> {
     const tornTail = await this.#check().catch(async (error: unknown) => {
@@ -63,7 +63,8 @@ export class EngineFiles {
       try {
         await this.#checkTable(table, names, pause);
       } catch (error: unknown) {
-        // Ignore the error if a compaction has deleted the table. The engine removes it from the manifest first.
+        // Ignore the error if a compaction has deleted the table meanwhile. The engine removes a table from the
+        // manifest before deleting its file, so the error is real only if the manifest still lists the table.
         const now = await this.#folder.readLiveManifest();
         if (now?.tables.has(table[0]) === true) throw error;
       }
@@ -100,7 +101,8 @@ export class EngineFiles {
   }
 
   /**
-   * Returns an iterator that reads the table files directly if possible, and otherwise the engine's iterator `pinned`.
+   * Returns an iterator that reads the table files directly if possible. Otherwise it falls back to `pinned`, the
+   * engine's own iterator over the same range.
    */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#tables.iterate(range, pinned);
@@ -114,8 +116,8 @@ export class EngineFiles {
     try {
       this.#mark.set({ operation: this.#synced, isLast: true });
     } catch {
-      // The error is harmless: a disk that rejects this small write also keeps the engine from appending garbage to its
-      // WAL.
+      // The record of a failed write only serves to excuse garbage at the end of the WAL. A disk that rejects even this
+      // small write has also kept the engine from appending any, so the error is ignored.
     }
   }
 

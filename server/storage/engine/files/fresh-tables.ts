@@ -8,7 +8,10 @@ import type { EngineOp, KeyRange, Pair } from '../engine.js';
 import type { TableFile } from './table-cursor.js';
 import { TableMerge } from './table-merge.js';
 
-/** Table files are read directly only until this many keys were written since the open. Startup writes only a few. */
+/**
+ * Once more keys than this have been written since the engine opened, all reads go through the engine and no longer
+ * directly to its table files. Startup writes only a few keys.
+ */
 const WRITTEN_KEYS_MAX = 64;
 /** With more table files than this, reads go through the engine, to limit the number of open file descriptors. */
 const TABLES_MAX = 100;
@@ -36,7 +39,9 @@ export class FreshTables {
     this.#loadedValue = loadedValue;
   }
 
-  /** Records the keys of a write. Must be called before each write. */
+  /**
+   * Must be called before each engine write. Records its keys, whose ranges can no longer be read from the table files.
+   */
   willWrite(operations: readonly EngineOp[]): void {
     if (this.#writtenKeys === undefined) return;
     if (this.#writtenKeys.length + operations.length > WRITTEN_KEYS_MAX) this.#writtenKeys = undefined;
@@ -44,8 +49,8 @@ export class FreshTables {
   }
 
   /**
-   * Returns an iterator that reads `range` directly from the table files. It uses the engine's own iterator, `pinned`,
-   * if the range was written since the engine opened or if the engine would be faster.
+   * Returns an iterator that reads `range` directly from the table files. It falls back to the engine's own iterator,
+   * `pinned`, if a key in the range may have been written since the engine opened, or if the engine would be faster.
    */
   iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
     return this.#haveAllOf(range) ? new FreshIterator(pinned, (gte) => this.#open({ ...range, gte })) : pinned;
@@ -69,7 +74,10 @@ export class FreshTables {
   }
 }
 
-/** Reads the first entries through the engine, and opens the tables only for a long range of small entries. */
+/**
+ * Reads the first entries of a range through the engine, as a sample. If more may follow and the sampled entries are
+ * small, it reads the rest directly from the table files, which is faster for small entries.
+ */
 class FreshIterator implements BindingIterator {
   readonly #pinned: BindingIterator;
   readonly #open: (from: Buffer) => Promise<TableMerge | undefined>;

@@ -10,7 +10,7 @@ import { WalEntrySource, readWalEntries } from './wal-entries.js';
 import type { Manifest } from './manifest.js';
 import { TableMerge } from './table-merge.js';
 
-/** Each reader keeps all table files open, and client connections need file descriptors too. */
+/** The most table files that a reader accepts. It keeps them all open, and must leave file descriptors for clients. */
 const TABLES_MAX = 500;
 /**
  * Maximum attempts to open the engine's files. An attempt fails if the engine flushes its memtable (after every 64 MiB
@@ -29,8 +29,9 @@ export interface LiveFilesOptions {
 }
 
 /**
- * Opens iterators that see every write that resolved before the call, and a prefix of the later writes. A page of
- * results is valid until the second page after it is requested. Rejects if the files are corrupt or change too often.
+ * Opens iterators over the files of a running engine. They see every write that resolved before the call, and a prefix
+ * of the later writes. Buffers are reused, so page N of the results is valid only until page N + 2 is requested.
+ * Rejects if the files are corrupt or change too often.
  */
 export async function openLiveFiles(options: LiveFilesOptions): Promise<readonly TableMerge[]> {
   const folder = new EngineFolder(options.path);
@@ -38,7 +39,8 @@ export async function openLiveFiles(options: LiveFilesOptions): Promise<readonly
   for (let attempt = 0; manifest !== undefined && attempt < ATTEMPTS_MAX; attempt += 1) {
     const readers = await openReaders(folder, manifest, options);
     const now = await folder.readLiveManifest();
-    // If the first WAL number changed, a memtable flush may have deleted a WAL file before it was read.
+    // Retry if the manifest's oldest WAL file changed meanwhile: a memtable flush may have deleted a WAL before it was
+    // read.
     if (readers !== undefined && now?.firstWal === manifest.firstWal) return readers;
     await closeAll(readers ?? []);
     manifest = now;

@@ -22,7 +22,7 @@ export interface Manifest {
 
 export interface TornTail {
   readonly path: string;
-  /** The offset of the incomplete edit. */
+  /** The offset in the MANIFEST file of its last record, which a crash left incomplete. */
   readonly at: number;
   /** The size of the file when it was read. */
   readonly size: number;
@@ -121,8 +121,8 @@ function takeNewFile({ tables }: Draft, edit: WireReader, hasDetails: boolean): 
   const number = edit.varint();
   tables.set(number, { size: edit.varint(), firstKey: keyOf(edit.bytes()), lastKey: keyOf(edit.bytes()) });
   if (!hasDetails) return;
-  edit.varint(); // The smallest sequence number.
-  edit.varint(); // The largest sequence number.
+  edit.varint(); // Skip the table's smallest sequence number.
+  edit.varint(); // Skip the table's largest sequence number.
   while (edit.varint() > LAST_DETAIL) edit.bytes();
 }
 

@@ -14,8 +14,8 @@ import { ifExists } from '../../files.js';
 
 const FILE = 'synced';
 /**
- * In the file that stores the last fsynced sequence number, this character follows the number instead of a space if the
- * next write failed.
+ * Marks, in the file that stores the last fsynced sequence number, that the next WAL write failed, so nothing later in
+ * the WAL was acknowledged. It replaces the space that normally follows the number.
  */
 const LAST = '!';
 /**
@@ -27,7 +27,7 @@ const TEXT = /^(\d{16})([ !])[0-9a-f]{8}\n$/;
 export interface Synced {
   /** The sequence number of the last fsynced operation. */
   readonly operation: number;
-  /** Whether the write after `operation` failed, so that nothing later in the WAL was acknowledged. */
+  /** Whether an engine write failed after `operation` was fsynced. If so, no later WAL data was acknowledged. */
   readonly isLast: boolean;
 }
 
@@ -48,8 +48,9 @@ export class SyncMark {
     const isFirst = this.#descriptor === undefined;
     this.#descriptor ??= openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
     writeSync(this.#descriptor, textOf(synced), 0);
-    // Fsync the first write of the file after opening the engine. Otherwise a power failure could restore its older
-    // content, which may state that a write failed and nothing later was acknowledged.
+    // Fsync the sync mark the first time that it is written after the engine opens. Otherwise a power failure could
+    // bring back the previous run's mark, which may state that an engine write failed and nothing later was
+    // acknowledged.
     if (isFirst) fdatasyncSync(this.#descriptor);
   }
 
@@ -71,8 +72,8 @@ export async function readSyncMark(folder: string): Promise<Synced | undefined> 
 }
 
 /**
- * Formats the sync mark, the file that holds the last fsynced sequence number. Older releases cannot parse a mark that
- * also records a failed write, and treat it as missing.
+ * Formats the content of the sync mark, the file that holds the last fsynced sequence number. With `isLast`, it also
+ * records that a later write failed. Older releases cannot parse that form, and treat the file as missing.
  */
 function textOf({ operation, isLast }: Synced): string {
   const digits = String(operation).padStart(16, '0');

@@ -15,7 +15,7 @@ const EXPANSION_MAX = 22;
 
 /** Returns a block with its trailer, or undefined if it is corrupt. The buffer is valid until the file's next read. */
 export async function readBlock(file: FileWindow, { at, size }: BlockHandle): Promise<Buffer | undefined> {
-  // The footer has no checksum, so a corrupt size must not reach the allocation.
+  // `size` may come from the file's footer, which has no checksum. Check it before allocating that many bytes.
   if (at + size + TRAILER_BYTES > file.size) return undefined;
   const bytes = await file.from(at, size + TRAILER_BYTES);
   const isWhole = bytes.length >= size + TRAILER_BYTES;

@@ -25,7 +25,7 @@ export class TableCursor {
   readonly #memory: BlockMemory;
   /** The buffers that the last returned entries point into, newest last. */
   #pieces: Buffer[] = [];
-  /** The unused part of the newest buffer. */
+  /** The unused rest of the last buffer in `#pieces`, from which memory for the next table blocks is allocated. */
   #room: Buffer = Buffer.alloc(0);
   #index: Iterator<IndexEntry> | undefined;
   #isAtEnd = false;
@@ -58,7 +58,7 @@ export class TableCursor {
 
   async #next(): Promise<readonly TableEntry[]> {
     this.#index ??= await this.#openIndex();
-    // Keep the newest buffer, which has space for more blocks.
+    // Release the buffers of the entries returned last, except the newest buffer, which may have room for more blocks.
     this.#memory.release(this.#pieces.splice(0, this.#pieces.length - 1));
     for (;;) {
       const blocks = await this.#nextBlocks(this.#index);

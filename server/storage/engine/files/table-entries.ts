@@ -67,7 +67,10 @@ export class EntryReader {
     };
   }
 
-  /** Decodes the next prefix-compressed key. Returns whether its user key differs from the previous one. */
+  /**
+   * Decodes the next key: `common` bytes of the previous key, then `added` bytes from `block` at offset `at`. Returns
+   * whether it differs from the previous key, ignoring the suffix that holds the type and sequence number.
+   */
   #takeKey(common: number, block: Buffer, at: number, added: number): boolean {
     const before = this.#memory;
     const beforeAt = this.#keyStart;

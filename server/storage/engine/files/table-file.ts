@@ -38,10 +38,13 @@ class BlockWalk {
   readonly blocks = new Map<number, number>();
   readonly #file: FileWindow;
   readonly #end: number;
-  /** Block sizes from the index, by offset. Verifying a block of known size takes a third of the time of a scan. */
+  /**
+   * Block sizes from the table's index, by offset. A block of known size is verified in a third of the time that it
+   * takes to find its end by scanning for a matching checksum.
+   */
   readonly #sizes: ReadonlyMap<number, number>;
 
-  /** `end` is the offset of the footer. */
+  /** `end` is the offset of the table's footer. `known` holds the positions of the blocks that its index lists. */
   constructor(file: FileWindow, end: number, known: readonly BlockHandle[]) {
     this.#file = file;
     this.#end = end;

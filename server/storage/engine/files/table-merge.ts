@@ -96,8 +96,8 @@ export class TableMerge implements BindingIterator {
   }
 
   /**
-   * Moves entries of the sorted input `run` to `pairs`: its next entry, and the following ones whose keys are below
-   * `limit`. It stops at the entry count or size in `most`, and returns the bytes moved.
+   * Moves entries from `run`, one sorted input of the merge, to `pairs`: its next entry, and the following ones whose
+   * keys are below `limit`. Stops at `most.entries` pairs or `most.bytes` bytes, and returns the bytes moved.
    */
   #take(
     run: Run,

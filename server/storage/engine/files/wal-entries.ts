@@ -44,7 +44,10 @@ const DELETED = -1;
 
 export class WalIndex {
   readonly #writes: Buffer[] = [];
-  /** FIELDS numbers per entry, in WAL order. */
+  /**
+   * A flat array with one group of FIELDS numbers per entry (batch index, key and value offsets, sequence number), in
+   * WAL order.
+   */
   readonly #fields: number[] = [];
   /** The offsets of the entries in `#fields`, sorted by key. */
   #order: readonly number[] = [];

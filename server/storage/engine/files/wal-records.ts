@@ -39,8 +39,8 @@ export interface WalGap {
 type Visit = (record: WalRecord | WalGap) => void;
 
 /**
- * Calls `visit` for each record of a WAL file, and for each gap (torn or corrupt bytes). A record's payload may be cut
- * off, but not before `payloadBytes`. Returns the file size.
+ * Calls `visit` for each record of a WAL file, and for each gap (torn or corrupt bytes). A payload longer than
+ * `payloadBytes` may be passed truncated to that length. Returns the file size.
  */
 export function readWalRecords(path: string, payloadBytes: number, visit: Visit): Promise<number> {
   return FileWindow.over(path, async (file) => {
@@ -67,7 +67,7 @@ interface Fragment {
 /** A record whose last fragment has not been read yet. */
 interface PartialRecord {
   readonly at: number;
-  /** Copies of the fragments so far, because reading the next fragment may overwrite the file buffer. */
+  /** The record's fragments read so far. They are copies, because the next read may overwrite the file buffer. */
   readonly data: Buffer[];
   bytes: number;
   isSkipped: boolean;
@@ -89,8 +89,8 @@ class RecordReader {
     if (fragment.isGap) return this.#gap(at, fragment.isTorn);
     const isBeginning = fragment.type === FULL || fragment.type === FIRST;
     if (isBeginning === (this.#begun !== undefined)) {
-      // A continuation fragment is expected right after unreadable bytes. Any other out-of-order fragment is
-      // corruption.
+      // This fragment is out of order, which is corruption, unless it continues a record whose start was in the
+      // unreadable bytes just reported.
       if (isBeginning || !this.#isBehindGap) this.#gap(at, false);
       if (!isBeginning) return;
     }

@@ -24,14 +24,17 @@ export function readHeader(write: Buffer): { readonly first: number; readonly op
  */
 const REPEATED_KEY = Buffer.from([0xff, 0x72, 0, 0, 0, 0]);
 const REPEATED_AT = 2;
-/** The marker's bytes in the WAL between the batch header and the count: operation type, key length and key prefix. */
+/**
+ * The fixed WAL bytes of the marker that starts a batch of repeated operations (a delete of REPEATED_KEY): operation
+ * type, key length and the start of the key. The number of repeated operations follows them.
+ */
 const REPEATED_PREFIX = Buffer.from([0, REPEATED_KEY.length, ...REPEATED_KEY.subarray(0, REPEATED_AT)]);
 const REPEATED_START = HEADER_BYTES + REPEATED_PREFIX.length;
 const REPEATED_END = REPEATED_START + 4;
 
 /**
- * Returns the operation that starts a write batch to mark its next `operations` operations as copies of an earlier,
- * unsynced write.
+ * Returns a marker operation to put first in a write batch. It records that the next `operations` operations are copies
+ * of the previous, unsynced batch, so the WAL check at startup can accept the loss of that batch.
  */
 export function repeatedOp(operations: number): EngineOp {
   const key = Buffer.from(REPEATED_KEY);
@@ -50,15 +53,19 @@ export class WalSequence {
   #gap: { readonly file: string; readonly at: number } | undefined;
   #fileEnd: { readonly file: string; readonly at: number } | undefined;
 
-  /** The last fsynced sequence number before a failed write, or Infinity if no failure was recorded. */
+  /**
+   * If an engine write failed in the previous run, the last sequence number fsynced before that. Otherwise Infinity.
+   */
   readonly #last: number;
   /**
-   * Set at the first unreadable bytes after a failed write. They are not corruption, and the engine reads no further.
+   * Set at the first unreadable WAL bytes that follow sequence number `#last`. A write that is known to have failed
+   * left them, so they are not corruption. The engine recovers nothing beyond them.
    */
   #isOver = false;
 
   /**
-   * `lastSequence` comes from the manifest. `last` is the last fsynced sequence number before a failed write, if any.
+   * `lastSequence` is the sequence number that the manifest records. If a write to the engine failed in the previous
+   * run, `last` is the last sequence number that was fsynced before that failure.
    */
   constructor(lastSequence: number, last = Infinity) {
     this.#end = lastSequence;
@@ -94,7 +101,9 @@ export class WalSequence {
     this.#gap = undefined;
   }
 
-  /** Throws EngineError CORRUPTION if the engine would not recover all operations up to the fsynced one, `synced`. */
+  /**
+   * Throws EngineError CORRUPTION if recovery from the WAL would end before `synced`, the last fsynced sequence number.
+   */
   checkEnd(synced: number): void {
     if (this.#end >= synced) return;
     const { file, at } = this.#fileEnd ?? { file: 'the log', at: 0 };
