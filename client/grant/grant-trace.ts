@@ -24,7 +24,10 @@ export interface GrantTrace {
   readonly waitedFor: readonly string[];
   /** The fencing token, or undefined if the grant was not acquired. */
   readonly token: number | undefined;
-  /** Why the lock was refused or lost. Undefined if the refusal only means that `tryAcquire` found the lock taken. */
+  /**
+   * Why the lock was refused or lost. Undefined if `tryAcquire` only found the lock taken, or if a release found it
+   * already lost.
+   */
   readonly error: unknown;
 }
 

@@ -6,7 +6,9 @@ export type ToWatchdog =
       readonly kind: 'start';
       readonly command: string;
       readonly args: readonly string[];
-      /** Variables that are added to the watchdog's own environment. */
+      /**
+       * Environment variables for the command, in addition to those that it inherits. They override inherited values.
+       */
       readonly environment: Readonly<Record<string, string>>;
       readonly deadlines: Deadlines;
     }

@@ -160,7 +160,10 @@ export class CallStats {
     this.refusals.set(code, (this.refusals.get(code) ?? 0) + 1);
   }
 
-  /** Calls `listener` for each non-blocking call that took at least `fromMs`. */
+  /**
+   * Calls `listener` for each call that took at least `fromMs`, except streams and calls that wait for another client
+   * by design, such as Lock.
+   */
   onSlow(fromMs: number, listener: SlowListener): void {
     this.#slow.add(fromMs, listener);
   }

@@ -296,7 +296,10 @@ export class EngineMemberStore implements MemberStore {
     await this.#engine.close();
   }
 
-  /** Atomically switches to the received snapshot's copy of the state and log. `lastIndex` is the end of that log. */
+  /**
+   * Atomically replaces the state with a received snapshot, and starts the log after the snapshot's index. If the
+   * caller has copied this member's later entries into that new log, `lastIndex` is the index of the last one.
+   */
   async #install(
     { generation, applied, sum }: StagedSnapshot,
     hardState: HardState,

@@ -63,7 +63,8 @@ export class Election {
 
   /**
    * Yields the current election leader, then each new leader and proclaimed value, in order. A short-lived leader may
-   * be skipped. The generator ends only when its consumer stops, or with the errors of `watchOutputs`.
+   * be skipped. Throws if it is aborted, or if reading or watching the election's keys fails. A read that times out is
+   * retried.
    */
   async *observe(name: ByteString, options: RequestOptions): AsyncGenerator<Observed, never> {
     const queue = new KeyQueue(this.#parts, name);

@@ -14,7 +14,10 @@ export const OWNER_LENGTH_MAX = 128;
 /** Size limit of an acquire request's `metadata`, and separately of its `value`. */
 export const GRANT_METADATA_BYTES_MAX = 4_096;
 export const GRANT_CAPACITY_MAX = 1_024;
-/** Maximum fencing tokens that one acquire reserves. At 10,000 acquires per second, safe integers last a century. */
+/**
+ * Maximum fencing tokens that one acquire reserves. A client that reuses a lock without releasing it needs a new token
+ * for each use. Even at 10,000 such acquires per second, tokens stay below 2^53 for a century.
+ */
 export const TOKENS_PER_GRANT_MAX = 256;
 /** Priorities range from minus this value to plus this value. */
 export const GRANT_PRIORITY_MAX = 1_000_000;
