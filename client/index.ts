@@ -4,7 +4,7 @@ export type { Access, Auth, Permission, Roles, Users } from './admin/auth.js';
 export type { ClusterEvent, Diagnosis, LeaseRenewal, MemberReport, PeerReport, Timings } from './admin/diagnosis.js';
 export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } from './admin/maintenance.js';
 export type { Member, Members } from './admin/members.js';
-export type { AdminCallOptions, AdminRpc } from './admin/rpc.js';
+export type { AdminCallOptions, AdminRpc, RpcService, UnaryRpc } from './admin/rpc.js';
 export type { ResponseHeader } from './admin/values.js';
 export type { AdminOptions } from './api/connect-options.js';
 export { Client, type ClientStats } from './client.js';

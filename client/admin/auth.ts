@@ -6,9 +6,9 @@ import { boundsOf, type KeyRange } from '../wire/key-range.js';
 import type { AdminCallOptions, AdminRpc } from './rpc.js';
 
 /** The access levels of a permission, indexed by etcd's `Permission.Type` enum. */
-const ACCESS = ['read', 'write', 'readwrite'] as const;
+const ACCESS: readonly Access[] = ['read', 'write', 'readwrite'];
 
-export type Access = (typeof ACCESS)[number];
+export type Access = 'read' | 'write' | 'readwrite';
 
 /** A role's access to the keys from `key` up to, but excluding, `rangeEnd`. */
 export interface Permission {
