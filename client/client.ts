@@ -134,8 +134,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Returns a distributed mutex. Nothing is sent until you acquire it. A second acquire through the same object fails
-   * with GRANT_OWNED unless `options.queue` is set.
+   * Returns a distributed mutex. Nothing is sent until you acquire it. While the object holds or awaits the lock, a
+   * second acquire through it fails with GRANT_OWNED unless `options.queue` is set.
    *
    * @example
    * await client.mutex('report').run(async () => writeReport());
@@ -183,7 +183,7 @@ export class Client implements AsyncDisposable {
    * Runs `job` on a cron schedule. Each run happens on one of the processes that registered this name. Resolves without
    * waiting for the cluster.
    *
-   * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED if the `node-cron` package is not installed.
+   * @throws INVALID_ARGUMENT for an invalid rule or option, or UNSUPPORTED on etcd or without the `node-cron` package.
    * @example
    * await client.cron('cleanup', { rule: '0 3 * * *', timezone: 'UTC' }, async () => cleanUp());
    */

@@ -1,4 +1,4 @@
-/** The public API of the client package. Nothing else is exported to users. */
+/** The main entry point of `@quorate/client`. */
 export type { Admin, AdminClient } from './admin/admin.js';
 export type { Access, Auth, Permission, Roles, Users } from './admin/auth.js';
 export type { ClusterEvent, Diagnosis, LeaseRenewal, MemberReport, PeerReport, Timings } from './admin/diagnosis.js';

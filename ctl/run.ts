@@ -1,4 +1,4 @@
-/** Parses and runs one command, and returns its exit code. All access to the process goes through Host. */
+/** Parses and runs one command, and returns its exit code. Host provides the arguments, environment and stdio. */
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   checkCommandLine,

@@ -52,16 +52,16 @@ export interface MemberReport {
   /** Number of watchers that have not yet received all events. */
   readonly watchersBehind: number;
   readonly warnings: readonly string[];
-  /** Totals per request type since startup. `timed` counts the requests that were measured, and `ms` is their sum. */
+  /**
+   * Totals per method since startup. `failed` counts only failures that the cluster caused. `ms` is the total latency
+   * of the `timed` requests, which exclude streams and blocking calls.
+   */
   readonly requests: readonly Readonly<{ name: string } & Record<'ended' | 'failed' | 'timed' | 'ms', number>>[];
   /** Request counts of the 20 busiest key prefixes in the last minute. With authentication enabled, only root sees them. */
   readonly folders: readonly { readonly folder: Uint8Array; readonly reads: number; readonly writes: number }[];
 }
 
-/**
- * A member's view of one of its peers. Only a leader reports the replication progress (`matchIndex`) and whether it is
- * sending the peer a snapshot (`takesSnapshot`).
- */
+/** A member's view of one of its peers. Only a leader reports `matchIndex` and `takesSnapshot`. */
 export interface PeerReport {
   readonly id: string;
   readonly name: string;

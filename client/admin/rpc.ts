@@ -91,7 +91,7 @@ export class AdminRpc {
     this.#needsLogin = parts.hasCredentials && Object.keys(parts.tokens.metadata()).length === 0;
   }
 
-  /** Makes a call that changes nothing, and retries it after every transient failure. */
+  /** Makes a call that changes nothing. Without `endpoint`, it retries transient failures until the timeout. */
   readonly read: UnaryRpc = this.#unary(false);
   /** Makes a call that may change state, and retries it only while every attempt is known to have had no effect. */
   readonly write: UnaryRpc = this.#unary(true);

@@ -73,8 +73,8 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
 export const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true };
 
 /**
- * Validates `logger`, `name` and `signal` at once. An invalid value would otherwise throw later, in a background
- * callback from which the error cannot reach the user.
+ * Validates `logger`, `name` and `signal` early. An invalid value would otherwise throw in a background callback, from
+ * which the error cannot reach the user.
  */
 export function checkTypes({ logger, name, signal }: ConnectOptions): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
@@ -114,7 +114,7 @@ const TLS_OPTIONS: NamesOf<TlsOptions> = {
 
 /**
  * Returns a warning or undefined per check of `tls`. Likely mistakes only cause warnings, so that existing programs
- * keep running. `isSecure`: the endpoints use https; undefined if they have no scheme.
+ * keep running. `isSecure` is true for https endpoints, false for http, and undefined without a scheme.
  */
 export function tlsWarnings(
   tls: TlsOptions | boolean | undefined,

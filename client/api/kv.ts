@@ -189,7 +189,7 @@ export class Kv {
     }
   }
 
-  /** Writes a key. To make it expire, pass a `lease`. Rejects with LEASE_LOST or LEASE_NOT_FOUND if that has ended. */
+  /** Writes a key. To make it expire, pass a `lease`. An ended lease causes LEASE_LOST or LEASE_NOT_FOUND. */
   put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
     return this.#call(() => {
       this.#checkOptions('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
@@ -253,8 +253,6 @@ export class Kv {
         await this.#pause(count, deadlineAt, signal);
       }
     };
-    // Updates of one key are queued. An update called from inside another update's `change` callback skips the queue,
-    // because it could otherwise wait forever behind its own caller.
     return changing.active.length > 0
       ? attempts()
       : this.#updates.run(bufferFrom(key).toString('latin1'), attempts, { signal, timeout });

@@ -81,7 +81,7 @@ const GET_OPTIONS: NamesOf<GetOptions> = { limit: true, keysOnly: true, sort: tr
 export function get(key: Bytes): Op<KeyValue | null>;
 export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<RangeResult>;
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
-  // A single-key read accepts no options.
+  // A single-key read uses no options, and rejects `revision` because ignoring it would return newer data.
   checkOptions('get', options, isSingleKey(range) ? {} : GET_OPTIONS, ['revision']);
   return isSingleKey(range)
     ? new Op<KeyValue | null>({ kind: 'getOne', key: range })

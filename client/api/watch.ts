@@ -31,8 +31,8 @@ export interface WatchOptions {
 }
 
 /**
- * The accepted option names. Others are rejected, because ignoring a misspelled `from` would lose events. The option
- * `invalid` applies only to `Keyspace` watches.
+ * The option names of a watch. Unknown names are rejected, because ignoring a misspelled `from` would lose events. Most
+ * options of other methods only cause a warning. `invalid` applies only to `Keyspace` watches.
  */
 export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }> = {
   from: true,
@@ -160,7 +160,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /** Yields a snapshot and then the events after it. Starts over whenever a compaction leaves a gap between the two. */
+  /** Yields a snapshot and then the events after it. Starts over whenever a compaction or a restore leaves a gap. */
   async *#snapshotAndEvents(): AsyncGenerator<WatchBatch, void, undefined> {
     for (;;) {
       const state = yield* this.#snapshot();
@@ -224,10 +224,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /**
-   * Yields events. With `endsAtCompaction`, it ends if events were compacted, and returns the oldest available
-   * revision.
-   */
+  /** Yields events. With `endsAtCompaction`, it ends at a gap and returns the revision at which events continue. */
   async *#events(
     from: number | undefined,
     endsAtCompaction: boolean,

@@ -115,8 +115,7 @@ export class History {
           this.#endVerification();
           return this.#replaced(revision, seenRevision);
         }
-        // A watch whose revision is above the cluster's current one got it before a restore or rebuild, so reset the
-        // watch.
+        // A watch that is ahead of the whole cluster got its revision before a restore or rebuild.
         for (const reader of this.#ahead.splice(0, count)) {
           if (reader.deliveredRevision > revision) reader.resetHistory(revision);
         }

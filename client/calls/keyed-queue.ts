@@ -18,7 +18,9 @@ export class KeyedQueue {
     this.#waitingMax = waitingMax;
   }
 
-  /** Runs `work` after earlier tasks of `name`. Rejects with DEADLINE_EXCEEDED or CANCELED if it cannot start. */
+  /**
+   * Runs `work` after earlier tasks of `name`. Waiting can fail with DEADLINE_EXCEEDED, CANCELED or TOO_MANY_WAITING.
+   */
   async run<Result>(name: string, work: () => Promise<Result>, options: CallOptions): Promise<Result> {
     const queue = this.#queues.get(name);
     if (queue === undefined) this.#queues.set(name, new Set());

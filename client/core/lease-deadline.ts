@@ -54,9 +54,7 @@ export class LeaseDeadline {
     return this.#remaining(at) > 0 ? 'held' : 'atRisk';
   }
 
-  /**
-   * Returns how long the client can still rely on the lease, or 0 if it is lost or may have expired during a suspend.
-   */
+  /** Returns how long the client can still rely on the lease: 0 if it is `lost` or `atRisk`. */
   remainingMs(at: Moment): number {
     return this.state(at) === 'lost' ? 0 : Math.max(0, this.#remaining(at));
   }

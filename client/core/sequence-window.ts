@@ -15,10 +15,7 @@ const HOLE = 2;
 
 export class SequenceWindow {
   readonly #size: number;
-  /**
-   * A ring buffer with the state of each write whose sequence number is above `#settled`, up to which all writes have
-   * finished. It is indexed by sequence number modulo the window size.
-   */
+  /** The states of the writes above `#settled`, indexed by sequence number modulo the window size. */
   readonly #states: Uint8Array;
   #next = 1;
   #settled = 0;

@@ -36,10 +36,7 @@ export abstract class LedgerEntry extends WheelEntry {
    */
   replacedNumber = 0;
   place: 'fresh' | 'inFlight' | 'again' | 'over' = 'fresh';
-  /**
-   * How many times the request was sent. A write can be replaced by a no-op with the same sequence number, and sends of
-   * that no-op do not count.
-   */
+  /** How many times the request was sent, not counting the no-op that may replace a write. */
   attempts = 0;
   /** The combined outcome of all finished attempts. */
   outcome: Outcome = NOTHING_SENT;
@@ -87,7 +84,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** Writes to resend, sorted by sequence number. */
   readonly #writeRetries: Entry[] = [];
   readonly #readRetries = new Queue<Entry>();
-  /** Long polls to send or resend. They get half of the in-flight limit, so they cannot starve other requests. */
+  /** Long polls to send or resend. They get at most half of the in-flight limit, so that other requests have room. */
   readonly #longPolls = new Queue<Entry>();
   /**
    * Long polls that block no caller, such as those for the loss of a held lock, waiting to be sent or resent. They get

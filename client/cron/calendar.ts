@@ -83,9 +83,8 @@ export class Calendar {
         ? this.#triggered
         : undefined;
     let newest = this.#slots.newest(decided, now);
-    // A scheduled run is due only after its random delay (`spread`). If the newest is still delayed, use the one before
-    // it. Exception: if a manual run was triggered later, the delayed run is due now, because starting the manual run
-    // first would skip it.
+    // A scheduled run is due only after its jitter (`spread`). If the newest is still delayed, use the one before it,
+    // unless a manual run was triggered later: starting the manual run first would skip the delayed one.
     if (newest !== undefined && this.dueAt(newest) > now && (triggered === undefined || triggered < newest)) {
       newest = this.#slots.newest(decided, newest - 1);
     }

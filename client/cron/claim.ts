@@ -73,13 +73,13 @@ export class Claim {
       const current = lastFrom(found?.text() ?? '');
       if (found !== null && current?.claim === this.id) {
         if ((await this.#commit([last.modRevision.equals(found.modRevision)], lives, signal)).ok) return true;
-        // The schedule's `last` key (its newest claimed run) changed since it was read: an instance registered the
-        // schedule or took over these runs. Try again.
+        // The `last` key changed since it was read: an instance registered the schedule or took over these runs. Try
+        // again.
       } else if (isRepaired || current !== undefined) {
         return false;
       } else {
-        // The schedule's `last` key (its newest claimed run) is missing or malformed, so the condition on its value
-        // could fail forever. Retry once with a condition on its revision or absence, which overwrites the key.
+        // The `last` key is missing or malformed, so the condition on its value could fail forever. Retry once with a
+        // condition on its revision or absence, which overwrites the key.
         lastCondition = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
         isRepaired = true;
       }

@@ -157,8 +157,8 @@ export class ClusterCron implements AsyncDisposable {
   }
 
   /**
-   * Waits until the scheduled time `slot` has come on both the local clock and a member's clock. Returns false if that
-   * time is over five minutes away, or if `signal` is aborted.
+   * Waits until `slot` has come on both the local clock and a member's clock. Returns false if it is over five minutes
+   * away. If `signal` is aborted, returns false or rejects with CANCELED.
    */
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
@@ -187,9 +187,7 @@ export class ClusterCron implements AsyncDisposable {
     return last === undefined || last.slot < slot;
   }
 
-  /**
-   * Claims the run scheduled at `slot`. Resolves with true once the job may start, or false if it must not run here.
-   */
+  /** Claims the run at `slot`. Resolves with true once the job may start, or false if it must not run here. */
   #take(slot: number): Promise<boolean> {
     const { startWithin } = this.#policy;
     const decided = createDeferred<void>();

@@ -19,8 +19,8 @@ const NEVER = revision(0);
 export interface Registration {
   readonly spec: Spec;
   /**
-   * The ID with which this instance claims runs. A new schedule's `last` key records it as the winner of the previous
-   * run, although there was none, so that this instance gets the first run.
+   * The instance's initial claim ID. A new schedule's `last` key records it, so that this instance skips the claim
+   * delay and normally gets the first run.
    */
   readonly claim: string;
   /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */

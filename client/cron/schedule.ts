@@ -137,7 +137,7 @@ export class Schedule implements AsyncDisposable {
     });
   }
 
-  /** Repeats `work` until the schedule closes. Logs and retries every error, since an operator may fix its cause. */
+  /** Repeats `work` until the schedule or client closes. Logs and retries errors, since an operator may fix them. */
   async #untilClosed(work: () => Promise<void>): Promise<void> {
     const { clock, random } = this.#parts.ports;
     const { signal } = this.#closing;

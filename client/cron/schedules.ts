@@ -47,7 +47,7 @@ export interface ScheduleInfo {
   /** The cron rule. Undefined for a `clusterCron` task, whose rule is known only to `node-cron`. */
   readonly rule: string | undefined;
   readonly timezone: string | undefined;
-  /** The next scheduled time. A time in the past means that no instance is running the schedule. */
+  /** The next scheduled time, without `spread`. If it is long past, no instance is running the schedule. */
   readonly next: Date | undefined;
   /** The newest entry of the history, which may be a running or skipped run. */
   readonly lastRun: PastRun | undefined;
@@ -99,9 +99,8 @@ export class Schedules {
   }
 
   /**
-   * Requests one extra run now, without waiting for it. Returns the `scheduledAt` that the run will have in the
-   * history. Repeated calls before the run starts cause only one run. Rejects with KEY_NOT_FOUND if the schedule does
-   * not exist.
+   * Requests one extra run now, without waiting for it, and returns its `scheduledAt`. Another call before an instance
+   * has claimed the run replaces it. Rejects with KEY_NOT_FOUND unless `client.cron` has registered the schedule.
    */
   async trigger(name: string, options: CallOptions = {}): Promise<Date> {
     checkName(name);
@@ -133,7 +132,7 @@ export class Schedules {
     }
   }
 
-  /** Deletes a schedule and its history, and no other key under its prefix. Instances that still run it register it again. */
+  /** Deletes a schedule and its history, but no application keys. Instances that still run it register it again. */
   async remove(name: string, options: CallOptions = {}): Promise<void> {
     checkName(name);
     const { kv, txn } = this.#ports;

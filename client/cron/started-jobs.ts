@@ -1,6 +1,6 @@
 /**
- * Tracks the outcome of the jobs that `node-cron` runs. It notifies the coordinator when a job ends, but not whether
- * the job threw. The error appears only in the job's context and in a logger call that does not identify the job.
+ * Tracks the outcome of the jobs that `node-cron` runs. `node-cron` reports when a job ends, but not whether it threw.
+ * The error appears only in the job's context and in a logger call that does not identify the job.
  */
 import { createDeferred, type Deferred } from '../lib/deferred.js';
 import type { CronRun } from './run.js';

@@ -4,7 +4,7 @@
  */
 import type { CronPorts } from './cron-ports.js';
 
-/** The clock skew between client and member above which the client logs a warning. */
+/** A larger clock skew between client and member logs a warning. `clusterCron` waits at most this long for a run. */
 export const SKEW_MS_MAX = 300_000;
 
 export class TrustedTime {

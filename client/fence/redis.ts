@@ -44,9 +44,9 @@ return replies`;
  * Atomically stores the claim's token at `fence:NAME`, runs the commands, and returns their replies. Use it for reads
  * too: once it returns, no older holder can change what was read.
  *
- * Rejects with FENCED if the stored token is higher, with GRANT_LOST, or with INVALID_ARGUMENT; no command ran in these
- * cases. Other failures are OUTCOME_UNKNOWN with a `cause`, because Redis does not roll back the commands before a
- * failed one. On Redis Cluster, the name and all keys must share a hash tag, such as `{order-17}`.
+ * No command ran if it rejects with FENCED (the stored token is higher), GRANT_LOST, LEASE_AT_RISK or INVALID_ARGUMENT.
+ * Other failures are OUTCOME_UNKNOWN, because Redis does not roll back the commands before a failed one. On Redis
+ * Cluster, the name and all keys must share a hash tag, such as `{order-17}`.
  *
  * @example
  * ```ts

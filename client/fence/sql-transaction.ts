@@ -9,7 +9,7 @@ export interface SqlTransaction {
    * transaction ends, and later reads see everything that earlier holders committed.
    */
   claim(name: string, token: number): Promise<boolean>;
-  /** Throws if the transaction has already ended, and so no longer locks the fence's row. */
+  /** Throws if the transaction has ended, and so lost the fence's row lock. A driver may leave this to `commit`. */
   assertOpen(): Promise<void>;
   commit(): Promise<void>;
   rollback(): Promise<void>;

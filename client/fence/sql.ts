@@ -31,7 +31,7 @@ export async function createFences(pool: SqlPool): Promise<void> {
  *
  * Errors from `body` or from the database before the COMMIT are rethrown after a rollback. The call also rejects with:
  * - FENCED if the stored token is higher. Nothing was written.
- * - GRANT_LOST if the grant ended before the COMMIT was sent. Nothing was written.
+ * - GRANT_LOST or LEASE_AT_RISK if the grant was not certainly held before the COMMIT. Nothing was written.
  * - ROLLED_BACK if the database refused the COMMIT. Nothing was written.
  * - OUTCOME_UNKNOWN if the result of the COMMIT is unknown, or the transaction ended inside `body`.
  *

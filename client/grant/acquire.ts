@@ -183,7 +183,7 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
       void releaseAbandoned(ports, id, use);
       throw error;
     }
-    // The lease ended in the cluster before the client noticed. Remove it from the pool, so no other lock uses it.
+    // The lease ended in the cluster before the client noticed. Remove it from the pool, so no new lock uses it.
     use.end(false);
     throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended`, cause: error });
   }

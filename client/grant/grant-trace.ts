@@ -31,7 +31,7 @@ export interface GrantTrace {
   readonly error: unknown;
 }
 
-/** The message of `quorate:grant`. The order is `requested`, `granted` or `refused`, then `lost` or `released`. */
+/** A `quorate:grant` message: `requested`, then either `refused`, or `granted` followed by `lost` or `released`. */
 export interface GrantEvent {
   readonly kind: 'requested' | 'granted' | 'refused' | 'lost' | 'released';
   /** Describes the lock request. All events of one request carry the same object. */

@@ -28,9 +28,7 @@ interface Shared {
 /** A reference to a shared lease, held by one lock holder, barrier participant or cron run. */
 export interface LeaseUse {
   readonly lease: Lease;
-  /**
-   * True if a failed cleanup may have left a lock or key on the lease. The pool revokes such a lease once it is unused.
-   */
+  /** True if a failed cleanup may have left a lock or key on the lease. The pool revokes it once it is unused. */
   readonly isRetired: boolean;
   /**
    * Drops this reference to the lease. Idempotent. Pass false if a lock or key may still be attached to the lease: the
@@ -56,7 +54,7 @@ export class LeasePool {
 
   /**
    * Returns a reference to a shared lease with this TTL, retrying until the cluster grants one. Rejects with
-   * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, or a permanent error of `Leases.grant`.
+   * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, LEASE_LOST, LEASE_AT_RISK, or a permanent error of `Leases.grant`.
    */
   async take(ttl: number, timeout: number, signal: AbortSignal | undefined): Promise<LeaseUse> {
     if (this.#waiting >= WAITING_MAX) {

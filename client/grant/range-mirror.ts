@@ -52,8 +52,9 @@ export interface RangeWait {
 }
 
 /**
- * Calls `check` with the entries of the range after every change, and returns its first result other than undefined.
- * Survives reconnects and resyncs. Rejects with CANCELED, DEADLINE_EXCEEDED, CLOSED, or the error of `check`.
+ * Calls `check` with the entries of the range, initially and after each batch of changes, and returns its first defined
+ * result. Survives reconnects and resyncs. Rejects with CANCELED, DEADLINE_EXCEEDED, CLOSED, or an error of the watch
+ * or of `check`.
  */
 export async function untilRange<Result>(
   { watch, clock, range, timeout, signal }: RangeWait,
@@ -74,10 +75,7 @@ export async function untilRange<Result>(
   throw new QuorateError('CLOSED');
 }
 
-/**
- * Keeps a local copy of the watched keys and calls `check` on it after each batch of events. Returns the first result
- * that is not undefined, or undefined if the watch ends first.
- */
+/** Calls `check` on a local copy of the watched keys until it returns a result. Undefined if the watch ends first. */
 async function found<Result>(
   batches: Watch,
   check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,

@@ -8,7 +8,7 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
 import type { RetryPorts } from './retry.js';
 
-/** Runs `work` with a signal that aborts when `signal` does or the lease ends. The latter rejects with LEASE_LOST. */
+/** Runs `work` with a signal that aborts when `signal` does or the lease ends. A lease's end throws LEASE_LOST. */
 export async function underLease<Result>(
   { signal: ending }: Pick<Lease, 'signal'>,
   signal: AbortSignal | undefined,

@@ -93,7 +93,9 @@ export class Term {
   get isStopped(): boolean {
     return this.#isStopped;
   }
-  /** @internal Aborts only when the leadership is lost. Unlike `signal`, it does not abort when the client closes. */
+  /**
+   * @internal Aborts when the leadership is lost. Unlike `signal`, it does not abort when the client starts closing.
+   */
   get loss(): AbortSignal {
     return this.#grant.signal;
   }
@@ -219,9 +221,7 @@ export class Election {
     }
   }
 
-  /**
-   * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after leadership is lost.
-   */
+  /** Settles like `work`, but rejects with TERM_OVERRUN if `work` outlives a lost term by `stopTimeout` ms. */
   #settled<Result>(work: Promise<Result>, term: Term, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
     const { clock } = this.#ports;
     return new Promise((resolve, reject) => {

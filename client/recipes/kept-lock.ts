@@ -39,7 +39,7 @@ interface CacheEntry {
   readonly ended: AbortController;
   /** The cached lock with its next fencing token while it is idle; undefined while it is in use. */
   idle: GrantParts | undefined;
-  /** Resolves when the writes that were in flight as the application last released this cached lock have finished. */
+  /** Resolves when the writes that were in flight at the end of the lock's last use have finished. */
   settled: Promise<void> | undefined;
   unknownOutcomes: number;
 }
@@ -103,8 +103,7 @@ export class KeptLock {
     const [name] = names;
     if (kept.count >= KEPT_MAX || name === undefined) return undefined;
     kept.count += 1;
-    // Acquiring the lock over the network has just yielded to the event loop, so restart the time until `#yieldIfBusy`
-    // must yield.
+    // Acquiring the lock over the network has just yielded to the event loop.
     this.#yieldedAt = clock.now();
     const ended = new AbortController();
     const lastToken = token + TOKENS_KEPT - 1;

@@ -81,7 +81,7 @@ export class Mutex {
     return this.#acquireWith(acquireGrant, options);
   }
 
-  /** Acquires the lock without joining its queue. Resolves with null if the lock is held or has waiters. */
+  /** Resolves with null instead of waiting if the lock is held or has waiters. Otherwise like {@link Mutex.acquire}. */
   async tryAcquire(options: AcquireOptions = {}): Promise<Grant | null> {
     return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
   }

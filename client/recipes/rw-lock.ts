@@ -2,7 +2,7 @@ import { acquireGrant, type AcquireOptions, type GrantPorts } from '../grant/acq
 import type { Grant } from '../grant/grant.js';
 import { OwnGrants } from './own-grants.js';
 
-/** A distributed read-write lock: many readers or one writer. Waiters are served in arrival order, so none starves. */
+/** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
 export class RwLock {
   readonly #ports: GrantPorts;
   readonly #name: Buffer;

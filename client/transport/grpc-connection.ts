@@ -77,7 +77,7 @@ export class GrpcConnection implements Connection {
     this.#calls.reset();
   }
 
-  /** Replaces a channel that has closed itself. The new channel resolves the name again. */
+  /** Returns the channel, creating one if there is none or it has closed itself. A new one resolves the name again. */
   #usableChannel(): GrpcChannel {
     this.#channel?.closeIfSpent();
     if (this.#channel === undefined || this.#channel.closeReason !== undefined) {

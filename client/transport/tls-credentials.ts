@@ -36,7 +36,7 @@ export class TlsMaterial {
   readonly tls: TlsOptions;
   readonly #logger: Logger;
   #last: SecureContext | undefined;
-  /** The last load error, remembered so that it is logged only once. */
+  /** The last load error, remembered so that a repeated error is logged only once. */
   #problem = '';
   #caWarning: string | undefined;
 

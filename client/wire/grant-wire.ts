@@ -38,9 +38,7 @@ export interface AcquireResponse {
   readonly token: number;
   readonly slots: readonly number[];
   readonly change: number;
-  /**
-   * The acquire request ID of the current or last holder that this request waited for. Empty if none or undisclosed.
-   */
+  /** The acquire request ID of the last holder that blocked this request. Empty if none, or without read permission. */
   readonly holder: string;
 }
 

@@ -51,7 +51,7 @@ export function isEmptyRange(namespace: Namespace, range: KeyRange): boolean {
   return rangeEnd.length > 0 && !BOUNDLESS.equals(rangeEnd) && Buffer.compare(rangeEnd, key) <= 0;
 }
 
-/** Returns the lowest key that sorts after all keys with the prefix. */
+/** Returns the lowest key that sorts after all keys with the prefix, or BOUNDLESS if there is no such key. */
 function endOfPrefix(prefix: Buffer): Buffer {
   for (let last = prefix.length - 1; last >= 0; last -= 1) {
     const byte = prefix[last] ?? 0;

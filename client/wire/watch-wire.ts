@@ -27,9 +27,7 @@ export interface WatchSpec {
   /** The first revision to deliver, or undefined to deliver only future changes. */
   readonly from: number | undefined;
   readonly prevKv: boolean;
-  /**
-   * True if the cluster is known to have reached `from - 1`. Otherwise `from` is user input and may be in the future.
-   */
+  /** True if the cluster is known to have reached `from - 1`. Otherwise `from` is user input and may be ahead. */
   readonly isKnown?: boolean;
   /** Wait for a `from` that the cluster has not reached, instead of resyncing. */
   readonly allowFuture?: boolean;

@@ -39,8 +39,7 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
       table.write(slot, { sent, ttlMs: lease.ttlMs });
       post({ kind: 'renewed', slot, marginMs });
     },
-    // Nothing to report: the main thread reads the renewal times from shared memory and detects overdue renewals
-    // itself.
+    // The main thread detects overdue renewals itself, from the times in shared memory.
     onRisk: () => undefined,
     onLost() {
       leases.delete(slot);

@@ -1,6 +1,4 @@
-/**
- * A command's access to the cluster: an admin client, which needs no leader, and full clients for writes and watches.
- */
+/** A command's access to the cluster: an admin client, which connects even without a leader, and full SDK clients. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
 import { failureOf } from '../core/failure.js';

@@ -8,7 +8,7 @@ import { Entry, readRange } from './keys.js';
 export interface Change {
   readonly kind: 'put' | 'delete';
   readonly revision: number;
-  /** The key after a put. Undefined for a deletion. */
+  /** The key-value pair after a put. Undefined for a deletion. */
   readonly entry: Entry | undefined;
   /** Why the key was deleted. Only Quorate reports this. */
   readonly cause: string | undefined;

@@ -21,7 +21,7 @@ export function fromKeyOn(key: Uint8Array): WireRange {
   return { key: key.length === 0 ? BOUNDLESS : Buffer.from(key), rangeEnd: BOUNDLESS };
 }
 
-/** Returns the smallest key that is greater than every key with the prefix. */
+/** Returns the smallest key that is greater than every key with the prefix, or BOUNDLESS if there is none. */
 export function endOfPrefix(prefix: Uint8Array): Buffer {
   for (let last = prefix.length - 1; last >= 0; last -= 1) {
     const byte = prefix[last] ?? 0;

@@ -10,7 +10,7 @@ export interface Renewal {
 const TIMEOUT_MS = 1_000;
 const LEASES_MAX = 1_000;
 
-/** Returns the last keepalive by lease ID. The map is empty if no Quorate leader responds. */
+/** Returns the last keepalive by lease ID, for the first 1,000 leases. Empty if no Quorate leader responds. */
 export async function readRenewals(
   admin: Admin,
   leases: readonly string[],

@@ -1,4 +1,4 @@
-/** The `get`, `put` and `del` commands. */
+/** The `get`, `put`, `del` and `txn` commands. */
 import {
   cmp,
   del as deletion,

@@ -100,7 +100,7 @@ export const grant: Command = async ({ args, cluster }) => {
   return doneView(text, { lease, ttl }, lease);
 };
 
-/** Renews a lease until it is lost or the command is interrupted. Retries while the cluster is unavailable. */
+/** Renews a lease until it is lost or the command is interrupted, or once with `--once`. Retries during an outage. */
 export const keepAlive: Command = async (call) => {
   const { args, opts, output, cluster, signal } = call;
   const { admin, target } = await cluster();

@@ -54,7 +54,7 @@ export const run: Command = async (call) => {
       output.note(`quoratectl: another client holds ${JSON.stringify(name)}`);
       return isSkipped ? 'done' : runExitCodes.notAcquired;
     }
-    // A signal may have arrived just as the lock was acquired.
+    // A signal such as SIGINT may have arrived just as the lock was acquired.
     giveUp.signal.throwIfAborted();
     const environment = { QUORATE_LOCK: name, QUORATE_TOKEN: `${held.grant.token}`, QUORATE_LEASE: held.lease.id };
     running = new SupervisedRun(held.grant, { command, args: commandArgs, environment, ttlMs: held.lease.ttlMs });

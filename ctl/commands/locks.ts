@@ -195,7 +195,7 @@ function queueNow({ admin, namespace }: Cluster, queue: Queue): Promise<Queue | 
   );
 }
 
-/** Explains why no waiter got the lock: a lock-delay is running, or other holders still share the lock. */
+/** Describes the lock's state when a forced release gave it no new holder. */
 function waitText({ granted, waitingCount }: Queue): string {
   if (waitingCount === 0) return 'There are no waiters.';
   const isHeld = granted.some(({ isBar }) => !isBar);

@@ -24,7 +24,7 @@ export function unquote(text: string): Buffer {
   );
 }
 
-/** Matches one escape of a Go string. It also accepts JSON's surrogate pairs and `\/`, so any JSON string is valid. */
+/** Matches one escape of a Go string, and also JSON's surrogate pairs and `\/`. */
 const ESCAPE =
   /\\(u[dD][89abAB][\da-fA-F]{2}\\u[dD][c-fC-F][\da-fA-F]{2}|u[\da-fA-F]{4}|U[\da-fA-F]{8}|x[\da-fA-F]{2}|[0-3][0-7]{2}|.)/s;
 

@@ -5,7 +5,7 @@ export const exitCodes = {
   failed: 1,
   usage: 2,
   notFound: 3,
-  /** No member can be reached, or there is no leader. */
+  /** No member can be reached, there is no leader, or a request timed out. */
   unavailable: 4,
   /** A write may or may not have been applied. */
   unknownOutcome: 5,

@@ -12,7 +12,7 @@ export interface Requests {
   readonly failed: number;
   /** Requests whose duration was measured. This excludes streams and calls that block by design. */
   readonly timed: number;
-  /** Total duration of the requests counted in `timed`, which excludes streams and calls that block by design. */
+  /** Total duration of the requests counted in `timed`. */
   readonly ms: number;
 }
 

@@ -36,7 +36,8 @@ const RETRY_MS = 500;
 /**
  * Polls the members of `initial-cluster` and `extraPeerUrls` until one lists an unstarted member with this member's
  * peer URLs, added by `etcdctl member add` or by this member's own join request. It never times out, because peers may
- * be down and the member may be added later. For an initial member it resolves with undefined once no peer has data.
+ * be down and the member may be added later. For an initial member it resolves with undefined if no responding peer has
+ * data.
  */
 export async function joinCluster(
   config: JoinConfig,

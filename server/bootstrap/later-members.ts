@@ -47,7 +47,9 @@ export class LaterMembers {
   }
 }
 
-/** Returns whether a host name exists in DNS, as a pod's name does while the pod exists. False for an IP address. */
+/**
+ * Returns false for an IP address, or if DNS reports that the name does not exist, as for a pod that does not exist.
+ */
 async function hostExists(host: string): Promise<boolean> {
   if (isIP(host) !== 0) return false;
   return lookup(host).then(

@@ -30,8 +30,8 @@ const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
  */
 const STATE_TRIES = 10;
 /**
- * After a snapshot transfer fails for lack of disk space, the member retries only once more space is free than at that
- * transfer, or once this time has passed.
+ * After a snapshot transfer fails for lack of disk space, the next one is rejected for this long, unless the free space
+ * has grown.
  */
 const TOO_LITTLE_MS = 600_000;
 

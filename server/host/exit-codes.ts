@@ -8,9 +8,11 @@ export const exitCodes = {
   badConfig: 2,
   /** Another process holds the lock on the data directory. */
   dataDirLocked: 3,
-  /** The data directory is corrupt, or belongs to another user, member, cluster or storage engine. */
+  /**
+   * The data directory is corrupt, holds etcd's data, or belongs to another user, member, cluster or storage engine.
+   */
   badDataDir: 4,
-  /** A write or fsync failed, so the state in memory may not be on disk. */
+  /** Storage I/O failed. After a failed write or fsync, the state in memory may not be on disk. */
   storageWriteFailed: 5,
   /** A listen URL could not be bound. */
   cannotListen: 6,

@@ -1,7 +1,7 @@
 /**
  * Implements Logger with pino, on stderr: JSON lines, or short readable lines on a terminal. 64-bit ids are written as
- * hex strings, because JSON numbers would round them. Field values are always quoted, so that a key or user name cannot
- * forge a line or move the terminal's cursor.
+ * hex strings, because JSON numbers would round them. Field values are escaped, so that a key or user name cannot forge
+ * a line or move the terminal's cursor.
  */
 import { pino, type DestinationStream } from 'pino';
 import type { LogFields, Logger } from '../lib/logger.js';

@@ -8,7 +8,7 @@ export interface RunningServer {
   readonly clientUrls: readonly string[];
   /** The URLs on which the member listens for its peers. */
   readonly peerUrls: readonly string[];
-  /** The URLs on which the member serves health probes and metrics. */
+  /** The URLs of `--listen-metrics-urls`, which serve only health probes and metrics. May be empty. */
   readonly metricsUrls: readonly string[];
   /** Opens session streams (exactly-once writes) in this process, without gRPC. */
   readonly sessions: SessionSource;

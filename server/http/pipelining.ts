@@ -7,8 +7,8 @@ import type { Exchange } from './reply.js';
 import { type Answer, text } from './routes.js';
 
 /**
- * Maximum pipelined requests queued per connection. More get a 503 at once: Node.js stops reading a socket only when
- * responses pile up, so the queue would otherwise grow without bound.
+ * Maximum pipelined requests queued per connection. More are rejected with 503: Node.js stops reading a socket only
+ * when responses pile up, so the queue would otherwise grow without bound.
  */
 const WAITING_MAX = 1_024;
 

@@ -16,7 +16,7 @@ const STARTING = 'this member has not started yet: see its log for the reason';
 const STUCK_MS = 60_000;
 
 export function addProbes(routes: Routes, { health, diskCallMs }: Probed): void {
-  // Liveness fails only for a hung process, which a restart can fix. Peers, leadership and load do not affect it.
+  // Liveness fails only for a hung process or disk. Peers, leadership and load do not affect it.
   routes.add('/livez', () =>
     report('livez', [
       // Responding at all proves that the process is alive.

@@ -1,6 +1,6 @@
 /**
  * A key or value in the state machine: a string with one character (U+0000 to U+00FF) per byte. Byte strings sort
- * bytewise with `<`, work as Map keys, and need no ArrayBuffer. Only the RPC layer and the codecs convert them.
+ * bytewise with `<`, work as Map keys, and need no ArrayBuffer.
  */
 export type ByteString = string;
 

@@ -47,7 +47,7 @@ export function isLoopback({ host }: EndpointUrl): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }
 
-/** Returns whether the host means "all interfaces". A member can listen on such an address, but nothing can dial it. */
+/** Returns whether the host means "all interfaces". A member can listen on it, but other machines cannot dial it. */
 export function isWildcard({ host }: EndpointUrl): boolean {
   return host === '0.0.0.0' || host === '::';
 }

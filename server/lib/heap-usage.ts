@@ -3,7 +3,7 @@
 export interface HeapUsage {
   /** Bytes in use after the last full garbage collection. */
   readonly usedBytes: number;
-  /** The V8 heap limit. Node.js aborts the process when it needs more. */
+  /** The V8 heap limit, without the young generation. Node.js aborts the process when it needs more. */
   readonly limitBytes: number;
 }
 

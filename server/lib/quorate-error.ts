@@ -20,9 +20,9 @@ export type ErrorCode =
   | 'INVALID_LEASE'
   | 'INVALID_SESSION'
   | 'INVALID_GRANT'
-  // A write on a client session has no sequence number, or a request that is not a write has one.
+  // A session write has no valid sequence number, or a read has one.
   | 'INVALID_SEQUENCE'
-  // A stream received an unexpected frame, or a protocol version that this member does not support.
+  // An unexpected frame on a stream, or a protocol version or request that this member does not support.
   | 'INVALID_FRAME'
   | 'UNSUPPORTED_VERSION'
   | 'UNIMPLEMENTED'
@@ -52,26 +52,26 @@ export type ErrorCode =
   | 'NO_ELECTED'
   // The same owner already holds or awaits this lock, and would deadlock on itself.
   | 'GRANT_OWNED'
-  // The acquire request for a lock, semaphore or election does not exist, or was released or lost.
+  // The acquire request does not exist (it may have been released or lost), or there are too many of them.
   | 'GRANT_NOT_FOUND'
   | 'TOO_MANY_GRANTS'
-  // A newer fencing token has already been used.
+  // A newer fencing token has already been used, or one request changes too much data.
   | 'FENCED'
   | 'TOO_MANY_WRITES'
-  // An alarm is active: a member is out of space, or its data is corrupt.
+  // Rejected because of an alarm or the alarm limit, an unavailable revision, or an unknown command.
   | 'NO_SPACE'
   | 'CORRUPT'
   | 'TOO_MANY_ALARMS'
   | 'COMPACTED'
   | 'FUTURE_REVISION'
   | 'UNKNOWN_COMMAND'
-  // The session does not exist or has expired.
+  // The session does not exist or has expired, or the limit on sessions or leases is reached.
   | 'SESSION_EXPIRED'
   | 'TOO_MANY_SESSIONS'
   | 'TOO_MANY_LEASES'
   // An earlier write of the session is missing. This write was not applied; the client resends both in order.
   | 'SEQUENCE_GAP'
-  // The client has already acknowledged or abandoned the write with this sequence number, so it cannot be reused.
+  // The client has already acknowledged or abandoned this sequence number, or has too many unacknowledged replies.
   | 'SEQUENCE_SETTLED'
   | 'SESSION_WINDOW_FULL'
   // The write was applied, but its response is gone: it was too large to keep, or its revision has been compacted.
@@ -107,7 +107,7 @@ export type ErrorCode =
   | 'TOO_MANY_REQUESTS'
   | 'PROPOSAL_DROPPED'
   | 'STOPPED'
-  // This member is a learner, which serves only a few kinds of request.
+  // This member is a learner, which serves only a few kinds of request; or the caller canceled the request.
   | 'NOT_ON_LEARNER'
   | 'CANCELED'
   // The deadline passed before the request was proposed; it was definitely not applied.

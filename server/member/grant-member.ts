@@ -92,7 +92,7 @@ export const DESCRIBE_NAMES_MAX = 1_000;
 export const FORCE_REASON_MAX = 4_096;
 
 export interface GrantMember {
-  /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED or TOO_MANY_GRANTS. */
+  /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED, TOO_MANY_GRANTS or NO_SPACE. */
   acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply>;
   /** Releases a lock or cancels a wait. Rejects with GRANT_NOT_FOUND if the named successor is not waiting. */
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }>;
@@ -101,9 +101,9 @@ export interface GrantMember {
   /** Forcibly releases a lock. Rejects with GRANT_NOT_FOUND if it is not held. */
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }>;
   /**
-   * Long poll on an acquire request: resolves when the lock is granted, gets a waiter or is lost, as `place.until`
-   * selects, or with the request's current state at the deadline. Rejects with GRANT_NOT_FOUND if the request was lost
-   * or released.
+   * Long poll on an acquire request. Resolves when the lock is granted or gets a waiter, as `place.until` selects, or
+   * with the current state at the deadline. Rejects with GRANT_NOT_FOUND once the request is lost or released, which is
+   * also how a wait for `lost` ends.
    */
   granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply>;
   /** Returns the request ID of a holder that blocks the acquire request `attempt`, or ''. Reads local state. */
@@ -117,7 +117,10 @@ export interface GrantMember {
   ): Promise<QueuesReply>;
   /** Lists one page of locks with their holders and waiters, sorted by `ranking`. Locks can move between pages. */
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedReply>;
-  /** Resolves with a lock's holders and waiters once the lock state version exceeds `change`. Rejects on abort. */
+  /**
+   * Resolves with a lock's queue when it changes, or at once if the lock state version exceeds `change`. Rejects on
+   * abort.
+   */
   next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply>;
   readonly timeMs: number;
   header(): Header;

@@ -1,7 +1,7 @@
 /**
- * The interface through which the gRPC, HTTP and in-process servers call a member. Every promise settles exactly once,
- * by its deadline, and rejects only with QuorateError. OUTCOME_UNKNOWN means that the request may have taken effect; a
- * definite error code means that it did not.
+ * The interface through which the gRPC, HTTP and in-process servers call a member. A request settles by its deadline,
+ * and rejects with QuorateError except on a bug or a disk failure. OUTCOME_UNKNOWN means that the request may have
+ * taken effect; a definite error code means that it did not.
  */
 import type { BackupReader } from '../storage/member-store.js';
 import { type Caller, MEMBER } from '../state/model/caller.js';
@@ -144,7 +144,7 @@ export interface Admin {
   /** Transfers leadership to `to`, and resolves once another member leads. Must be called on the leader. */
   moveLeader(to: bigint, options?: RequestOptions): Promise<void>;
   status(): Promise<MemberStatus>;
-  /** Returns the CRC-32 of the retained history up to `revision` (0: current). It is equal on all members. */
+  /** Returns the CRC-32 of the history up to `revision` (0: current). Members with the same compact revision agree. */
   hashKv(revision: number, options?: RequestOptions): Promise<HashReply>;
   /** Returns the CRC-32 of all retained history. */
   hash(options?: RequestOptions): Promise<HashReply>;
@@ -156,7 +156,7 @@ export interface Admin {
 
 /** The interface for serving watches. Every member serves them from its local state. */
 export interface WatchSource {
-  /** Opens a watch stream that is limited to the keys `caller` may read. The caller must close it. */
+  /** Opens a watch stream that is limited to the keys that `caller` may read. The stream must be closed after use. */
   watch(reader: StreamReader, caller?: Caller): WatchStream;
   /** Returns this member's response header for `revision`. */
   header(revision: number): Header;

@@ -65,7 +65,10 @@ export interface SessionMember {
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined>;
   /** Proposes a session write. `options.signal` is ignored; cancel with `abandon` on the result. */
   write(writing: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteReply>;
-  /** Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE. */
+  /**
+   * Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE or
+   * TOO_MANY_LEASES.
+   */
   grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand;
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply>;
   readonly clusterId: bigint;

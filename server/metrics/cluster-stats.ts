@@ -31,7 +31,7 @@ export interface AppliedOp {
 }
 
 export class ClusterStats implements NodeObserver {
-  /** Applied commands by operation. Every member counts these, `slowApplies`, `events` and `leases`. */
+  /** Applied commands by operation. Every member counts these and the next three fields, except lease renewals. */
   readonly ops = new Map<string, AppliedOp>();
   slowApplies = 0;
   events = 0;

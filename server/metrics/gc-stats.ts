@@ -39,7 +39,7 @@ export class GcStats {
     this.#observer.disconnect();
   }
 
-  /** Heap usage after the last full collection, as a new object each time. Undefined before the first one. */
+  /** Heap usage after the last full collection, or undefined before the first. Each collection creates a new object. */
   get heap(): HeapUsage | undefined {
     return this.#heap;
   }

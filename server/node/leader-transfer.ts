@@ -9,7 +9,7 @@ export interface HandOverSteps {
   readonly until: (holds: () => boolean, timeoutMs: number) => Promise<void>;
 }
 
-/** Starts a leadership transfer. Resolves when another member leads, or after an election timeout. */
+/** If this member leads, transfers leadership. Resolves when another member leads, or after a timeout. */
 export async function handOver(
   raft: Raft,
   { options, logger }: Pick<NodeParts, 'options' | 'logger'>,

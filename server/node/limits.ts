@@ -10,7 +10,7 @@ export const LIMITS = {
   leaseRequestsPerMessage: 4_096,
   /** Pending lease requests at the leader, from all members. More are rejected, and their senders retry. */
   leaderLeaseRequestsMax: 4 * 65_536,
-  /** Leases per expiry command and per checkpoint command. At most one of each kind is in flight. */
+  /** Maximum leases in one expiry command and in one checkpoint command. */
   leasesPerExpiry: 1_000,
   leasesPerCheckpoint: 1_000,
   /** Leases that the leader processes in one loop iteration. */
@@ -22,7 +22,7 @@ export const LIMITS = {
   forwardWindow: 4 * 16_384,
   /** Bytes at which a follower's message of forwarded proposals is full. The last proposal may exceed the limit. */
   forwardBytesMax: 1024 * 1024,
-  /** Total bytes of the commands that are batched into one log entry. */
+  /** Maximum total bytes of the commands that are batched into one log entry. */
   batchBytesMax: 16 * 1024,
   /** State writes that are applied in memory but not yet in the storage engine. Apply pauses at this limit. */
   pendingWritesMax: 50_000,

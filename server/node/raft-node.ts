@@ -269,7 +269,7 @@ export class RaftNode implements PeerReceiver {
     });
   }
 
-  /** Shuts down gracefully: transfers leadership, lets pending requests finish, and closes the store. Idempotent. */
+  /** Transfers leadership, gives pending requests an election timeout to finish, and closes the store. Idempotent. */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;

@@ -163,9 +163,9 @@ export class Raft {
   }
 
   /**
-   * Appends one of the leader's own commands: advancing the replicated clock, or expiring a lease. It is exempt from
+   * Appends one of the leader's own commands, such as a cluster time advance or a lease expiry. It is exempt from
    * `uncommittedBytesMax`. Otherwise client writes could fill that budget throughout an overload, and the locks of dead
-   * holders would never be released. Each caller keeps at most one such entry in flight.
+   * holders would never be released. Callers must bound their entries in flight.
    */
   proposeOwn(data: Uint8Array): ProposeResult {
     const refusal = this.#refusal();
@@ -252,7 +252,7 @@ export class Raft {
     this.#dispatch(message);
   }
 
-  /** If false, `ready()` has nothing to return until the next input. Most ticks leave it false. */
+  /** Whether work is queued for `ready()`. It ignores the appends that a leader generates only inside `ready()`. */
   get hasReady(): boolean {
     const { log, messages, afterSave, reads, droppedReads, snapshot } = this.#core;
     const waiting = messages.length + afterSave.length + reads.length + droppedReads.length;

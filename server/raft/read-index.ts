@@ -31,10 +31,7 @@ export class ReadRounds {
   /** Reads held until this leader commits an entry of its own term. */
   #held: ReadRequest[] = [];
 
-  /**
-   * The number of the newest ReadIndex round that no quorum has confirmed yet, or 0 if there is none. Heartbeats carry
-   * it.
-   */
+  /** The number of the newest unconfirmed ReadIndex round, or 0 if there is none. Heartbeats carry it. */
   get newest(): number {
     return this.#rounds.at(-1)?.number ?? 0;
   }

@@ -2,8 +2,8 @@
  * A batch of work that the Raft core hands to the node. The node must:
  *
  * 1. send `messages` at once;
- * 2. write `snapshot`, `entries` and `hardState` in one atomic batch, in `saveId` order, with fsync if `mustSync`;
- * 3. when that batch is durable, call `saved(saveId)` and only then send `afterSave`;
+ * 2. install `snapshot`, then write `entries` and `hardState` atomically, in `saveId` order, with fsync if `mustSync`;
+ * 3. when these writes are durable, call `saved(saveId)` and only then send `afterSave`;
  * 4. apply `committed` in order and call `applied`. Until then pass `canApply: false`, or the same entries come again.
  *    If a snapshot arrives meanwhile, finish applying them before installing it;
  * 5. serve each of `reads` once its index is applied, and retry `droppedReads` with a new token.

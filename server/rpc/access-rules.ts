@@ -1,6 +1,6 @@
 /**
- * The access rule of every client RPC. The compiler requires a rule for each method of each service, so none can be
- * forgotten. Permissions on individual keys are checked later, once the request is decoded.
+ * The access rules of the client RPCs. The compiler requires one for each method of a listed service. Only unary calls
+ * are checked against them: streams authorize themselves. Key permissions are checked after decoding.
  */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
@@ -100,9 +100,7 @@ add(CoordinationDefinition, {
 add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere' });
 add(SessionDefinition, { exchange: 'request' });
 
-/**
- * Returns the rule for a method path. Throws if there is none, so that a member cannot start with an unguarded method.
- */
+/** Returns a method path's rule. Throws if there is none, so an unguarded unary method fails at startup. */
 export function accessRuleOf(path: string): AccessRule {
   const rule = rules.get(path);
   if (rule === undefined) throw new Error(`${path} has no access rule`);

@@ -11,7 +11,7 @@ const COST = { log2: 15, blockSize: 8, parallelization: 1 } as const;
 const SALT_BYTES = 16;
 const HASH_BYTES = 32;
 const KEY_BYTES = 32;
-/** A stored hash with a higher cost never matches, which bounds the work of one password check. */
+/** Maximum log2 of scrypt's cost N. A stored hash with a higher N is not computed and never matches. */
 const LOG2_MAX = 20;
 const SCHEME = 'scrypt';
 

@@ -48,7 +48,7 @@ export class AlarmTable {
   change({ change, alarm }: ChangeAlarmCommand): ChangedAlarms | Refusal {
     const known = this.find(alarm.member, alarm.type);
     if (change === 'clear') {
-      // A member may clear only the alarms that it raised itself (`isOwn`). An operator may clear any alarm.
+      // An automatic clear (`isOwn`) removes only an alarm that a member raised. An operator may clear any alarm.
       const mayClear = known !== undefined && (known.isOwn || !alarm.isOwn);
       return mayClear ? { alarms: [known], writes: this.#remove([known]) } : { alarms: [], writes: [] };
     }

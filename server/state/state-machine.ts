@@ -418,7 +418,7 @@ export class StateMachine {
     return { outcome, revision, events, writes: [...writes, kept], grantNames };
   }
 
-  /** Returns the caller's user ID, or 0 while authentication is disabled. */
+  /** Returns the caller's user ID, or 0 if the caller is not a user or authentication is disabled. */
   #userIdOf(caller: Caller): number {
     return this.#auth.isEnabled ? (this.#auth.userOf(caller)?.id ?? 0) : 0;
   }

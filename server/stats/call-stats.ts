@@ -32,7 +32,7 @@ export interface CallTotals {
   readonly ended: number;
   /** Calls that ended with a server error, as opposed to a client error. */
   readonly failed: number;
-  /** Calls whose latency was recorded. Excludes streams and calls that block by design. */
+  /** Calls whose latency was recorded. Excludes streams and calls that wait for another client, such as Lock. */
   readonly timed: number;
   /** Total latency of the `timed` calls. */
   readonly ms: number;
@@ -86,7 +86,7 @@ export class MethodStats {
   }
 
   /**
-   * Latency in seconds of all calls except those that block by design, in the histogram buckets of the gRPC metrics.
+   * Latency in seconds, in the buckets of the gRPC metrics. Excludes streams and calls that wait for another client.
    */
   get durations(): Histogram {
     return Histogram.merge([this.#answered, this.#refused], GRPC_SECONDS);

@@ -18,7 +18,7 @@ export interface LoadedMember {
   /** How many times the data directory has been opened, including this time. It identifies this run of the member. */
   readonly boot: number;
   readonly hardState: HardState;
-  /** The entry before the first retained one, with its configuration. Index and term are 0 for a new log. */
+  /** The entry before the first retained one, with its configuration. A new log starts at 0 or at SEEDED_LOG_START. */
   readonly logStart: SnapshotMeta;
   readonly entries: readonly Entry[];
   readonly applied: AppliedPoint;

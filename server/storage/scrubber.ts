@@ -11,7 +11,7 @@ import { isCorruption } from './storage-errors.js';
 
 /** The pause between two passes over the files. */
 const REST_MS = 15_000;
-/** The pause before each MiB is verified. Verifying a MiB takes 5 ms of CPU, so 90 MiB take under a minute in all. */
+/** The pause before each MiB. Verifying a MiB takes 5 ms of CPU time, so scrubbing uses 1 % of a core at 2 MiB/s. */
 const PAUSE_MS = 500;
 
 export interface ScrubberParts {

@@ -231,9 +231,7 @@ export class StateScan implements StateRecords {
 }
 
 interface StateSource {
-  /**
-   * Covers the whole stored state from its first key or, if `from` is set, only the key history from that revision on.
-   */
+  /** Starts at the first key of the stored state or, if `from` is set, at that revision of the key history. */
   readonly iterator: EngineIterator;
   /** The first MVCC revision in the iterator's range. */
   readonly from?: number;

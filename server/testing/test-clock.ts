@@ -61,7 +61,7 @@ export class TestClock implements Clock {
     });
   }
 
-  /** Runs a timer without delay as deferred work, so that it does not wait for `advance`. */
+  /** Runs a zero-delay timer through `defer`, so that it does not wait for `advance`. */
   #atOnce(callback: () => void): Timer {
     let isCanceled = false;
     this.defer(() => {

@@ -144,8 +144,8 @@ export class Certificates {
   }
 
   /**
-   * Reads the files. Throws CertificateError if they are unusable, or would replace a valid certificate with an invalid
-   * one.
+   * Reads the files. Throws CertificateError if they are unusable, or would replace a valid certificate with one that
+   * has expired or is not valid yet.
    */
   #nextCredentials(): Credentials {
     const next = this.#read();

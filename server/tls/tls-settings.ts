@@ -14,7 +14,9 @@ export interface TlsSettings {
   /** A remote certificate must have one of these common names. Empty allows any. */
   readonly allowedCns: readonly string[];
   readonly allowedHostnames: readonly string[];
-  /** The certificate is self-signed, so connections are encrypted but members are not authenticated. */
+  /**
+   * The member generates its own certificate (auto-TLS). Connections are encrypted, but members are not authenticated.
+   */
   readonly isSelfSigned: boolean;
   readonly minVersion: SecureVersion;
   readonly maxVersion: SecureVersion;

@@ -3,8 +3,8 @@
  * unsynced) if its stream was full, it starts at a past revision, or a snapshot replaced the state. WatchFeeder then
  * supplies its history in slices (bounded runs of whole revisions) until it has caught up.
  *
- * Invariant: each matching event below a watcher's next revision was queued on its stream exactly once, and no later
- * event was.
+ * Invariant: a watcher's matching events are queued exactly once, in order: up to the current revision if it is synced,
+ * and below its `next` revision if it is behind.
  */
 import { assert } from '../lib/assert.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
@@ -56,8 +56,7 @@ export class WatchHub {
   readonly #host: StreamHost;
   #revision: number;
   /**
-   * The revision after the last batch of past events sent to lagging watchers. nextBehind() resumes its round-robin
-   * there.
+   * The revision after the last batch of history. nextBehind() prefers watchers that need a later revision than this.
    */
   #fedTo = 0;
   /** The number of history batches sent to lagging watchers so far, which also identifies the current batch. */

@@ -1,7 +1,7 @@
 export const WATCH_LIMITS = {
   /**
-   * Limits of a watch stream's output queue, in event batches and in bytes. Once either is reached, the stream's
-   * watchers fall behind and must catch up later. The last batch queued may exceed the limit.
+   * Limits of a watch stream's output queue, in responses and in bytes. Once either is reached, a watcher with new
+   * events falls behind and must catch up later. The last batch queued may exceed the limit.
    */
   streamBatchesMax: 4_096,
   streamBytesMax: 2 * 1024 * 1024,
@@ -12,7 +12,9 @@ export const WATCH_LIMITS = {
   sliceRevisionsMax: 1_000,
   /** Maximum event bytes in one catch-up step. The last revision may exceed it, as revisions are never split. */
   sliceBytesMax: 1024 * 1024,
-  /** Maximum event-watcher pairs checked in one catch-up step. A key with many watchers gets shorter steps. */
+  /**
+   * A catch-up step ends with the revision that exceeds this many event-watcher pairs, so hot keys get shorter steps.
+   */
   sliceVisitsMax: 100_000,
   /** The size of the cache of recent events, from which lagging watchers catch up without disk reads. */
   recentRevisionsMax: 16_384,

@@ -16,7 +16,7 @@ export interface PortCertificates {
   close(): void;
 }
 
-/** Loads the certificates and watches their files. Rejects with CertificateError, leaving no watcher running. */
+/** Loads the certificates and starts polling their files. If it rejects (CertificateError), no polling continues. */
 export async function openCertificates(config: ServerConfig, logger: Logger): Promise<PortCertificates> {
   const { clientTls, peerTls } = config;
   const forClients = [...config.listenClientUrls, ...config.listenMetricsUrls];

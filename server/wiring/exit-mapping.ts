@@ -10,7 +10,7 @@ import { codeOf } from '../storage/files.js';
 import { CertificateError } from '../tls/credentials.js';
 import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/storage-errors.js';
 
-/** Wraps a startup error in a FatalError with its exit reason. Returns an error that has no exit code unchanged. */
+/** Wraps a startup error in a FatalError with its exit reason. If no exit reason applies, returns the error itself. */
 export function startFailure(error: unknown): unknown {
   const fatal = (reason: ExitReason): FatalError => new FatalError(reason, messageOf(error), { cause: error });
   if (isCorruption(error))

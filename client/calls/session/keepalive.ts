@@ -28,8 +28,7 @@ export class SessionKeepalive {
     const periodMs = ttlMs / 3;
     this.#timer = this.#clock.setTimer(() => {
       const isQuiet = this.#clock.now() - this.wroteAt >= periodMs / 2;
-      // Send a no-op write to keep the session alive, unless one is still pending: they must not pile up during an
-      // outage.
+      // Send at most one keepalive at a time, so that they do not pile up during an outage.
       if (isQuiet && ![...this.calls].some(({ isWrite }) => isWrite)) {
         const request = { kind: 'put', isWrite: true, consistency: undefined, body: EMPTY, decode: ignore } as const;
         this.#send(request, undefined, requestFields.keepSession);

@@ -52,8 +52,7 @@ export class Reconnection {
       if (this.#timer === timer) connect();
     } catch (error) {
       if (this.#timer !== timer) return;
-      // Getting a new auth token failed, so reconnect with the old one. It may work: authentication may have been
-      // disabled, or only one member may have rejected it.
+      // Reconnect with the old token: authentication may have been disabled, or only one member may have rejected it.
       this.again();
       onRefused(error as QuorateError);
     }

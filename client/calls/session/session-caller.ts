@@ -245,8 +245,7 @@ export class SessionCaller implements Caller {
       onReplies: (bytes) => this.#onReplies(bytes),
       onLeadership: (leadership) => this.#onLeadership(member, leadership),
       onEnd: (end) => this.#onEnd(exchange, member, end),
-      // A frame stuck in the send buffer also counts as waiting: it blocks later frames even if its calls were
-      // canceled.
+      // A frame stuck in the send buffer counts too: it blocks later frames even if its calls were canceled.
       expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
       onSilence: () => {
         if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
@@ -328,10 +327,7 @@ export class SessionCaller implements Caller {
     if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);
   }
 
-  /**
-   * While `start` is pending, checks whether the way the session stream ended shows an etcd server or a fatal error. If
-   * so, resolves or rejects `start` accordingly and returns true.
-   */
+  /** Settles a pending `start` and returns true if the end of the stream shows an etcd server or a fatal error. */
   #detectProtocol(end: ExchangeEnd): boolean {
     const found = this.#detected === undefined ? undefined : detectProtocol(end);
     if (found === undefined) return false;

@@ -64,7 +64,7 @@ export interface LeaseKeeperOptions {
 }
 
 export interface LeaseEvents {
-  /** Called when a renewal sent at `sent` succeeds. `marginMs` is the time that the lease still had left. */
+  /** Called when a renewal sent at `sent` succeeds. `marginMs` is the time that the lease had left before it. */
   onRenewed(marginMs: number, sent: Moment): void;
   /** Called when two thirds of the TTL have passed without a successful renewal. */
   onRisk(remainingMs: number): void;
@@ -175,8 +175,8 @@ export class KeptLease implements HeldLease {
   answered({ ttlMs, clusterId }: Pick<Renewed, 'ttlMs' | 'clusterId'>): void {
     const sent = this.#unanswered.shift();
     if (sent === undefined || this.#isOver) return;
-    // A different cluster ID means that the cluster was restored from a backup. The lease may exist there, but without
-    // the locks and keys attached to it after the backup, so treat it as lost.
+    // A different cluster ID means a restored or different cluster. The lease may exist there, but without the locks
+    // and keys attached to it after the backup, so treat it as lost.
     const isElsewhere = this.#clusterId !== '' && clusterId !== '' && clusterId !== this.#clusterId;
     if (ttlMs === 0 || isElsewhere) return this.lose();
     const marginMs = this.remainingMs;

@@ -18,10 +18,7 @@ export interface WatchFeedHooks {
   readonly onRoom: () => void;
   /** Called when the reader ends the watch, possibly more than once. */
   readonly onEnd: () => void;
-  /**
-   * Returns true from a change of the cluster ID (as after a restore) until `resetHistory` has moved the watches to the
-   * new cluster's history.
-   */
+  /** Returns true from a change of the cluster ID, as after a restore, until `resetHistory` is called. */
   readonly isChanging: () => boolean;
 }
 
@@ -41,9 +38,8 @@ export class WatchFeed {
   #isFull = false;
   #hasBegun = false;
   /**
-   * True if the cluster ID changed (as after a restore) and this watch has already got its revision from the new
-   * cluster. The pending `resetHistory` call, which moves watches to the new cluster's history, must then leave it
-   * unchanged.
+   * True if this watch got its revision after the cluster ID changed, as after a restore. The pending `resetHistory`
+   * call must then leave the watch unchanged.
    */
   #isOnNewHistory = false;
   /**

@@ -34,10 +34,7 @@ const RESPONSE_MS_MAX = 120_000;
 const CHECK_INTERVAL_MS = 1_000;
 /** How long the stream stays open without watches. Servers close connections that reset streams too often. */
 const IDLE_MS = 1_000;
-/**
- * The retry count passed to `backoffMs` when a member temporarily rejects a watch. It is high enough to always select
- * the maximum backoff.
- */
+/** The retry count for `backoffMs` after a member temporarily rejects a watch. It selects the maximum backoff. */
 const REFUSALS = 10;
 
 const ignore = (): void => undefined;

@@ -33,7 +33,7 @@ export interface Member {
   peerURLs: string[];
   /** The URLs at which clients reach this member. Empty until the member has started for the first time. */
   clientURLs: string[];
-  /** True if the member replicates the log but cannot vote. */
+  /** True if the member does not vote until MemberPromote. False for a new voter that is still catching up. */
   isLearner: boolean;
 }
 
@@ -47,7 +47,7 @@ export interface MemberAddRequest {
 
 /** Describes the new member. */
 export interface MemberAddResponse {
-  /** The responding member, with its store revision and Raft term. */
+  /** The responding member and its Raft term. The revision is always 0. */
   header:
     | ResponseHeader
     | undefined;
@@ -67,7 +67,7 @@ export interface MemberRemoveRequest {
 
 /** Confirms that the member was removed. */
 export interface MemberRemoveResponse {
-  /** The responding member, with its store revision and Raft term. */
+  /** The responding member and its Raft term. The revision is always 0. */
   header:
     | ResponseHeader
     | undefined;
@@ -85,7 +85,7 @@ export interface MemberUpdateRequest {
 
 /** Confirms that the member was updated. */
 export interface MemberUpdateResponse {
-  /** The responding member, with its store revision and Raft term. */
+  /** The responding member and its Raft term. The revision is always 0. */
   header:
     | ResponseHeader
     | undefined;
@@ -101,7 +101,7 @@ export interface MemberListRequest {
 
 /** Lists the members. */
 export interface MemberListResponse {
-  /** The responding member, with its store revision and Raft term. */
+  /** The responding member and its Raft term. The revision is always 0. */
   header:
     | ResponseHeader
     | undefined;
@@ -117,7 +117,7 @@ export interface MemberPromoteRequest {
 
 /** Confirms that the learner was promoted to a voter. */
 export interface MemberPromoteResponse {
-  /** The responding member, with its store revision and Raft term. */
+  /** The responding member and its Raft term. The revision is always 0. */
   header:
     | ResponseHeader
     | undefined;

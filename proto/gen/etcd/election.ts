@@ -30,7 +30,10 @@ export const protobufFileName = "etcd/election.proto";
 export interface CampaignRequest {
   /** The name of the election. */
   name: Buffer;
-  /** The lease whose expiry or revocation ends the leadership. With 0, the server grants one that is never renewed. */
+  /**
+   * The lease whose expiry or revocation ends the leadership. With 0, the server grants a 60 s lease and never renews
+   * it.
+   */
   lease: bigint;
   /** The value to publish as leader, such as the caller's address. */
   value: Buffer;

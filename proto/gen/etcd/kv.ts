@@ -1940,7 +1940,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
+    /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
     rangeStream: {
       name: "RangeStream",
       requestType: RangeRequest as typeof RangeRequest,
@@ -2001,7 +2001,7 @@ export const KVService = {
     responseSerialize: (value: RangeResponse): Buffer => Buffer.from(RangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RangeResponse => RangeResponse.decode(value),
   },
-  /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
+  /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
   rangeStream: {
     path: "/etcdserverpb.KV/RangeStream" as const,
     requestStream: false as const,
@@ -2056,7 +2056,7 @@ export const KVService = {
 export interface KVServer extends UntypedServiceImplementation {
   /** Reads a range, at the current or at an older revision. */
   range: handleUnaryCall<RangeRequest, RangeResponse>;
-  /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
+  /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
   rangeStream: handleServerStreamingCall<RangeRequest, RangeStreamResponse>;
   /** Writes one key. Creates one revision and one event. */
   put: handleUnaryCall<PutRequest, PutResponse>;
@@ -2085,7 +2085,7 @@ export interface KVClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RangeResponse) => void,
   ): ClientUnaryCall;
-  /** Streams a range in chunks that are all read at one revision, for results that are too large for one message. */
+  /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
   rangeStream(request: RangeRequest, options?: Partial<CallOptions>): ClientReadableStream<RangeStreamResponse>;
   rangeStream(
     request: RangeRequest,

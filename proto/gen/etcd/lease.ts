@@ -137,7 +137,7 @@ export interface LeaseLeasesResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** The leases, with the first to expire first. */
+  /** The leases, ordered by expiry. On a follower, the order is approximate. */
   leases: LeaseStatus[];
 }
 
@@ -1158,7 +1158,7 @@ export const LeaseDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Lists the leases that this member knows. */
+    /** Lists the leases that this member knows, except those with keys that the caller may not read. */
     leaseLeases: {
       name: "LeaseLeases",
       requestType: LeaseLeasesRequest as typeof LeaseLeasesRequest,
@@ -1217,7 +1217,7 @@ export const LeaseService = {
       Buffer.from(LeaseTimeToLiveResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): LeaseTimeToLiveResponse => LeaseTimeToLiveResponse.decode(value),
   },
-  /** Lists the leases that this member knows. */
+  /** Lists the leases that this member knows, except those with keys that the caller may not read. */
   leaseLeases: {
     path: "/etcdserverpb.Lease/LeaseLeases" as const,
     requestStream: false as const,
@@ -1238,7 +1238,7 @@ export interface LeaseServer extends UntypedServiceImplementation {
   leaseKeepAlive: handleBidiStreamingCall<LeaseKeepAliveRequest, LeaseKeepAliveResponse>;
   /** Returns a lease's remaining TTL and, optionally, its attached keys. */
   leaseTimeToLive: handleUnaryCall<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>;
-  /** Lists the leases that this member knows. */
+  /** Lists the leases that this member knows, except those with keys that the caller may not read. */
   leaseLeases: handleUnaryCall<LeaseLeasesRequest, LeaseLeasesResponse>;
 }
 
@@ -1298,7 +1298,7 @@ export interface LeaseClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: LeaseTimeToLiveResponse) => void,
   ): ClientUnaryCall;
-  /** Lists the leases that this member knows. */
+  /** Lists the leases that this member knows, except those with keys that the caller may not read. */
   leaseLeases(
     request: LeaseLeasesRequest,
     callback: (error: ServiceError | null, response: LeaseLeasesResponse) => void,

@@ -27,7 +27,7 @@ export const protobufFileName = "etcd/lock.proto";
 export interface LockRequest {
   /** The name of the lock. Callers that use the same name exclude each other. */
   name: Buffer;
-  /** The lease whose expiry or revocation releases the lock. With 0, the server grants one that is never renewed. */
+  /** The lease whose expiry or revocation releases the lock. With 0, the server grants a 60 s lease and never renews it. */
   lease: bigint;
 }
 

@@ -29,7 +29,7 @@ export const protobufFileName = "etcd/maintenance.proto";
 export const AlarmType = {
   /** NONE - No alarm. In a request, it matches all types. */
   NONE: 0,
-  /** NOSPACE - The member's store has exceeded its quota. The cluster rejects new data until the alarm is cleared. */
+  /** NOSPACE - The member is out of quota, disk space or memory. The cluster rejects new data until the alarm is cleared. */
   NOSPACE: 1,
   /** CORRUPT - The member's data differs from that of the other members. */
   CORRUPT: 2,
@@ -103,7 +103,7 @@ export interface StatusResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** The server version. It is always of the form x.y.z, because clients parse it. */
+  /** The etcd version that the member is compatible with, as x.y.z. It is not Quorate's own version. */
   version: string;
   /** The size of the store on disk, in bytes. */
   dbSize: bigint;
@@ -115,17 +115,17 @@ export interface StatusResponse {
   raftTerm: bigint;
   /** The applied index. */
   raftAppliedIndex: bigint;
-  /** Descriptions of the member's current problems. Empty on a healthy member. */
+  /** An entry if no leader is known, and one for each active alarm in the cluster, worded as in etcd. */
   errors: string[];
   /** Bytes of the store that hold live data. */
   dbSizeInUse: bigint;
   /** True if the member is a non-voting learner. */
   isLearner: boolean;
-  /** The version of the storage format. */
+  /** The version of etcd's storage format. Always empty in Quorate. */
   storageVersion: string;
-  /** The store size in bytes at which the NOSPACE alarm is raised, or 0 for no limit. */
+  /** The `dbSizeInUse` at which the NOSPACE alarm is raised, in bytes, or 0 for no limit. */
   dbSizeQuota: bigint;
-  /** The state of a downgrade to the previous release. */
+  /** The state of a downgrade in etcd. Never set in Quorate. */
   downgradeInfo:
     | DowngradeInfo
     | undefined;
@@ -145,9 +145,9 @@ export interface DowngradeInfo {
 export interface DefragmentRequest {
 }
 
-/** Confirms that defragmentation has finished. */
+/** Confirms that defragmentation has started. */
 export interface DefragmentResponse {
-  /** The responding member, with its store revision and Raft term. */
+  /** Never set. */
   header: ResponseHeader | undefined;
 }
 
@@ -155,7 +155,7 @@ export interface DefragmentResponse {
 export interface HashRequest {
 }
 
-/** The hash of one member's store. */
+/** The hash of one member's retained key history. */
 export interface HashResponse {
   /** The responding member, with its store revision and Raft term. */
   header:
@@ -195,11 +195,11 @@ export interface SnapshotResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** The number of bytes that remain after this chunk. */
+  /** The number of bytes that remain after this chunk, not counting the final checksum. */
   remainingBytes: bigint;
   /** The next bytes of the backup. */
   blob: Buffer;
-  /** The version of the backup's storage format. */
+  /** The version of etcd's storage format. Always empty in Quorate. */
   version: string;
 }
 
@@ -215,11 +215,11 @@ export interface MoveLeaderResponse {
   header: ResponseHeader | undefined;
 }
 
-/** Validates, starts or cancels a downgrade. */
+/** Checks whether a downgrade is possible. */
 export interface DowngradeRequest {
   /** The operation to perform. */
   action: DowngradeRequest_DowngradeAction;
-  /** The target version, one minor release below the current one. */
+  /** The earlier Quorate release to downgrade to, such as 0.1. */
   version: string;
 }
 
@@ -227,9 +227,9 @@ export interface DowngradeRequest {
 export const DowngradeRequest_DowngradeAction = {
   /** VALIDATE - Check whether the downgrade is possible. */
   VALIDATE: 0,
-  /** ENABLE - Start the downgrade. */
+  /** ENABLE - The same as VALIDATE, because a downgrade of Quorate needs no preparation. */
   ENABLE: 1,
-  /** CANCEL - Cancel the downgrade. */
+  /** CANCEL - Always fails, because no downgrade is ever in progress. */
   CANCEL: 2,
   UNRECOGNIZED: -1,
 } as const;
@@ -250,7 +250,7 @@ export interface DowngradeResponse {
   header:
     | ResponseHeader
     | undefined;
-  /** The current cluster version. */
+  /** The etcd cluster version that Quorate reports, not Quorate's own version. */
   version: string;
 }
 
@@ -1692,7 +1692,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Returns this member's unused storage space to the file system. */
+    /** Starts returning this member's unused storage space to the file system. Unlike in etcd, it runs in the background. */
     defragment: {
       name: "Defragment",
       requestType: DefragmentRequest as typeof DefragmentRequest,
@@ -1701,7 +1701,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Returns a hash of everything that this member stores. It may differ between healthy members. */
+    /** Returns the same hash as HashKV at the current revision. */
     hash: {
       name: "Hash",
       requestType: HashRequest as typeof HashRequest,
@@ -1737,7 +1737,7 @@ export const MaintenanceDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Validates, starts or cancels a downgrade to the previous release. */
+    /** Checks whether the cluster can be downgraded to an earlier release. Unlike in etcd, it changes nothing. */
     downgrade: {
       name: "Downgrade",
       requestType: DowngradeRequest as typeof DowngradeRequest,
@@ -1772,7 +1772,7 @@ export const MaintenanceService = {
     responseSerialize: (value: StatusResponse): Buffer => Buffer.from(StatusResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): StatusResponse => StatusResponse.decode(value),
   },
-  /** Returns this member's unused storage space to the file system. */
+  /** Starts returning this member's unused storage space to the file system. Unlike in etcd, it runs in the background. */
   defragment: {
     path: "/etcdserverpb.Maintenance/Defragment" as const,
     requestStream: false as const,
@@ -1782,7 +1782,7 @@ export const MaintenanceService = {
     responseSerialize: (value: DefragmentResponse): Buffer => Buffer.from(DefragmentResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): DefragmentResponse => DefragmentResponse.decode(value),
   },
-  /** Returns a hash of everything that this member stores. It may differ between healthy members. */
+  /** Returns the same hash as HashKV at the current revision. */
   hash: {
     path: "/etcdserverpb.Maintenance/Hash" as const,
     requestStream: false as const,
@@ -1822,7 +1822,7 @@ export const MaintenanceService = {
     responseSerialize: (value: MoveLeaderResponse): Buffer => Buffer.from(MoveLeaderResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): MoveLeaderResponse => MoveLeaderResponse.decode(value),
   },
-  /** Validates, starts or cancels a downgrade to the previous release. */
+  /** Checks whether the cluster can be downgraded to an earlier release. Unlike in etcd, it changes nothing. */
   downgrade: {
     path: "/etcdserverpb.Maintenance/Downgrade" as const,
     requestStream: false as const,
@@ -1839,9 +1839,9 @@ export interface MaintenanceServer extends UntypedServiceImplementation {
   alarm: handleUnaryCall<AlarmRequest, AlarmResponse>;
   /** Returns the status of the responding member. */
   status: handleUnaryCall<StatusRequest, StatusResponse>;
-  /** Returns this member's unused storage space to the file system. */
+  /** Starts returning this member's unused storage space to the file system. Unlike in etcd, it runs in the background. */
   defragment: handleUnaryCall<DefragmentRequest, DefragmentResponse>;
-  /** Returns a hash of everything that this member stores. It may differ between healthy members. */
+  /** Returns the same hash as HashKV at the current revision. */
   hash: handleUnaryCall<HashRequest, HashResponse>;
   /** Returns a hash of the retained key history up to a revision. It is equal on all healthy members. */
   hashKv: handleUnaryCall<HashKVRequest, HashKVResponse>;
@@ -1849,7 +1849,7 @@ export interface MaintenanceServer extends UntypedServiceImplementation {
   snapshot: handleServerStreamingCall<SnapshotRequest, SnapshotResponse>;
   /** Transfers leadership to another voter. Only the leader accepts this request. */
   moveLeader: handleUnaryCall<MoveLeaderRequest, MoveLeaderResponse>;
-  /** Validates, starts or cancels a downgrade to the previous release. */
+  /** Checks whether the cluster can be downgraded to an earlier release. Unlike in etcd, it changes nothing. */
   downgrade: handleUnaryCall<DowngradeRequest, DowngradeResponse>;
 }
 
@@ -1886,7 +1886,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: StatusResponse) => void,
   ): ClientUnaryCall;
-  /** Returns this member's unused storage space to the file system. */
+  /** Starts returning this member's unused storage space to the file system. Unlike in etcd, it runs in the background. */
   defragment(
     request: DefragmentRequest,
     callback: (error: ServiceError | null, response: DefragmentResponse) => void,
@@ -1902,7 +1902,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: DefragmentResponse) => void,
   ): ClientUnaryCall;
-  /** Returns a hash of everything that this member stores. It may differ between healthy members. */
+  /** Returns the same hash as HashKV at the current revision. */
   hash(request: HashRequest, callback: (error: ServiceError | null, response: HashResponse) => void): ClientUnaryCall;
   hash(
     request: HashRequest,
@@ -1954,7 +1954,7 @@ export interface MaintenanceClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: MoveLeaderResponse) => void,
   ): ClientUnaryCall;
-  /** Validates, starts or cancels a downgrade to the previous release. */
+  /** Checks whether the cluster can be downgraded to an earlier release. Unlike in etcd, it changes nothing. */
   downgrade(
     request: DowngradeRequest,
     callback: (error: ServiceError | null, response: DowngradeResponse) => void,

@@ -100,7 +100,7 @@ export interface WatchResponse {
   canceled: boolean;
   /** If the watcher was canceled because its next revision was compacted, the oldest revision that can be watched. */
   compactRevision: bigint;
-  /** Why the watcher was canceled. Empty if the client canceled it. */
+  /** Why the watcher was canceled. Empty if the client canceled it, or if `compact_revision` is set. */
   cancelReason: string;
   /** True if more events of the same revision follow in the next response. */
   fragment: boolean;

@@ -7,7 +7,7 @@ export function tagOf(revision: bigint): string {
   return `"${revision}"`;
 }
 
-/** Converts If-Match and If-None-Match to transaction compares on `key`, if present. Throws BadRequest. */
+/** Converts any If-Match and If-None-Match headers to transaction compares on `key`. Throws BadRequest. */
 export function conditionsOf(key: Buffer, headers: IncomingHttpHeaders): Compare[] {
   const { 'if-match': wanted, 'if-none-match': unwanted } = headers;
   return [

@@ -107,7 +107,9 @@ function rethrowAsCallFailure(error: unknown): never {
   throw new CallFailed({ name: 'UNAVAILABLE', text: message, wasSent: true, quorateCode: error.code });
 }
 
-/** Retries revoking a lock's lease until it succeeds. Expiry is not enough: a new leader restarts the TTL. */
+/**
+ * Retries revoking a lease until it is gone or the member stops. Expiry is not enough: a new leader restarts the TTL.
+ */
 async function revokeWithRetry(leases: OwnLeases, clock: Clock, id: bigint): Promise<void> {
   const isOver = await leases.revoke(id, AS_MEMBER).then(
     () => true,
@@ -172,10 +174,7 @@ function namesOf({ name }: Target): Names {
   return { own: Buffer.concat([MUTEX, name]), legacy: name };
 }
 
-/**
- * Returns true for PERMISSION_DENIED. The REST API takes both the lock `mutex/NAME` and the lock `NAME`, which earlier
- * releases used. It skips `NAME` if the user has no access to it.
- */
+/** Returns true for PERMISSION_DENIED. A lock's legacy name is skipped if the user has no access to it. */
 function isForbidden(error: unknown): boolean {
   return error instanceof CallFailed && error.status.name === 'PERMISSION_DENIED';
 }

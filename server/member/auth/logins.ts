@@ -111,7 +111,7 @@ export class Logins {
     });
   }
 
-  /** Logs why a login failed, and returns an error that hides it. Never logs unknown names: they may be passwords. */
+  /** Logs why a login failed, and returns an error without details. Never logs unknown names: they may be passwords. */
   #refusal(
     { address: caller }: Login,
     user: UserRecord | undefined,

@@ -17,7 +17,7 @@ const HISTORY_BYTES_MIN = 64 * 1024 * 1024;
 /** A low-space warning is repeated only after usage has dropped below this fraction of the level that triggered it. */
 const FORGOTTEN_SHARE = 0.6;
 const FAILURE_LOG_MS = 60_000;
-/** The leader clears the NOSPACE alarm of a member that is unreachable for this long, so that writes resume. */
+/** After this long without contact with a member, the leader clears the NOSPACE alarm that the member raised. */
 const MISSING_MS = 60_000;
 
 export interface SpaceAlarmParts extends SpaceParts {
@@ -135,8 +135,8 @@ export class SpaceAlarm {
   }
 
   /**
-   * On the leader, returns a change that clears the alarm of a member that has been unreachable for MISSING_MS, so that
-   * writes resume. If that member returns and is still out of space, it raises the alarm again.
+   * On the leader, returns a change that clears the self-raised alarm of a member that has been unreachable for
+   * MISSING_MS, so that writes resume. If that member returns and is still out of space, it raises the alarm again.
    */
   #missingChange(): AlarmChange | undefined {
     const { node, clock } = this.#parts;

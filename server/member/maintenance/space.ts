@@ -6,9 +6,7 @@ import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import { RECOVERED_SHARE, HeapSpace, type HeapSpaceParts } from './heap-space.js';
 
-/**
- * Lower bound of the free disk space that a member needs. Startup waits for half of it (bootstrap/wait-for-disk.ts).
- */
+/** Lower bound of the free disk space that a member needs. Startup waits for at least half of it. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 /** On a small disk, the minimum free space is this fraction of its size instead. */
 const FREE_SHARE_MIN = 0.02;

@@ -7,8 +7,8 @@ import type { RequestOptions, WatchOutput, WatchRefusal, WatchSource, WatchSpec 
 import { isWatchFault } from '../member.js';
 
 /**
- * Yields the output of the watchers in `specs` until the consumer stops. Throws the signal's abort reason, STOPPED if
- * this member ends the stream, or TOO_MANY_REQUESTS if it has reached its watcher limit.
+ * Yields the output of the watchers in `specs` until the consumer stops. Throws the abort error, an auth error, STOPPED
+ * if this member ends the stream, or TOO_MANY_REQUESTS if it has reached its watcher limit.
  */
 export async function* watchOutputs(
   watches: Pick<WatchSource, 'watch'>,

@@ -73,9 +73,7 @@ export class LeaseKeeper {
   #untimed: Iterator<LeaseInfo> | undefined;
   /** All requests that have no response yet. */
   readonly #open = new Set<KeeperRequest>();
-  /**
-   * Lease requests since the last loop iteration. They still need a ReadIndex round to confirm that this member leads.
-   */
+  /** Lease requests since the last loop iteration. They still need a ReadIndex round to confirm leadership. */
   #arrived: KeeperRequest[] = [];
   /** The expiry command in flight: its log index, its leases, and the renewals that wait for its outcome. */
   #expiry:
@@ -291,8 +289,7 @@ export class LeaseKeeper {
   #proposeExpiry(now: number): void {
     if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
-    // Do not expire a lease whose renewal has arrived but waits for a log entry that clears the lease's checkpointed
-    // remaining TTL. Check that lease again later.
+    // Spare a lease whose renewal waits for the in-flight entry that clears its checkpoint. Check it again later.
     const { expired, spared } = this.#splitSpared(due);
     for (const timed of spared) this.#deadlines.requeue(timed);
     if (expired.length === 0) return;
@@ -323,8 +320,7 @@ export class LeaseKeeper {
     const { taken = [], waiting } = this.#expiry ?? {};
     for (const timed of taken) {
       if (this.#parts.leases.get(timed.id) === undefined) this.#ended(timed.id);
-      // The lease still exists: the expiry command hit its size limit before reaching it. Queue it for the next
-      // command.
+      // The expiry command hit its size limit before reaching this lease. Queue it for the next command.
       else if (!timed.isGone) this.#deadlines.requeue(timed);
     }
     this.#expiry = undefined;

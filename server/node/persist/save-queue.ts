@@ -175,9 +175,7 @@ export class SaveQueue {
     this.#pending.trimTo = trimTo;
   }
 
-  /**
-   * Whether a write with fsync is running or queued. Raft messages that need durable state (`afterSave`) wait for it.
-   */
+  /** Whether a write with fsync is running or queued. `afterSave` messages must wait for it. */
   get isSyncing(): boolean {
     return this.#isSyncInFlight || this.#pending.mustSync;
   }

@@ -55,7 +55,7 @@ export class Snapshots {
     return this.#sending.has(to);
   }
 
-  /** Sends a snapshot (one at a time per peer). Resolves with the peer's new index, or undefined on failure. */
+  /** Sends a snapshot; check `isSending` first. Resolves with the peer's new index, or undefined on failure. */
   async send(to: NodeId, term: Term, atLeast: LogIndex): Promise<LogIndex | undefined> {
     this.#sending.set(to, atLeast);
     try {

@@ -1,6 +1,6 @@
 /**
  * Validates membership changes before the leader appends them. Like etcd, it rejects a change that would leave the
- * cluster without a reachable quorum. raft/membership.ts enforces one change at a time.
+ * cluster without a reachable quorum. `Raft.proposeConfChange` enforces one change at a time.
  */
 import { memberName } from '../../lib/member-name.js';
 import type { ErrorCode } from '../../lib/quorate-error.js';
@@ -106,8 +106,8 @@ export class ConfChanges {
   }
 
   /**
-   * Whether the command must not wait for all members to be connected. That applies to removing or replacing a member,
-   * which may be the disconnected one, and to raising an alarm, without which all members could run out of space.
+   * Whether the feature level may be raised for this command while a member is disconnected. True for removing or
+   * replacing a member, possibly that one, and for raising an alarm, without which all members could run out of space.
    */
   isRepair(data: Uint8Array, level: number): boolean {
     if (level < CHANGES_LEVEL) return false;

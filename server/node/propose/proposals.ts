@@ -40,9 +40,7 @@ export interface Proposal {
 
 const WAITING: Place = { kind: 'waiting' };
 
-/**
- * The defaults of a proposal: it gets a log entry of its own, and needs no particular feature level (cluster version).
- */
+/** By default, a proposal gets a log entry of its own and needs no particular feature level. */
 const PLAIN: Pick<Proposal, 'isBatchable' | 'level'> = { isBatchable: false, level: 0 };
 
 /** One attempt to forward a proposal to the leader. */
@@ -119,10 +117,7 @@ export class Proposals {
     this.#waiting.add(proposal);
   }
 
-  /**
-   * Marks a proposal as forwarded to the leader. Returns a new number that identifies this transmission, to be sent
-   * with the proposal.
-   */
+  /** Marks a proposal as forwarded to the leader. Returns a new attempt number to send with it. */
   forwarded(proposal: Proposal, term: Term, now: number): number {
     this.#lastAttempt += 1;
     this.#sent(proposal, term, this.#lastAttempt, now);
@@ -218,7 +213,7 @@ export class Proposals {
     this.#fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'CANCELED' : 'OUTCOME_UNKNOWN'));
   }
 
-  /** Fails all proposals at shutdown: with STOPPED if never given to a leader, and otherwise with OUTCOME_UNKNOWN. */
+  /** Fails all proposals at shutdown: with STOPPED if certainly not in the log, otherwise with OUTCOME_UNKNOWN. */
   failAll(): void {
     for (const proposal of [...this.#bySeq.values()]) {
       this.#fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'STOPPED' : 'OUTCOME_UNKNOWN'));

@@ -70,9 +70,7 @@ function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
   });
 }
 
-/**
- * A hash that no password matches, stored for an empty password. An empty hash would make the user certificate-only.
- */
+/** Matches no password. Set by a change to an empty password: an empty hash would mean certificate-only. */
 const NO_PASSWORD_MATCHES = { hash: '!' } as const;
 
 /** As in etcd 3.5, `password` takes precedence over `hashedPassword`. Returns undefined if both are empty. */

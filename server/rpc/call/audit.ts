@@ -1,4 +1,4 @@
-/** The audit log: one line for each administrative change and each backup. */
+/** The audit log: one line for each call whose access rule is `change`, including backups. */
 import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
 import type { Credentials } from '../../member/auth/auth-member.js';

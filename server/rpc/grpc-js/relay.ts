@@ -113,8 +113,8 @@ class RelayedStream implements DataReader {
   readonly #cancellation: AbortController;
   /**
    * Used to delay the end of the relayed request by one PING round trip. A canceling Node.js client sends END_STREAM
-   * before RST_STREAM, so without the delay a truncated request would look complete. Undefined if the request declares
-   * its content length.
+   * before RST_STREAM, so without the delay a truncated request would look complete. Undefined for gRPC requests and
+   * those with `content-length`, where truncation is detectable.
    */
   readonly #roundTrips: RoundTrips | undefined;
   #pendingEnd: Timer | undefined;

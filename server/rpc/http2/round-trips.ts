@@ -19,7 +19,7 @@ export class RoundTrips {
     this.#ping = ping;
   }
 
-  /** Calls `done` after one round trip, unless the result is cancelled first. */
+  /** Calls `done` after one round trip, unless the returned timer is canceled first. */
   start(done: () => void): Timer {
     this.#lastId += 1n;
     const id = this.#lastId;

@@ -1,7 +1,7 @@
 /**
  * Handles a new connection until its first HTTP bytes: the TLS handshake, the client certificate check, the choice
- * between HTTP/1.1 and HTTP/2, and a timeout for all of it. The reason for a rejection is logged and sent to the
- * client.
+ * between HTTP/1.1 and HTTP/2, and a timeout for all of it. The reason for a rejection is logged and, if possible, sent
+ * to the client.
  */
 import type { Socket } from 'node:net';
 import { createServer, type Server as TlsServer, TLSSocket } from 'node:tls';

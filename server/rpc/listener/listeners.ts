@@ -76,7 +76,7 @@ export class Listeners {
     for (const server of this.#servers.splice(0)) server.close();
   }
 
-  /** Resolves when the last connection has ended. */
+  /** Resolves once listening has stopped and the last connection has ended. */
   allClosed(): Promise<void> {
     this.#settleIfEmpty();
     return this.#allClosed.promise;

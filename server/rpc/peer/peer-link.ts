@@ -22,7 +22,7 @@ import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerChan
 const LINK_LIMITS = {
   queueItemsMax: 8_192,
   queueBytesMax: 64 * 1024 * 1024,
-  /** Queued messages are batched into frames of about this size. */
+  /** Maximum estimated size of the queued messages that are encoded together. A larger message is sent alone. */
   frameBytesMax: 2 * 1024 * 1024,
   handshakeMs: 3_000,
   reconnectMs: 150,
@@ -40,7 +40,7 @@ export interface PeerLinkParts {
   readonly grpcServer: GrpcServerKind | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Called when recently sent messages are probably lost. `reason` is the peer's error text, if it sent one. */
+  /** Called when recently sent messages are probably lost. `reason` is the peer's error text or a local cause. */
   readonly broken: (reason: string) => void;
   readonly peerStats: PeerStats;
 }

@@ -13,7 +13,7 @@ interface Classification {
   readonly retryable: boolean;
 }
 
-/** A permanent failure on every member: the request is invalid, or the state machine rejected it. */
+/** A failure that resending cannot fix: the request is invalid, or the cluster rejected it. */
 const permanent: Classification = { outcome: Outcome.NOT_APPLIED, retryable: false };
 /** The request had no effect and may succeed later or on another member. */
 const transient: Classification = { outcome: Outcome.NOT_APPLIED, retryable: true };

@@ -44,7 +44,7 @@ export class SessionReplies {
   readonly #large: PendingReply[] = [];
   /** A large reply that is encoded but not written yet. */
   #encoded: { readonly reply: PendingReply; readonly field: number; readonly response: Buffer } | undefined;
-  /** The latest message about a leader change that has not been sent to the client yet. */
+  /** The latest unsent message about a change of the leader, the term or the members' client URLs. */
   #notification: Buffer | undefined;
   #encoding: PendingReply | undefined;
   #isBlocked = false;
@@ -82,7 +82,7 @@ export class SessionReplies {
     this.#write(frame, []);
   }
 
-  /** Queues a message about a leader change. It replaces an earlier one that has not been sent. */
+  /** Queues a Leadership message (leader, term and client URLs). It replaces an earlier one that has not been sent. */
   notify(frame: Buffer): void {
     this.#notification = frame;
     this.#schedule();

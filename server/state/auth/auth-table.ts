@@ -85,7 +85,7 @@ export class AuthTable {
     return rights;
   }
 
-  /** Applies a change and returns the records to store. The list is empty if the change was already in effect. */
+  /** Applies a change and returns the records to store. An empty list means that the change was already in effect. */
   apply(change: AuthChange): Refusal | readonly AuthWrite[] {
     const writes = this.#changed(change);
     if ('ok' in writes || writes.length === 0) return writes;

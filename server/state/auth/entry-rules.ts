@@ -33,8 +33,7 @@ export function authorizeAtEntry(state: EntryState, caller: Caller, action: Acti
   const rights = restrictedRightsOf(state.auth, caller);
   if (rights === undefined) return undefined;
   for (const op of operationsOf(action)) {
-    // A fence operation compares a fencing token with the one stored at its key. Its outcome reveals the stored token,
-    // so it needs read permission too.
+    // The outcome of a fence operation reveals the fencing token stored at its key, so it needs read permission too.
     if (op.kind === 'fence' && !rights.mayRead(keyOf(op.key))) return refuse('PERMISSION_DENIED', '');
     const use = leaseUseOf(op);
     if (use !== undefined && !mayUseLease(state, rights, use)) {

@@ -27,7 +27,9 @@ export class GrantQueue {
   get waiting(): readonly GrantEntry[] {
     return this.#waiting;
   }
-  /** When the oldest current holder got the lock, on the replicated clock, or undefined if there is no holder. */
+  /**
+   * When the oldest holder, even one in its lock-delay, got the lock (replicated clock). Undefined if there is none.
+   */
   get heldSinceMs(): number | undefined {
     let since = Infinity;
     for (const { grantedMs } of this.#granted.values()) since = Math.min(since, grantedMs);

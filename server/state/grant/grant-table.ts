@@ -3,8 +3,8 @@
  * of a lease, forced release, end of a lock-delay) also grants it to the next waiters. So waiters need no retry, and
  * none is granted on a lease that has ended. Only apply may modify the table.
  *
- * Invariants: an entry is in the queue of each lock that it requested. Until it is lost, it is attached to a lease
- * that exists. After each command, no waiter could be granted.
+ * Invariants: an entry is in the queue of each lock that it requested. Until it is lost, it is attached to a lease that
+ * exists. After each command, every remaining waiter is blocked by a holder or by a waiter ahead of it.
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';

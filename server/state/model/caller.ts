@@ -8,8 +8,5 @@ export type Caller = number;
 export const NOBODY: Caller = 0;
 /** A cluster member acting on its own behalf. */
 export const MEMBER: Caller = 1;
-/**
- * The highest `Caller` value with a fixed meaning (NOBODY and MEMBER). The IDs of users and their logins start above
- * it.
- */
+/** The highest reserved `Caller` value (MEMBER). User IDs and login numbers start above it. */
 export const LAST_RESERVED = 1;

@@ -134,7 +134,7 @@ export interface LeaseCheckpointCommand {
 
 export interface SessionOpenCommand {
   readonly kind: 'sessionOpen';
-  /** A label for diagnostics only. */
+  /** A label for diagnostics. It is also compared when a client resumes the session. */
   readonly clientName: string;
   /** The session expires after this long without a write, measured on the replicated clock. */
   readonly ttlMs: number;
@@ -199,7 +199,9 @@ export type AlarmType = 'noSpace' | 'corrupt';
 export interface Alarm {
   readonly member: bigint;
   readonly type: AlarmType;
-  /** True if the member raised the alarm itself and will clear it itself. False if an operator raised it. */
+  /**
+   * True if the member raised the alarm itself, so that it is cleared automatically. False if an operator raised it.
+   */
   readonly isOwn: boolean;
 }
 

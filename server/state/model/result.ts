@@ -75,7 +75,7 @@ export interface SessionInfo {
   readonly applied: number;
   /** When the session's last command was applied, in milliseconds on the replicated clock. */
   readonly contactMs: number;
-  /** The ID of the user that owns the session, or 0 if it was opened while authentication was disabled. */
+  /** The ID of the user that owns the session. 0 until an authenticated user opens it or writes through it. */
   readonly user: number;
 }
 
@@ -105,8 +105,8 @@ export type CommandResult =
   | { readonly kind: 'leaseGrant'; readonly id: bigint; readonly ttlMs: number }
   | { readonly kind: 'leaseRevoke' }
   /**
-   * `expired` lists the leases that ended. The command's other leases no longer existed, or deleting their keys would
-   * have exceeded the size limit of one write.
+   * `expired` lists the leases that ended. The command's other leases no longer existed or did not fit into
+   * EXPIRE_KEYS_TARGET. Empty if the command is from an earlier term.
    */
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' }

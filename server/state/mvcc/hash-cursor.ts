@@ -58,10 +58,7 @@ export class HashCursor {
     return ~this.#crc >>> 0;
   }
 
-  /**
-   * Releases the revision that this hash computation pins against compaction. Idempotent, and must be called when the
-   * computation is abandoned.
-   */
+  /** Releases the revision pinned against compaction. Idempotent, and required if the computation is abandoned. */
   close(): void {
     this.#pin.release();
   }

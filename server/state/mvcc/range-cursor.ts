@@ -117,18 +117,15 @@ export class RangeCursor {
     return { kvs: this.#kvs, more: this.#more, count: this.#count };
   }
 
-  /**
-   * Releases the revision that this read pins against compaction. Idempotent, and needed only if the cursor is
-   * abandoned early.
-   */
+  /** Releases the revision pinned against compaction. Idempotent, and needed only if the cursor is abandoned early. */
   close(): void {
     this.#isClosed = true;
     this.#pin?.release();
   }
 
   /**
-   * Runs the read's current phase on up to `max` keys: select keys, sort them, fetch old versions from disk, or build
-   * the result. Moves to the next phase when it is finished. Returns the number of keys processed.
+   * Runs the current phase on up to `max` keys, and moves to the next phase when it is done. Returns the work done, in
+   * keys.
    */
   #run(max: number): number {
     switch (this.#phases[this.#phase]) {

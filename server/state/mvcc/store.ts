@@ -107,7 +107,7 @@ export class Store {
     return revision > 0 && revision < this.#compactedRevision ? this.#compacted(revision) : undefined;
   }
 
-  /** Rejects an unreadable revision of a range in a txn, where etcd also rejects negative revisions as compacted. */
+  /** Like `checkReadable`, for a range in a txn. As in etcd, a negative revision below the compacted one fails too. */
   checkReadableInTxn(revision: number): Refusal | undefined {
     if (revision < 0 && revision < this.#compactedRevision) return this.#compacted(revision);
     return this.checkReadable(revision);

@@ -19,7 +19,7 @@ export const REPLY_BYTES_MAX = 256 * 1024;
 /** Maximum size of the stored replies of all sessions together. */
 export const REPLIES_BYTES_MAX = 256 * 1024 * 1024;
 
-/** The interval at which the leader advances the replicated clock, and the most that one command can advance it. */
+/** The leader's regular interval for advancing the replicated clock, and the most that one command can advance it. */
 export const CLUSTER_TIME_PERIOD_MS = 10_000;
 /**
  * Limits the stored records that one command deletes when it expires sessions. The first session is always expired,

@@ -74,7 +74,7 @@ class ReplyRun {
   #last: SessionReply | undefined;
   #before = 0;
 
-  /** Adds the reply to this run of consecutive put replies. Returns false if it does not continue the run. */
+  /** Adds the reply to the run. Returns false if it does not continue the run. */
   add(reply: SessionReply): boolean {
     const last = this.#last;
     if (last === undefined) {
@@ -91,8 +91,8 @@ class ReplyRun {
   }
 
   /**
-   * Ends the current run of consecutive put replies, and returns one write for all of them: the last reply, with the
-   * number of earlier ones. Returns undefined if the run is empty.
+   * Ends the run and returns one write for it: the last reply with the number of earlier ones. Undefined if it is
+   * empty.
    */
   take(): StateWrite | undefined {
     const last = this.#last;

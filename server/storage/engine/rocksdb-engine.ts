@@ -82,8 +82,7 @@ class RocksdbBinding implements EngineBinding {
   }
 
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
-    // The binding's `getMany` takes its RocksDB snapshot during the call, so it sees no later write. Its `get` does
-    // not.
+    // Unlike the binding's `get`, its `getMany` takes a RocksDB snapshot during the call, so it sees no later write.
     const values = await call<(Buffer | undefined)[]>((done) => {
       this.#database.getMany([...keys], { asBuffer: true }, done);
     });

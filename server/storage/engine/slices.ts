@@ -30,8 +30,8 @@ interface NativeBatch {
 }
 
 /**
- * Adds `operations` to `batch`, and yields to the event loop after each slice. A single slice is added synchronously, and the result is
- * undefined. `storedValue` converts a value to the form that the engine stores.
+ * Adds `operations` to `batch`, and yields to the event loop after each slice. If they fit in one slice, it adds them
+ * synchronously and returns undefined. `storedValue` converts a value to the form that the engine stores.
  */
 export function fillBatch(
   batch: NativeBatch,

@@ -50,10 +50,7 @@ export class WriteQueue {
   readonly #mayLose: boolean;
   readonly #waiting: WaitingBatch[] = [];
   #running: Promise<void> | undefined;
-  /**
-   * The batches of the last write, if it was not fsynced. They are written again with the next write, so that a power
-   * failure cannot lose them and keep a later batch.
-   */
+  /** The batches of the last write, if it was not fsynced. The next write repeats them. */
   #carried: readonly Batch[] = [];
   #failure: EngineError | undefined;
 

@@ -124,8 +124,8 @@ async function* slices<T>(
 }
 
 /**
- * Yields the backup's records of lock holders, waiters and lock counters. Client sessions are omitted, because a
- * restored cluster could not know which of their writes were applied after the backup.
+ * Yields the backup's records of lock holders, waiters, and the lock and session counters. The sessions themselves are
+ * omitted, because a restored cluster could not know which of their writes were applied after the backup.
  */
 async function* ownSlices(next: () => Promise<readonly (SessionRecord | GrantRecord)[]>): Slices {
   for (;;) {

@@ -137,7 +137,7 @@ export namespace GrantMode {
 
 /** The kind of problem that an alarm reports. */
 export const AlarmType = {
-  /** NO_SPACE - The member is out of storage space. */
+  /** NO_SPACE - The member is out of quota, disk space or memory. */
   NO_SPACE: 0,
   /** CORRUPT - The member's data differs from that of the other members. */
   CORRUPT: 1,

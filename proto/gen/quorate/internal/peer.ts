@@ -192,7 +192,7 @@ export interface ForwardAccepted {
 
 /** A forwarded proposal was not appended, and never will be. */
 export interface ForwardRefused {
-  /** Identifies the accepted proposal: echoes `ForwardedProposal.attempt`, the number of that forwarding. */
+  /** The `attempt` of the rejected ForwardedProposal. */
   attempt: bigint;
   /** Why the proposal was rejected. */
   reason: ForwardRefusal;
@@ -246,7 +246,7 @@ export interface LeaseAnswer {
 
 /** A message of the protocol that compares the members' state hashes at one log index. */
 export interface StateCheck {
-  /** The message type. */
+  /** Whether this message requests a state hash, returns one, or reports that the receiver's state has diverged. */
   purpose: StateCheckPurpose;
   /** The applied index that the hash refers to. */
   index: bigint;

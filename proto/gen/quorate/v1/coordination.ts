@@ -206,7 +206,7 @@ export interface GrantForceRequest {
   name: Buffer;
   /** The fencing token of the holder to evict, so that a newer holder is not affected by mistake. */
   token: bigint;
-  /** Who is forcing the release and why, for the member's log. At most 4,096 bytes. */
+  /** Who is forcing the release and why, for the member's log. At most 4,096 characters. */
   reason: string;
 }
 
@@ -220,7 +220,10 @@ export interface GrantForceResponse {
 export interface GrantDescribeRequest {
   /** The first lock name of the range. Empty starts at the lowest name. */
   name: Buffer;
-  /** As in RangeRequest: empty selects only `name`, "\0" all names from `name` on, and otherwise the exclusive end. */
+  /**
+   * The exclusive end of the range. "\0" means no upper bound. Empty selects only `name`, or all if `name` is empty
+   * too.
+   */
   rangeEnd: Buffer;
   /** The maximum number of locks to return. 0 and values above 1,000 mean 1,000. */
   limit: number;
@@ -242,7 +245,7 @@ export interface GrantDescribeResponse {
   queues: GrantQueue[];
   /** True if more locks match than were returned. */
   more: boolean;
-  /** The wait-for graph of the returned locks, at most 10,000 edges. */
+  /** The wait-for graph of the holders and waiters that `queues` lists, at most 10,000 edges. */
   waits: GrantWait[];
   /** True if `waits` was truncated. */
   moreWaits: boolean;
@@ -323,7 +326,7 @@ export interface GrantWait {
 export interface GrantObserveRequest {
   /** The name of the lock, semaphore or election. */
   name: Buffer;
-  /** The latest lock state version (`change`) that the client has seen in a response, or 0. No older state is sent. */
+  /** The last lock state version (`change`) that the client has seen. Only newer states are sent. 0 sends the state now. */
   change: bigint;
 }
 
@@ -2284,8 +2287,8 @@ export const CoordinationDefinition = {
       options: {},
     },
     /**
-     * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
-     * the state never goes backward. The client sends exactly one request.
+     * Streams the holders and waiters of one lock: once the state is newer than the request's `change`, then after each
+     * change. Rapid changes are coalesced, and the state never goes backward. The client sends exactly one request.
      */
     observe: {
       name: "Observe",
@@ -2359,8 +2362,8 @@ export const CoordinationService = {
     responseDeserialize: (value: Buffer): GrantDescribeResponse => GrantDescribeResponse.decode(value),
   },
   /**
-   * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
-   * the state never goes backward. The client sends exactly one request.
+   * Streams the holders and waiters of one lock: once the state is newer than the request's `change`, then after each
+   * change. Rapid changes are coalesced, and the state never goes backward. The client sends exactly one request.
    */
   observe: {
     path: "/quorate.v1.Coordination/Observe" as const,
@@ -2389,8 +2392,8 @@ export interface CoordinationServer extends UntypedServiceImplementation {
   /** Lists the holders and waiters of the locks in a range of names, and which holder blocks each waiter. */
   describe: handleUnaryCall<GrantDescribeRequest, GrantDescribeResponse>;
   /**
-   * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
-   * the state never goes backward. The client sends exactly one request.
+   * Streams the holders and waiters of one lock: once the state is newer than the request's `change`, then after each
+   * change. Rapid changes are coalesced, and the state never goes backward. The client sends exactly one request.
    */
   observe: handleBidiStreamingCall<GrantObserveRequest, GrantObserveResponse>;
 }
@@ -2480,8 +2483,8 @@ export interface CoordinationClient extends Client {
     callback: (error: ServiceError | null, response: GrantDescribeResponse) => void,
   ): ClientUnaryCall;
   /**
-   * Streams the holders and waiters of one lock, first now and then after each change. Rapid changes are coalesced, and
-   * the state never goes backward. The client sends exactly one request.
+   * Streams the holders and waiters of one lock: once the state is newer than the request's `change`, then after each
+   * change. Rapid changes are coalesced, and the state never goes backward. The client sends exactly one request.
    */
   observe(): ClientDuplexStream<GrantObserveRequest, GrantObserveResponse>;
   observe(options: Partial<CallOptions>): ClientDuplexStream<GrantObserveRequest, GrantObserveResponse>;

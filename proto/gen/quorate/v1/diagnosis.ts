@@ -72,7 +72,7 @@ export interface LookResponse {
   runtime: string;
   /** The storage engine: rocksdb, classic-level or memory. */
   engine: string;
-  /** The uptime of the member's process. */
+  /** The time since the member started serving. */
   upMs: bigint;
   /** The member's wall clock in milliseconds since the Unix epoch. Clock skew between members can delay schedules. */
   wallTimeMs: bigint;

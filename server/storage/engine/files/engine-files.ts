@@ -37,8 +37,8 @@ export class EngineFiles {
 
   /**
    * Verifies all files, and rejects with EngineError CORRUPTION, naming the corrupt file. Files that another process is
-   * changing can look corrupt, so it first calls `tryLock`, an attempt to open the engine that always fails. If that
-   * fails with LOCKED, another process has the directory, and LOCKED is reported instead.
+   * changing can look corrupt. So before it rejects or truncates a file, it calls `tryLock`, an attempt to open the
+   * engine that always fails. If that fails with LOCKED, it rejects with LOCKED instead.
    */
   async check(tryLock: () => Promise<void>): Promise<void> {
     const tornTail = await this.#check().catch(async (error: unknown) => {

@@ -12,7 +12,7 @@ import type { EntrySource } from './table-merge.js';
 import { PUT, type TableEntry } from './table-entries.js';
 
 const DELETE = 0;
-/** The number of entries that one `next` call returns. */
+/** The most entries that one `next` call returns. */
 const SLICE_ENTRIES = 1_000;
 
 /** Returns the newest entry of each key in `range`, sorted by key. Rejects with EngineError CORRUPTION. */
@@ -44,10 +44,7 @@ const DELETED = -1;
 
 export class WalIndex {
   readonly #writes: Buffer[] = [];
-  /**
-   * A flat array with one group of FIELDS numbers per entry (batch index, key and value offsets, sequence number), in
-   * WAL order.
-   */
+  /** FIELDS numbers per entry, in WAL order. */
   readonly #fields: number[] = [];
   /** The offsets of the entries in `#fields`, sorted by key. */
   #order: readonly number[] = [];
