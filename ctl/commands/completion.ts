@@ -38,7 +38,8 @@ complete -c quoratectl -f -a '(__quoratectl)'
 };
 
 export const completion: Command = async ({ args, host }) => {
-  const script = scripts[args[0] ?? ''];
+  const [shell = ''] = args;
+  const script = Object.hasOwn(scripts, shell) ? scripts[shell] : undefined;
   if (script === undefined) throw usageError(`${JSON.stringify(args[0])} is not bash, zsh or fish`);
   await host.print(script);
   return 'done';

@@ -306,7 +306,7 @@ it('how the cluster is', async () => {
 
 it('completion, for each shell', async () => {
   const text = transcript();
-  for (const shell of ['bash', 'zsh', 'fish', 'tcsh']) await text.one(`completion ${shell}`);
+  for (const shell of ['bash', 'zsh', 'fish', 'tcsh', 'constructor']) await text.one(`completion ${shell}`);
   await text.matches('completion');
 });
 
