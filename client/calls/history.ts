@@ -72,7 +72,10 @@ export class History {
     return this.#isVerifying ? undefined : this.#options.stats.seenRevision;
   }
 
-  /** True after the cluster ID has changed, until consumers are reset to the new cluster's revision. */
+  /**
+   * True from when a response carries a different cluster ID until the client has read the new cluster's revision and
+   * restarts its watches from it.
+   */
   get isChanging(): boolean {
     return this.#isOther;
   }

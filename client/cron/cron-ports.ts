@@ -11,7 +11,10 @@ export interface CronPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {
   readonly kv: Kv;
   readonly txn: () => Txn;
   readonly leases: Pick<Leases, 'timeToLive'>;
-  /** Returns the mutex that keeps the runs of a schedule from overlapping. */
+  /**
+   * Returns the mutex with this name, which a run holds while it executes. All runs of a schedule share one mutex,
+   * except with `overlap: 'allow'`, where each scheduled time has its own.
+   */
   readonly lock: (name: string) => Mutex;
   /** True for Quorate members, and false for etcd, which has neither write deduplication nor native locks. */
   readonly isExactlyOnce: boolean;

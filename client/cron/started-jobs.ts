@@ -47,7 +47,11 @@ export class StartedJobs {
     return ended.promise;
   }
 
-  /** Returns the run for a job's context, or undefined if the cluster did not start that run. */
+  /**
+   * Takes the context that `node-cron` passes to a job function, and returns the run that this instance is executing
+   * for that scheduled time, or undefined if there is none. Keeps the context's `execution` to learn whether the job
+   * throws.
+   */
   runOf({ date, execution }: TaskContext): CronRun | undefined {
     const started = this.#bySlot.get(date.getTime());
     if (started !== undefined) started.execution = execution;

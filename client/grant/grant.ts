@@ -56,7 +56,7 @@ export class Grant implements AsyncDisposable {
   readonly #watchTimer: Timer;
   readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
   #watching: AbortController | undefined;
-  /** Set when the grant is lost, to the error that explains why. */
+  /** The GRANT_LOST error that explains why the holder lost its lock or permits. Undefined unless it lost them. */
   #loss: QuorateError | undefined;
   /** Created on the first access to `signal`, because most callers never use it. */
   #ended: AbortController | undefined;

@@ -13,8 +13,8 @@ export interface ListenParts extends WaitOptions {
 }
 
 /**
- * How long a member with an empty data directory listens for existing peers before it bootstraps. Peers redial an
- * unreachable member every 150 ms, and a busy peer may be late.
+ * How long a cluster's only initial member, if its data directory is empty, listens for members that joined later
+ * before it bootstraps. They redial an unreachable member every 150 ms, and a busy one may be late.
  */
 const LISTEN_MS = 800;
 

@@ -49,7 +49,9 @@ export class PreparedDeletion {
     return new PreparedDeletion(store, command, sliceKeys);
   }
 
-  /** False once any key has been written since the preparation began. */
+  /**
+   * Whether the keys collected in advance for this deletion are still valid. Any later write of a key makes it false.
+   */
   get isCurrent(): boolean {
     return this.#revision === this.#store.revision;
   }

@@ -28,7 +28,10 @@ export type WatchAuthorizer = (range: KeyRange) => ErrorCode | undefined;
 
 export type StreamWatcher = Watcher<WatchStream>;
 
-/** The consumer of a stream. WatchFeeder calls it asynchronously, never from inside a hub method. */
+/**
+ * The consumer of a watch stream's output. WatchFeeder calls it asynchronously, never from inside a method of WatchHub
+ * or WatchStream, so it may safely call back into the stream.
+ */
 export interface StreamReader {
   /** Signals that the stream's take() has output. */
   readable(): void;

@@ -118,7 +118,7 @@ class PermissionCheck {
     }
   }
 
-  /** A put with a lease needs write permission on everything that is already attached to that lease. */
+  /** A put with a lease also needs write permission for every key and every lock already attached to that lease. */
   #allowsPut(put: PutCommand): boolean {
     const key = keyOf(put.key);
     if (!this.#rights.mayWrite(key) || (put.prevKv && !this.#rights.mayRead(key))) return false;

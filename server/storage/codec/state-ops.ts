@@ -74,7 +74,11 @@ class ReplyRun {
   #last: SessionReply | undefined;
   #before = 0;
 
-  /** Adds the reply to the run. Returns false if it does not continue the run. */
+  /**
+   * Adds the reply to the series of replies that share one record, or returns false if it does not fit. It must be the
+   * reply to a successful put that returns no previous value. Unless it is the first, it must also have the same
+   * session as the last reply, and a sequence number and a revision that are each one higher.
+   */
   add(reply: SessionReply): boolean {
     const last = this.#last;
     if (last === undefined) {
