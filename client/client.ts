@@ -249,7 +249,7 @@ export class Client implements AsyncDisposable {
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));
     for (const watch of this.#watches) watch.close();
-    // Locks stay held until their callbacks finish, including callbacks that start while a cron job is finishing.
+    // Locks stay held until their `Mutex.run` callbacks finish, even callbacks that start while a cron job finishes.
     await Promise.all([this.schedules.close(timeoutMs), this.#grants.resign(timeoutMs)]);
     await this.#grants.drainRuns(Math.max(0, deadlineAt - clock.now()));
     this.#pool.close();

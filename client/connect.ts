@@ -173,7 +173,9 @@ interface Basis {
   readonly end: () => void;
 }
 
-/** Builds the shared parts without any network I/O, so every failure here is reported as INVALID_ARGUMENT. */
+/**
+ * Builds the state that a client's APIs share. It does no network I/O, so failures are reported as INVALID_ARGUMENT.
+ */
 function checkedBasis(target: unknown, options: ConnectOptions): Basis {
   try {
     const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};

@@ -40,7 +40,7 @@ const host: HostProcess = {
 const [command, ...rest] = host.args;
 void (command === 'restore' ? restore() : serve()).then((reason) => process.exit(exitCodes[reason]));
 
-// Both commands import lazily, so that --help and flag errors work where the storage binding cannot load.
+// `serve` and `restore` import lazily, so that --help and flag errors work where the storage engine cannot load.
 
 async function serve(): Promise<ExitReason> {
   return run(host, async (config, deps) => {

@@ -88,7 +88,7 @@ export interface ClusterEvent {
   /** A stable identifier, such as `leader-lost` or `alarm-raised`. Later releases may add kinds. */
   readonly kind: string;
   readonly text: string;
-  /** The locks or users involved. With authentication enabled, only root sees them. */
+  /** The locks or users that the event concerns. With authentication enabled, only root sees them. */
   readonly names: string;
 }
 

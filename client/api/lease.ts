@@ -144,7 +144,7 @@ export class Leases {
   async grant({ ttl, ...options }: GrantOptions): Promise<Lease> {
     checkOptions('client.lease.grant', options, { ttl: true, ...CALL_OPTIONS });
     checkMs('ttl', ttl);
-    // The TTL counts from before the first attempt, because any of the attempts may be the one that was applied.
+    // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#clock);
     const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent };
     const { id, ttlMs, revision } = granted;

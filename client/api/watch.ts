@@ -112,7 +112,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
   readonly #ending = new AbortController();
   #source: WatchSource | undefined;
   #pageSize = PAGE_SIZE;
-  /** The upper bound of the page size, lowered after each RESPONSE_TOO_LARGE. */
+  /** The most keys to request per page when listing the watched range. Lowered after each RESPONSE_TOO_LARGE. */
   #largestPage = PAGE_SIZE;
   #isTaken = false;
   /** The ID of this watch in traces; 0 until its first trace event. */
@@ -199,8 +199,8 @@ export class Watch implements AsyncIterable<WatchBatch> {
   }
 
   /**
-   * Reads one page of the snapshot, retrying while the cluster is unreachable. A failure halves the page size, because
-   * a page of large values may exceed the response limit or the timeout.
+   * Reads one page of the watched range's current keys, retrying while the cluster is unreachable. A failure halves the
+   * page size, because a page of large values may exceed the response limit or the timeout.
    */
   async #page(range: KeyRange, consistency: Consistency): Promise<RangeResult> {
     const { signal } = this.#ending;
@@ -224,7 +224,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /** Yields events. With `endsAtCompaction`, it ends at a gap and returns the revision at which events continue. */
+  /** Yields events. With `endsAtCompaction`, it ends if events were lost, and returns the revision to continue at. */
   async *#events(
     from: number | undefined,
     endsAtCompaction: boolean,

@@ -67,7 +67,7 @@ export class Authenticator implements Tokens {
         this.#metadata = { token: result };
         return;
       }
-      // The token is for a call to the preferred member, so it is of no use if that member is unreachable.
+      // The caller needs the token for a call to `preferredMember`, so fail at once if that member is unreachable.
       if (isPreferred && result.code === 'UNAVAILABLE')
         throw new QuorateError(result.code, { outcome: 'notApplied', detail: result.detail, member });
       if (isPreferred && result.shouldFailOver) continue;

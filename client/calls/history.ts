@@ -10,7 +10,7 @@ import type { Random } from '../lib/random.js';
 
 export interface HistoryChange {
   readonly kind: 'historyReplaced';
-  /** The current revision of the new history. */
+  /** The current revision of the restored or rebuilt cluster. */
   readonly revision: Revision;
   /** The highest revision that the client had seen before the cluster was restored or rebuilt. */
   readonly seenRevision: number;
@@ -25,9 +25,11 @@ export function historyWarning({ revision, seenRevision }: HistoryChange): strin
 
 /** A consumer that resumes from a revision, such as a watch. */
 export interface HistoryReader {
-  /** The revision up to which the consumer has received all events. */
+  /** The revision up to which this reader, such as a watch, has received all events. */
   readonly deliveredRevision: number;
-  /** Restarts the consumer, because the cluster's history was replaced and its current revision is `revision`. */
+  /**
+   * Restarts this event reader, because the cluster's history was replaced, as by a restore, and is now at `revision`.
+   */
   resetHistory(revision: Revision): void;
 }
 
@@ -86,7 +88,9 @@ export class History {
     if (revision > stats.seenRevision) stats.seenRevision = revision;
   }
 
-  /** Records the cluster ID of a response. If it has changed, starts checking whether the history was replaced. */
+  /**
+   * Records a response's cluster ID. If it has changed, starts checking whether the cluster was restored or rebuilt.
+   */
   observeClusterId(clusterId: bigint): void {
     const isOther = this.#clusterId !== undefined && this.#clusterId !== clusterId;
     this.#clusterId = clusterId;

@@ -28,7 +28,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   field: number;
   body: Buffer;
   readonly traceparent: string | undefined;
-  /** The timeout that is sent to the member. `markSent` sets it for each attempt. */
+  /** The timeout that is sent to the member. `markSent` sets it each time the request is sent. */
   timeoutMs = 0;
   /** The address of the member that the request was last sent to. */
   member: string | undefined;

@@ -4,7 +4,7 @@
  */
 export const SLOT_MS = 4;
 
-/** An item with a deadline, and a node of its slot's linked list. It belongs to at most one wheel. */
+/** An item with a deadline, linked to the items that expire in the same SLOT_MS. It is in at most one DeadlineWheel. */
 export class WheelEntry {
   /** Must be set before the entry is added to a wheel, and must not change until it is removed. */
   deadlineAt = Infinity;
@@ -13,11 +13,11 @@ export class WheelEntry {
 }
 
 export class DeadlineWheel<Entry extends WheelEntry> {
-  /** Maps a slot number to the sentinel node of a circular list of entries. */
+  /** Groups entries by deadline: maps `ceil(deadlineAt / SLOT_MS)` to the sentinel node of a circular list. */
   readonly #slots = new Map<number, WheelEntry>();
   #earliest = Infinity;
 
-  /** The number of non-empty slots, which determines the wheel's own memory use. */
+  /** The number of non-empty time buckets (SLOT_MS each), which determines this timer wheel's own memory use. */
   get slots(): number {
     return this.#slots.size;
   }
@@ -44,7 +44,7 @@ export class DeadlineWheel<Entry extends WheelEntry> {
     next.previous = previous;
     entry.previous = entry;
     entry.next = entry;
-    // Delete the slot if only its sentinel node is left.
+    // Delete the linked list for this SLOT_MS interval if only its sentinel node is left.
     if (previous === next && next !== entry) this.#slots.delete(slotOf(entry));
   }
 

@@ -14,7 +14,7 @@ export class MemberTime {
     if (wallTime > 0) this.#ahead = wallTime - now;
   }
 
-  /** Returns the estimate in milliseconds since the Unix epoch, or undefined if no member has sent its time. */
+  /** Estimates a member's wall-clock time in Unix milliseconds. Returns undefined if no member has sent its time. */
   wallTime(now: number): number | undefined {
     return this.#ahead === undefined ? undefined : now + this.#ahead;
   }

@@ -13,7 +13,7 @@ export type Outcome = 'notApplied' | 'applied' | 'unknown';
 export type AttemptEnd =
   /** The request never left this process. */
   | 'notSent'
-  /** A member rejected this attempt before it had any effect. Earlier attempts may still have been applied. */
+  /** A member rejected this transmission of the write without effect. An earlier one may still have been applied. */
   | 'refused'
   /** The request was sent, but the client did not learn its result. */
   | 'lost'

@@ -38,7 +38,7 @@ export abstract class LedgerEntry extends WheelEntry {
   place: 'fresh' | 'inFlight' | 'again' | 'over' = 'fresh';
   /** How many times the request was sent, not counting the no-op that may replace a write. */
   attempts = 0;
-  /** The combined outcome of all finished attempts. */
+  /** What is known about whether the request was applied, combined over all of its finished sends. */
   outcome: Outcome = NOTHING_SENT;
   isVoid = false;
   /**
@@ -93,7 +93,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   readonly #lowPriorityPolls = new Queue<Entry>();
   /** Maps request numbers to unanswered requests. A write that a no-op replaced appears under both numbers. */
   readonly #inFlight = new Map<number, Entry>();
-  /** Sent writes without a final result, indexed by sequence number modulo the window size. */
+  /** Sent writes without a final result, indexed by sequence number modulo `SessionLimits.windowReplies`. */
   #open: (Entry | undefined)[] = [];
   #window = new SequenceWindow(1);
   #requestsInFlightMax = 1;
@@ -397,20 +397,20 @@ export class SessionLedger<Entry extends LedgerEntry> {
     return 'again';
   }
 
-  /** Handles a write's non-retryable error. The outcome to report depends on the write's earlier attempts. */
+  /** Handles a write's non-retryable error. The outcome to report depends on the write's earlier transmissions. */
   #refusedPermanently(entry: Entry, refusal: Refusal): Verdict {
     if (entry.isVoid) {
-      // A no-op was sent with the write's sequence number to learn the write's outcome, and has failed. The error
-      // counts as the write's own cached result only if its outcome is `applied`, or if the write failed earlier with
-      // the same code.
+      // To learn a write's outcome, a no-op was sent with the same sequence number, and got an error. That error is
+      // taken as the cluster's cached reply to the write only if its outcome is `applied`, or if the write failed
+      // earlier with the same code.
       const isProof = refusal.outcome === 'applied' || refusal.code === entry.refusal?.code;
       if (isProof && refusal.outcome === 'notApplied') entry.outcome = 'notApplied';
       this.#finish(entry, false);
       return entry.refusal === undefined ? 'ignored' : 'rejected';
     }
     if (entry.outcome === 'unknown') {
-      // This attempt was rejected, but an earlier attempt of the write may still be applied. Send a no-op with the same
-      // sequence number: its reply is the write's if the write was applied.
+      // This transmission was rejected, but an earlier one of the same write may still be applied. Send a no-op with
+      // the same sequence number: if the write was applied, the member returns the write's cached reply.
       entry.refusal = refusal;
       entry.becomeVoid();
       this.#retryWrite(entry);

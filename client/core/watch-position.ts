@@ -30,7 +30,7 @@ export class WatchPosition {
   /** Records that a member created the watcher when its store was at `revision`. */
   began(revision: number): void {
     this.#next ??= revision + 1;
-    // The member has reached the watch's position, which confirms that the position exists in this cluster.
+    // The member has reached the last revision before `#next`, which confirms that this revision exists in the cluster.
     if (revision >= this.#next - 1) this.#isKnown = true;
   }
 

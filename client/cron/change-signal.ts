@@ -11,7 +11,7 @@ export class ChangeSignal {
     this.#clock = clock;
   }
 
-  /** The number of changes so far. */
+  /** The number of `notify` calls so far. */
   get count(): number {
     return this.#count;
   }

@@ -25,7 +25,7 @@ export interface ClaimParts {
    * Afterwards, an instance can take runs up to this time only to retry them.
    */
   readonly slot: number;
-  /** Additional conditions of the claim transaction. */
+  /** Additional conditions of the transaction that assigns the runs to this instance. */
   readonly conditions: readonly Condition[];
   /**
    * When retrying a run, the value that the schedule's `last` key (its newest claimed run) must still have. If
@@ -78,8 +78,8 @@ export class Claim {
       } else if (isRepaired || current !== undefined) {
         return false;
       } else {
-        // The `last` key is missing or malformed, so the condition on its value could fail forever. Retry once with a
-        // condition on its revision or absence, which overwrites the key.
+        // The schedule's `last` key (its newest claimed time) is missing or malformed, so comparing its value could
+        // fail forever. Retry once with a condition on its revision or absence, and overwrite the key.
         lastCondition = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
         isRepaired = true;
       }

@@ -29,7 +29,7 @@ export interface RunCoordinator {
 
 export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'>;
 
-/** Carries a run's scheduled time into the job's async context, so that `close` can detect a call from a job. */
+/** Identifies the cron run that the calling code belongs to, so that `close` can detect a call from inside a job. */
 const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
 
 const TWO_TASKS = 'two tasks claim the same slot: give each its own name and its own clusterCron';
@@ -47,8 +47,8 @@ export class ClusterCron implements AsyncDisposable {
   /** Off because the cluster handles overlap. If on, `node-cron` would skip runs without calling `runCoordinator`. */
   readonly noOverlap = false;
   /**
-   * A `node-cron` option: runs have no time limit. The value also lets `shouldRun`, which gets it back, detect and
-   * reject a job given as a file: such a job runs in a child process, and Infinity is lost in serialization.
+   * A `node-cron` option: runs have no time limit. `node-cron` passes the value to `shouldRun`, which uses it to reject
+   * a job given as a file path: such a job runs in a child process, and Infinity is lost in serialization.
    */
   readonly distributedLease = Infinity;
   readonly runCoordinator: RunCoordinator = {
@@ -157,8 +157,8 @@ export class ClusterCron implements AsyncDisposable {
   }
 
   /**
-   * Waits until `slot` has come on both the local clock and a member's clock. Returns false if it is over five minutes
-   * away. If `signal` is aborted, returns false or rejects with CANCELED.
+   * Waits until both the local clock and a member's clock reach the scheduled time `slot`. Returns false if it is over
+   * five minutes away. If `signal` is aborted, returns false or rejects with CANCELED.
    */
   async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
     for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {

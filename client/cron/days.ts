@@ -15,7 +15,7 @@ interface Month {
 
 type Test = (date: number, month: Month) => boolean;
 
-/** The search limit. The Gregorian calendar repeats every 400 years, so a rule without a match by then has none. */
+/** How far to search for a cron rule's next date. The calendar repeats every 400 years, so no match can come later. */
 const CYCLE_MONTHS = 400 * 12;
 
 export class Days {

@@ -1,4 +1,4 @@
-/** Claims scheduled runs for this instance, runs the job for each of them, and records the results. */
+/** Assigns scheduled runs to this process, calls the job function for each of them, and records the results. */
 import { canceled } from '../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';

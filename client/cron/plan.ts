@@ -9,7 +9,7 @@ export type Step =
   | { readonly kind: 'run'; readonly attempts: readonly Attempt[] }
   /** Claim these runs again, because their earlier attempt failed or did not finish. */
   | { readonly kind: 'retry'; readonly attempts: readonly Retry[] }
-  /** Record this run as missed, because it is too late to start. */
+  /** Record the newest due run (the only item of `attempts`) as missed, because it is too late to start. */
   | { readonly kind: 'miss'; readonly attempts: readonly Attempt[] };
 
 export interface Situation {

@@ -19,8 +19,8 @@ const NEVER = revision(0);
 export interface Registration {
   readonly spec: Spec;
   /**
-   * The instance's initial claim ID. A new schedule's `last` key records it, so that this instance skips the claim
-   * delay and normally gets the first run.
+   * A random ID of this instance, stored in a new schedule's `last` key as if it had taken the previous run. The
+   * instance then skips the random delay before competing for the first run, and normally gets it.
    */
   readonly claim: string;
   /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */
@@ -28,7 +28,9 @@ export interface Registration {
   readonly parse: ParseRule;
 }
 
-/** Writes the schedule's spec, unless the stored one is equal or has a higher `version`. Retries through outages. */
+/**
+ * Stores the schedule's options, unless the stored ones are equal or have a higher `version`. Retries through outages.
+ */
 export async function register(
   ports: CronPorts,
   keys: ScheduleKeys,

@@ -17,7 +17,7 @@ export interface RunLockParts {
   readonly keys: ScheduleKeys;
   readonly overlap: Spec['overlap'];
   readonly slot: number;
-  /** The newest scheduled time among the runs that this instance claimed together with this one. */
+  /** The newest scheduled time in the batch of cron runs that this process took on together with this run. */
   readonly newestSlot: number;
   readonly use: LeaseUse;
   readonly signal: AbortSignal;

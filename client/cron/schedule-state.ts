@@ -11,7 +11,7 @@ export interface Attempt {
 }
 
 export interface Retry extends Attempt {
-  /** The earliest time for the retry, in epoch milliseconds. */
+  /** The earliest time at which the scheduled run may be retried, in epoch milliseconds. */
   readonly at: number;
   /** The `modRevision` of the run record that describes the previous attempt. */
   readonly recordRevision: Revision;

@@ -41,9 +41,9 @@ interface ClaimBasis {
   readonly decided: number;
 }
 
-/** The longest sleep of the loop, because the wall clock can jump and the machine can be suspended. */
+/** The longest sleep between checks for due runs, because the wall clock can jump and the machine can be suspended. */
 const SLEEP_MS_MAX = 60_000;
-/** How long the loop waits for the watch event of its own write before it evaluates the schedule again. */
+/** How long an instance waits for the watch event of its own write before it checks for due runs again. */
 const OWN_EVENT_MS = 1_000;
 /** The base of the exponential backoff after an error. */
 const BACKOFF_BASE_MS = 1_000;
@@ -182,7 +182,7 @@ export class Schedule implements AsyncDisposable {
     return OWN_EVENT_MS;
   }
 
-  /** Returns the calendar of the stored spec, cached by revision. Warns if that spec differs from this instance's. */
+  /** Returns the Calendar for the schedule's stored options, cached by revision. Warns if this instance's differ. */
   #calendar(spec: CurrentSpec): Calendar {
     if (this.#rule?.spec.revision === spec.revision) return this.#rule.calendar;
     const { spec: own, ports, name } = this.#parts;
@@ -195,7 +195,7 @@ export class Schedule implements AsyncDisposable {
     return calendar;
   }
 
-  /** Returns how much longer to wait before claiming these runs, so that the instance that ran last can go first. */
+  /** Returns how much longer to wait before competing for these runs, so that the previous run's process goes first. */
   #claimDelayMs(attempts: readonly Attempt[]): number {
     const { clock, random } = this.#parts.ports;
     const what = JSON.stringify(attempts);

@@ -49,7 +49,7 @@ export interface ScheduleInfo {
   readonly timezone: string | undefined;
   /** The next scheduled time, without `spread`. If it is long past, no instance is running the schedule. */
   readonly next: Date | undefined;
-  /** The newest entry of the history, which may be a running or skipped run. */
+  /** The schedule's newest recorded run, which may still be running or may have been skipped. */
   readonly lastRun: PastRun | undefined;
   /** The number of failed or lost runs in the retained history. */
   readonly failures: number;

@@ -47,8 +47,8 @@ function wholeSecond(instant: number): number {
 }
 
 /**
- * Returns the search for the run times of a rule that restricts the hour. Each matching local time runs once, also
- * across daylight saving changes, so the runs are in local-time order and one lookup suffices.
+ * Returns a function that finds the next or previous run time of a cron rule with fixed hours. Each matching local time
+ * runs once, also across daylight saving changes, so the runs are in local-time order and one lookup suffices.
  */
 function oncePerTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {

@@ -1,6 +1,7 @@
 /**
  * Tracks the outcome of the jobs that `node-cron` runs. `node-cron` reports when a job ends, but not whether it threw.
- * The error appears only in the job's context and in a logger call that does not identify the job.
+ * The error appears only in the argument that it passes to the job, and in a logger call that does not identify the
+ * job.
  */
 import { createDeferred, type Deferred } from '../lib/deferred.js';
 import type { CronRun } from './run.js';
@@ -40,7 +41,7 @@ export class StartedJobs {
     this.#onOther = onOther;
   }
 
-  /** Registers a run. The returned promise resolves when its job succeeds, and rejects when the job throws. */
+  /** Tracks a cron run. The returned promise resolves when its job function succeeds, and rejects when it throws. */
   start(run: CronRun): Promise<void> {
     const ended = createDeferred<void>();
     this.#bySlot.set(run.scheduledAt.getTime(), { run, ended, execution: undefined, thrown: undefined });

@@ -4,7 +4,10 @@
  */
 import type { CronPorts } from './cron-ports.js';
 
-/** A larger clock skew between client and member logs a warning. `clusterCron` waits at most this long for a run. */
+/**
+ * A clock skew between client and member above this limit logs a warning. It is also the longest that `clusterCron`
+ * waits for a run's scheduled time.
+ */
 export const SKEW_MS_MAX = 300_000;
 
 export class TrustedTime {

@@ -19,7 +19,7 @@ export interface Claim {
    * higher token would get the others' writes rejected.
    */
   readonly name: string;
-  /** The grant, election term or cron run whose fencing token is presented. */
+  /** The held lock, election term or cron run whose fencing token the resource checks. */
   readonly grant: FencingGrant;
 }
 

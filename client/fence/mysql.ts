@@ -75,7 +75,7 @@ export class MysqlTransaction implements SqlTransaction {
     return true;
   }
 
-  /** Throws if the savepoint is gone, which means that DDL committed the transaction or a deadlock rolled it back. */
+  /** Throws if the savepoint set by `claim` is gone: DDL committed the transaction, or a deadlock rolled it back. */
   async assertOpen(): Promise<void> {
     try {
       await this.#connection.query({ sql: 'RELEASE SAVEPOINT quorate_fence' });

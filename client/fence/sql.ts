@@ -1,4 +1,7 @@
-/** Fenced SQL transactions. Each stores its token before it reads, so no older holder can change what it has read. */
+/**
+ * SQL transactions guarded by a lock. Each stores its fencing token before it reads, so no earlier lock holder can
+ * change what it has read.
+ */
 import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { assertClaim, type Claim, fencedOff } from './claim.js';
 import { lend } from './lent-connection.js';

@@ -9,20 +9,20 @@ import type { Request } from '../wire/request.js';
 /** The type of a lock. Each type has its own names: a mutex and a semaphore with the same name are unrelated. */
 export type GrantKind = 'mutex' | 'rwLock' | 'semaphore' | 'election' | 'cron';
 
-/** The trace data of one acquire call and of the resulting grant. */
+/** The trace data of one acquire call and of the lock, permits or leadership that it obtains. */
 export interface GrantTrace {
   readonly target: GrantKind;
   readonly mode: 'exclusive' | 'shared';
   /** The number of locks that the call acquires atomically. */
   readonly names: number;
   /**
-   * The W3C `traceparent` of the acquire call. A subscriber sets it on the `requested` event; a malformed value is
-   * dropped. If its sampled flag is set, the cluster stores it with the grant.
+   * The W3C `traceparent` of the acquire call. A trace subscriber sets it on the `requested` event; a malformed value
+   * is dropped. If its sampled flag is set, the cluster stores it with the lock request.
    */
   traceparent: string | undefined;
   /** The `traceparent` values of the traced holders that this call waited for, at most the last 128. */
   readonly waitedFor: readonly string[];
-  /** The fencing token, or undefined if the grant was not acquired. */
+  /** The fencing token, or undefined if the call did not acquire the lock, permit or leadership. */
   readonly token: number | undefined;
   /**
    * Why the lock was refused or lost. Undefined if `tryAcquire` only found the lock taken, or if a release found it

@@ -13,11 +13,11 @@ import { underLease } from './under-lease.js';
 import { withRetries } from './retry.js';
 
 /**
- * The state of a {@link Grant}.
- * - `held`: the grant's lease is being renewed on time.
- * - `jeopardy`: keepalives are failing, and the grant will be lost unless one succeeds soon.
- * - `lost`: another client may hold the grant. This state is final.
- * - `released`: the grant was released, or its release is in progress.
+ * The state of a {@link Grant}, a held lock or semaphore permit.
+ * - `held`: its lease is being renewed on time.
+ * - `jeopardy`: keepalives are failing, and the lock will be lost unless one succeeds soon.
+ * - `lost`: another client may hold the lock. This state is final.
+ * - `released`: the lock was released, or its release is in progress.
  */
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
@@ -62,7 +62,7 @@ export class Grant implements AsyncDisposable {
   #ended: AbortController | undefined;
   #onOver: () => void = () => undefined;
   #isReleased = false;
-  /** Counts the calls of `proclaim`, so that a retry can detect a newer call. */
+  /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
 
@@ -78,12 +78,12 @@ export class Grant implements AsyncDisposable {
     else signal.addEventListener('abort', this.#onLeaseLost, { once: true });
   }
 
-  /** The unique ID of the acquire request behind this grant. */
+  /** The unique ID of the request that acquired this lock, permit or leadership. */
   get attempt(): string {
     return this.#parts.attempt;
   }
 
-  /** Aborts with GRANT_LOST when the grant is lost. A blocked event loop delays it: see {@link Grant.assertHeld}. */
+  /** Aborts with GRANT_LOST when the lock is lost. A blocked event loop delays it: see {@link Grant.assertHeld}. */
   get signal(): AbortSignal {
     if (this.#ended === undefined) {
       this.#ended = new AbortController();
@@ -100,7 +100,7 @@ export class Grant implements AsyncDisposable {
     return grantStateOf(this.#lease);
   }
 
-  /** How much longer the grant's lease is guaranteed to live without another keepalive; 0 once lost or released. */
+  /** How much longer this lock's lease is guaranteed to live without another keepalive; 0 once lost or released. */
   get remainingMs(): number {
     return this.#isLeaving || this.#loss !== undefined ? 0 : this.#lease.remainingMs;
   }
@@ -123,9 +123,10 @@ export class Grant implements AsyncDisposable {
   }
 
   /**
-   * Releases the grant, or with `keepFor` returns it to the mutex's cache. Idempotent. Resolves with false if the grant
-   * was already lost, or its lease ended before the cluster responded. There is no default timeout. If the call
-   * rejects, the client keeps retrying the release in the background while the lease lives.
+   * Releases the lock. If the mutex has the `keepFor` option, the client keeps it cached for reuse instead. Idempotent.
+   * Resolves with false if the lock was already lost, or its lease ended before the cluster responded. There is no
+   * default timeout. If the call rejects, the client keeps retrying the release in the background while the lease
+   * lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checkOptions('grant.release', options, CALL_OPTIONS);
@@ -146,7 +147,7 @@ export class Grant implements AsyncDisposable {
     printAsJson(Grant);
   }
 
-  /** @internal Sets a callback that runs once, when the release begins or the grant is lost. */
+  /** @internal Sets a callback that runs once, when the lock, permit or leadership is lost or its release begins. */
   whenOver(callback: () => void): void {
     if (this.#isLeaving || this.#loss !== undefined) callback();
     else this.#onOver = callback;
@@ -174,9 +175,7 @@ export class Grant implements AsyncDisposable {
     }
   }
 
-  /**
-   * @internal Releases the grant, but resolves after `timeout` during an outage. Retries continue in the background.
-   */
+  /** @internal Releases the lock, but resolves after `timeout` during an outage. Retries continue in the background. */
   async leave(timeout: number): Promise<void> {
     await this.release({ timeout }).catch((error: unknown) => {
       if (!isUnavailable(error)) throw error;
@@ -247,7 +246,7 @@ export class Grant implements AsyncDisposable {
     }
   }
 
-  /** Long-polls for the loss of the grant, because an operator can force its release while its lease is alive. */
+  /** Long-polls for the loss of the lock, because an operator can force its release while its lease is alive. */
   async #watchLoss(): Promise<void> {
     const { ports, attempt, names, change } = this.#parts;
     const [name] = names;
@@ -262,14 +261,14 @@ export class Grant implements AsyncDisposable {
       } catch (error) {
         if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
         if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
-        // The lock is gone while this client is releasing it, which is probably the cause. Wait for the release: if it
-        // fails, the loop polls for a loss again.
+        // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
+        // the loop checks again whether the lock is lost.
         await this.#releasing?.catch(() => undefined);
       }
     }
   }
 
-  /** Stops polling for the loss of the grant and stops listening to its lease, which other grants share. */
+  /** Stops polling for the loss of this lock or permit, and stops listening to its lease, which others share. */
   #leaveLease(): void {
     this.#watchTimer.cancel();
     this.#watching?.abort();
@@ -287,7 +286,7 @@ export class Grant implements AsyncDisposable {
   }
 }
 
-/** Returns the state of a grant that is attached to this lease. */
+/** Returns the state of a lock that is held under this lease. `jeopardy` means that the lease may expire soon. */
 export function grantStateOf({ state, remainingMs, ttlMs }: Lease): 'held' | 'jeopardy' | 'lost' {
   if (state === 'lost') return 'lost';
   return state === 'atRisk' || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';

@@ -24,8 +24,8 @@ export function release(
   return underLease(lease, options.signal, (signal) =>
     withRetries(ports, { ...options, signal, retriesWhenBusy: true }, async (callOptions, isInDoubt) => {
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
-      // If an earlier attempt had an unknown outcome and this one finds nothing to release, assume that the earlier
-      // attempt released the lock.
+      // If an earlier release request had an unknown outcome and this retry finds nothing to release, assume that the
+      // earlier request released the lock.
       return (await ports.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
     }),
   );

@@ -24,11 +24,11 @@ export class ActiveTerms {
     return this.#areOver;
   }
 
-  /** Runs and tracks `work`, which must resign the term before it settles. */
+  /** Runs and tracks `work` for one period of election leadership, `term`. `work` must resign before it settles. */
   async lead<Result>(term: Stoppable, work: () => Promise<Result>): Promise<Result> {
     const working = inside.run(term, work);
     this.#working.set(term, working);
-    // `work` may have closed the client synchronously, before the term was registered.
+    // `work` may have closed the client synchronously, before this leadership (`term`) was added to `#working`.
     if (this.#areOver) term.stop();
     try {
       return await working;

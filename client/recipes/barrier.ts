@@ -142,12 +142,12 @@ export class Barrier {
     if (!(await this.#commit(again, deadlineAt, signal)).ok) throw full();
   }
 
-  /** Waits until the group is complete. Returns the revision at which the `ready` key was created. */
+  /** Waits until `count` participants have arrived. Returns the revision at which the `ready` key was created. */
   async #awaitGroup({ own, deadlineAt }: Participant, count: number, signal: AbortSignal): Promise<Revision> {
     const range = { prefix: this.#members.slice(0, -'member/'.length) };
     const seen = await this.#until(range, deadlineAt, signal, (keys) => this.#checkGroup(keys, own, count));
     if (seen !== 'enough') return seen;
-    // Every participant that sees a complete group tries to create `ready`. It does not matter which one succeeds.
+    // Every participant that sees that `count` have entered tries to create the `ready` key. Any of them may succeed.
     const met = this.#ports
       .txn()
       .if(cmp(this.#ready).absent(), cmp(own).exists())
@@ -171,7 +171,10 @@ export class Barrier {
     return keys.get(this.#ready)?.createRevision ?? (members.length >= count ? 'enough' : undefined);
   }
 
-  /** Deletes the participant's key, waits for its group to leave, and deletes `ready` so the next group can enter. */
+  /**
+   * Deletes the participant's key and waits for all participants that passed the barrier with it to leave. Then deletes
+   * the `ready` key, which closes the barrier for the next group.
+   */
   async #leave(
     { own, use }: Participant,
     readyRevision: Revision,
@@ -182,7 +185,7 @@ export class Barrier {
       await this.#commit(this.#ports.txn().then(del(own)), deadlineAt, signal);
       use.end(true);
     } catch (error) {
-      // The delete may not have happened. Stop reusing the participant's lease, so that its end deletes the key.
+      // The participant's key may still exist. Stop reusing its lease, so that the key is deleted when the lease ends.
       use.end(false);
       throw error;
     }

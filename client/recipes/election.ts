@@ -17,7 +17,9 @@ import type { Grant, GrantState } from '../grant/grant.js';
 export interface LeadOptions extends Omit<AcquireOptions, 'timeout'> {
   /** The value that observers see while this candidate leads, at most 4,096 bytes. Default: empty. */
   readonly value?: Bytes;
-  /** How long the callback may keep running after its term is lost, in ms, before TERM_OVERRUN. Default: 5,000. */
+  /**
+   * How many ms `lead` waits for its callback after losing leadership before it throws TERM_OVERRUN. Default: 5,000.
+   */
   readonly stopTimeout?: number;
 }
 
@@ -42,8 +44,8 @@ export class Term {
     return this.#grant.token;
   }
   /**
-   * Aborts with GRANT_LOST when the term is lost or the client starts closing. A closing client keeps the leadership
-   * until the callback returns or the timeout of `close` passes.
+   * Aborts with GRANT_LOST when the leadership is lost or the client starts closing. A closing client keeps the
+   * leadership until the callback of `lead` returns or the timeout of `close` passes.
    */
   get signal(): AbortSignal {
     return this.#ending.signal;
@@ -123,7 +125,7 @@ export class Election {
   readonly #ports: GrantPorts;
   readonly #name: Buffer;
   readonly #openStream: () => ObserveStream;
-  /** A callback that still runs `stopTimeout` after its leadership was lost. `lead` rejects until it settles. */
+  /** A `lead` callback still running `stopTimeout` ms after leadership was lost. `lead` rejects until it settles. */
   #overrun: Promise<unknown> | undefined;
   #isLeading = false;
 
@@ -221,7 +223,9 @@ export class Election {
     }
   }
 
-  /** Settles like `work`, but rejects with TERM_OVERRUN if `work` outlives a lost term by `stopTimeout` ms. */
+  /**
+   * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after leadership is lost.
+   */
   #settled<Result>(work: Promise<Result>, term: Term, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
     const { clock } = this.#ports;
     return new Promise((resolve, reject) => {

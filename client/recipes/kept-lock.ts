@@ -49,7 +49,7 @@ export class KeptLock {
   readonly #idleMs: number;
   #entry: CacheEntry | undefined;
   #idleTimer: Timer | undefined;
-  /** When this cache last yielded to the event loop. */
+  /** When acquiring this cached lock last yielded to the event loop. */
   #yieldedAt = 0;
 
   constructor(ports: GrantPorts, idleMs: number) {
@@ -103,7 +103,7 @@ export class KeptLock {
     const [name] = names;
     if (kept.count >= KEPT_MAX || name === undefined) return undefined;
     kept.count += 1;
-    // Acquiring the lock over the network has just yielded to the event loop.
+    // The lock was just acquired over the network, so the event loop has just run and no extra yield is due yet.
     this.#yieldedAt = clock.now();
     const ended = new AbortController();
     const lastToken = token + TOKENS_KEPT - 1;
@@ -139,7 +139,7 @@ export class KeptLock {
         if (isWanted) break;
       } catch (error) {
         // Poll again after a timeout. Any other error means that the lock is lost or the cluster is unreachable, so
-        // stop caching the lock.
+        // stop keeping the lock between uses.
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
       }
     }
@@ -165,7 +165,7 @@ export class KeptLock {
     this.#yieldedAt = clock.now();
   }
 
-  /** Stops caching the lock. An idle lock is released now, and one in use when its user releases it. */
+  /** Stops keeping the lock between uses. If idle, it is released now, and otherwise when its user releases it. */
   #end(entry: CacheEntry): void {
     const { idle, attempt, ended } = entry;
     ended.abort();

@@ -14,7 +14,7 @@ export class OwnGrants {
     this.#refusal = refusal;
   }
 
-  /** Calls `acquire`, or rejects with GRANT_OWNED if `mode` conflicts with a grant that this object holds or awaits. */
+  /** Calls `acquire`, or rejects with GRANT_OWNED if `mode` conflicts with a lock that this object holds or awaits. */
   async take<Result extends Grant | null>(
     mode: 'shared' | 'exclusive',
     acquire: () => Promise<Result>,

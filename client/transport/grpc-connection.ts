@@ -225,7 +225,7 @@ class OpenCalls {
     });
   }
 
-  /** Abandons a call and starts its grace period. Does nothing if the call has ended or was already abandoned. */
+  /** Abandons a call, and cancels it unless it ends within ENDING_MS. Ignores an ended or already abandoned call. */
   leave(call: GrpcCall): void {
     if (!this.#calls.has(call) || this.#calls.get(call) !== undefined) return;
     this.#calls.set(call, setTimeout(() => call.cancel(), ENDING_MS).unref());

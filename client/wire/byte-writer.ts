@@ -14,7 +14,7 @@ export const DELIMITED = 2;
 
 export class ByteWriter {
   #slab = Buffer.allocUnsafeSlow(SLAB_BYTES);
-  /** The slab offset of the current message. The bytes before it belong to finished messages. */
+  /** The offset of the current message in the `#slab` buffer. The bytes before it belong to finished messages. */
   #start = 0;
   #at = 0;
 

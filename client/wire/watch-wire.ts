@@ -29,7 +29,7 @@ export interface WatchSpec {
   readonly prevKv: boolean;
   /** True if the cluster is known to have reached `from - 1`. Otherwise `from` is user input and may be ahead. */
   readonly isKnown?: boolean;
-  /** Wait for a `from` that the cluster has not reached, instead of resyncing. */
+  /** If the cluster has not reached revision `from`, wait for it instead of reporting a `resync` event. */
   readonly allowFuture?: boolean;
 }
 

@@ -38,7 +38,7 @@ export class LeaseTable {
     Atomics.store(this.#cells, TICK, microseconds(nowMs));
   }
 
-  /** When the main thread's event loop last ran, on the shared clock. */
+  /** When the main thread's event loop last ran, in ms on the monotonic clock that all threads share. */
   get tickedAt(): number {
     return milliseconds(Atomics.load(this.#cells, TICK));
   }

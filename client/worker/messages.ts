@@ -24,5 +24,5 @@ export type FromRenewer =
   | { readonly kind: 'renewed'; readonly slot: number; readonly marginMs: number }
   /** The lease was not renewed in time, or the cluster reported that it does not exist. */
   | { readonly kind: 'lost'; readonly slot: number }
-  /** The renewer will not write to this lease's slot in shared memory again, so the slot can be reused. */
+  /** The renewal thread will not write to this lease's entry (`slot`) in shared memory again, so it can be reused. */
   | { readonly kind: 'released'; readonly slot: number };

@@ -23,7 +23,7 @@ import { LEASES_MAX, LeaseTable } from './lease-table.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
 import { sharedClock } from './shared-clock.js';
 
-/** The interval at which the main event loop writes its heartbeat to the shared table. */
+/** How often the main event loop writes a heartbeat to the LeaseTable shared with the lease renewal thread. */
 const TICK_MS = 50;
 
 /** The startup timeout of the renewer thread, generous enough for a busy machine. */
@@ -52,7 +52,7 @@ export class WorkerLease implements HeldLease {
     this.#timer = sharedClock.setTimer(() => this.check(), 0);
   }
 
-  /** Reports a lease that is at risk or lost, and schedules the next check for when its state could next change. */
+  /** Reports a lease that is lost or whose renewal is overdue, and schedules a check for its next possible change. */
   check(): void {
     if (this.state === 'lost') return;
     const now = sharedClock.now();
@@ -130,7 +130,9 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     this.#worker = this.#start();
   }
 
-  /** Waits for the thread to start. Rejects with INVALID_ARGUMENT if it cannot, before any lease depends on it. */
+  /**
+   * Waits for the lease renewal thread to start, before any lease needs it. Rejects with INVALID_ARGUMENT on failure.
+   */
   async started(): Promise<void> {
     try {
       await withTimeout(sharedClock, { timeout: START_MS }, this.#starting.promise);

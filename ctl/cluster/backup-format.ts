@@ -33,7 +33,7 @@ export class BackupVerifier {
   #tail: Buffer = Buffer.alloc(0);
   #bytes = 0;
 
-  /** Throws Failure as soon as the input turns out to have another format. */
+  /** Hashes the next chunk of a backup. Throws Failure if the first bytes show that it is not a bbolt database. */
   add(chunk: Uint8Array): void {
     if (this.#bytes < HEAD_BYTES) {
       this.#head = Buffer.concat([this.#head, chunk.subarray(0, HEAD_BYTES - this.#bytes)]);

@@ -5,7 +5,7 @@ import { type QueueEntry, type Queue, describeClient } from './grants.js';
 export interface WaitEdge {
   readonly who: string;
   readonly waitsFor: string;
-  /** The name of the awaited lock, without its kind. */
+  /** The name of the awaited lock, without the prefix for its kind, such as mutex or semaphore. */
   readonly name: string;
   /** The fencing token of the awaited lock's holder. */
   readonly token: number;

@@ -17,7 +17,7 @@ import { prefixRange, type WireRange } from './ranges.js';
 export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron'] as const;
 export type QueueKind = (typeof lockKinds)[number] | 'election' | 'other';
 
-/** A holder or waiter in a queue. */
+/** A holder or waiter of a lock, semaphore or election. */
 export interface QueueEntry {
   readonly attempt: string;
   /** The fencing token, or 0 for a waiter. */
@@ -38,9 +38,9 @@ export interface QueueEntry {
 
 export interface Queue {
   readonly kind: QueueKind;
-  /** The name that clients use. For a queue outside the selected namespace, the namespace followed by `KIND/NAME`. */
+  /** The lock or election name that clients use. Outside the selected namespace, its namespace plus `KIND/NAME`. */
   readonly name: string;
-  /** The name as the members store it, including namespace and kind. */
+  /** The lock's name as the members store it, including the namespace and the kind of lock, such as mutex. */
   readonly fullName: Buffer;
   readonly granted: readonly QueueEntry[];
   readonly waiting: readonly QueueEntry[];

@@ -5,7 +5,7 @@ import { Failure, usageError } from '../core/failure.js';
 
 /**
  * Returns the IDs of the members that cannot vote. Quorate adds a new voter as a learner until it has caught up, which
- * the member list does not show. Returns an empty set without a report, as with etcd.
+ * the member list does not show. Returns an empty set without a diagnosis `report`, which etcd does not provide.
  */
 export function nonVoterIds(report: MemberReport | undefined): ReadonlySet<string> {
   if (report === undefined) return new Set();

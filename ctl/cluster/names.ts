@@ -11,7 +11,7 @@ export interface Candidate {
 
 const TIMEOUT_MS = 300;
 
-/** Returns the values for the placeholder `what` of the command table, such as LOCK. `typed` is the partial word. */
+/** Returns shell completions for the argument placeholder `what`, such as LOCK. `typed` is the partial word. */
 export async function namesOf(cluster: Cluster, what: string, typed: string): Promise<readonly Candidate[]> {
   const { admin } = cluster;
   switch (what) {

@@ -56,7 +56,7 @@ async function schedulesIn(cluster: Cluster, namespace: string): Promise<readonl
   }
 }
 
-/** Returns the namespaces that have schedules, and why some may be missing. */
+/** Returns the namespaces that have cron schedules. If the list may be incomplete, `gap` names the limit reached. */
 export async function scanNamespaces(
   admin: Admin,
   pageKeys = SCAN_PAGE_KEYS,

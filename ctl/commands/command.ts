@@ -21,7 +21,7 @@ export interface Call {
   readonly host: Host;
   /** Aborted on SIGINT or SIGTERM, unless the command handles signals itself. */
   readonly signal: AbortSignal;
-  /** Opens the cluster on first use, because loading the SDK doubles the startup time. */
+  /** Creates the cluster client only on first use, because loading the client library doubles the startup time. */
   readonly cluster: () => Promise<Cluster>;
 }
 

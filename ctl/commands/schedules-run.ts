@@ -8,7 +8,7 @@ import { onForwardedSignal } from '../supervisor/hangup.js';
 import { checkPlatform } from '../supervisor/platform.js';
 import type { Command } from './command.js';
 
-/** The lease TTL of a cron run, from which the kill deadlines follow. Must match client/cron/perform.ts. */
+/** A cron run's lease TTL, used to time SIGTERM and SIGKILL if renewals fail. Must match client/cron/perform.ts. */
 const TTL_MS = 10_000;
 
 /** Runs the schedule until a signal arrives, surviving outages. The signal is forwarded to a running command. */

@@ -21,7 +21,9 @@ export interface SharedRequests extends Requests {
   readonly by: readonly { readonly member: string; readonly count: number }[];
 }
 
-/** Returns the requests between two reports, most frequent type first. Empty if either report is missing. */
+/**
+ * Returns a member's request totals by type between two of its reports, most frequent first. Empty if one is missing.
+ */
 export function requestsBetween(before: MemberReport | undefined, now: MemberReport | undefined): readonly Requests[] {
   if (before === undefined || now === undefined) return [];
   // The counters start at zero when the member restarts.
@@ -33,7 +35,7 @@ export function requestsBetween(before: MemberReport | undefined, now: MemberRep
     .toSorted(busiestFirst);
 }
 
-/** Sums requests across members. Types, and the members within each type, are sorted by descending count. */
+/** Sums request counts across members. Request types, and the members within each, are sorted by descending count. */
 export function sharedRequests(
   members: readonly { readonly name: string; readonly requests: readonly Requests[] }[],
 ): readonly SharedRequests[] {

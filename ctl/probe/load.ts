@@ -16,7 +16,9 @@ export interface LoadResult extends Times {
   readonly perSecond: number;
 }
 
-/** Runs the load. Latency is measured from each write's scheduled time, which avoids coordinated omission. */
+/**
+ * Sends `perSecond` writes per second. Latency counts from each write's scheduled time, to avoid coordinated omission.
+ */
 export async function applyLoad(
   { perSecond, writers, ms }: Load,
   write: (number: number) => Promise<unknown>,

@@ -90,7 +90,9 @@ export function settingsFrom({ opts, environment, contexts, makesContexts = fals
 
 type Add = (key: SettingName, value: string | undefined, from: string) => void;
 
-/** Adds a context's settings. Its credentials are skipped if a flag or variable has replaced its endpoints. */
+/**
+ * Adds a named connection profile's settings, without its credentials if a flag or variable overrides its endpoints.
+ */
 function addContext(settings: Settings, add: Add, name: string, context: Context): void {
   const isElsewhere = settings.has('endpoints') && context.endpoints !== undefined;
   const hasLogin = settings.has('user');

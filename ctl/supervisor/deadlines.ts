@@ -1,6 +1,7 @@
 /**
- * Deadlines for a command that runs under a lock. The lock holder and the watchdog are separate processes, so they use
- * two machine-wide clocks: `awakeMs` is precise but stops during suspend, and `bootMs` is coarser but keeps running.
+ * Deadlines for killing a command that runs under a lock. One process holds the lock and another kills the command, so
+ * they use two machine-wide clocks: `awakeMs` is precise but stops during suspend, and `bootMs` is coarser but keeps
+ * running.
  */
 import { uptime } from 'node:os';
 import { uptimeStepMs } from './platform.js';
@@ -30,10 +31,10 @@ export function isPast(then: Instant, now = instant()): boolean {
   return now.awakeMs >= then.awakeMs || now.bootMs >= then.bootMs + uptimeStepMs();
 }
 
-/** The fraction of the TTL that remains at SIGKILL. The margin covers scheduling delays of hundreds of milliseconds. */
+/** The fraction of the lock's TTL left when the command gets SIGKILL. It covers scheduling delays of hundreds of ms. */
 const KILL_SHARE = 0.25;
 const KILL_MS_MIN = 500;
-/** The fraction of the TTL that remains at SIGTERM, if no keepalive has succeeded. */
+/** If keepalives fail, the command gets SIGTERM when this fraction of its lock's lease TTL remains. */
 const TERM_SHARE = 0.4;
 
 /**

@@ -12,7 +12,7 @@ export type ToWatchdog =
       readonly environment: Readonly<Record<string, string>>;
       readonly deadlines: Deadlines;
     }
-  /** The lease was renewed, which extends the deadlines. */
+  /** The lock's lease was renewed, which postpones the times at which the command gets SIGTERM and SIGKILL. */
   | { readonly kind: 'hold'; readonly deadlines: Deadlines }
   | { readonly kind: 'signal'; readonly name: NodeJS.Signals }
   /** The lock was lost, so the command must be terminated. */
@@ -23,14 +23,14 @@ export interface Ended {
   /** The exit code, or null if a signal ended the command. */
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
-  /** When the last process of the command's session had exited. */
+  /** The time by which all processes in the command's POSIX session had exited. */
   readonly at: Instant;
-  /** True if the watchdog terminated the command because the lock was lost or about to expire. */
+  /** True if the supervising process terminated the user's command because its lock was lost or about to expire. */
   readonly wasTerminated: boolean;
 }
 
 export type FromWatchdog =
-  /** The watchdog has started up, which may take long on a busy machine, and is waiting for `start`. */
+  /** The process that supervises the command is waiting for `start`. Its startup can be slow on a busy machine. */
   | { readonly kind: 'ready' }
   /** The command has started. Its `pid` is also its process group ID and session ID. */
   | { readonly kind: 'started'; readonly pid: number }

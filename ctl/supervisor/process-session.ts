@@ -17,7 +17,7 @@ export function signalSession(id: number, name: NodeJS.Signals): void {
   for (const { pid, group } of processesOf(id) ?? []) if (group !== id) signal(pid, name);
 }
 
-/** Sends SIGTERM to the session, and SIGKILL at `killAt`. Resolves when no process is left. */
+/** Sends SIGTERM to all processes of POSIX session `id`, and SIGKILL at `killAt`. Resolves when none is left. */
 export async function endSession(id: number, killAt: () => Instant): Promise<void> {
   signalSession(id, 'SIGTERM');
   // A stopped process would not handle SIGTERM.
@@ -25,7 +25,7 @@ export async function endSession(id: number, killAt: () => Instant): Promise<voi
   await awaitSession(id, killAt);
 }
 
-/** Resolves when no process of the session is left. Kills the remaining ones at `killAt`. */
+/** Resolves when no process of POSIX session `id` is left. Kills the remaining processes at `killAt`. */
 export async function awaitSession(id: number, killAt: () => Instant): Promise<void> {
   while (isAlive(id)) {
     if (isPast(killAt())) signalSession(id, 'SIGKILL');
@@ -44,7 +44,7 @@ export function sessionsWith(variable: string): readonly number[] {
   return [...new Set(started.map((pid) => Number(statOf(pid)[3])).filter((session) => session > 0))];
 }
 
-/** Returns the processes of a session, excluding zombies. Returns undefined without /proc. */
+/** Returns the processes of a POSIX session, excluding zombies. Returns undefined without /proc. */
 function processesOf(session: number): readonly Found[] | undefined {
   return allProcesses()?.flatMap((name) => {
     const [state = '', , group, own] = statOf(name);

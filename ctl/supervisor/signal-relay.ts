@@ -1,12 +1,13 @@
 /**
- * Forwards each signal to the command once. A signal that reaches both the lock holder and the watchdog was sent to
- * every process, as systemd does, so the command has received it already.
+ * Forwards each signal to the command once. A signal that reaches both the lock-holding process and its child that
+ * supervises the command (`watchdog`) was sent to every process, as systemd does, so the command has it already.
  */
 type Receiver = 'holder' | 'watchdog';
 
 /**
- * How long the watchdog delays forwarding a signal, to see if both the lock holder and the watchdog received it. The
- * key is the first receiver. The wait after `watchdog` is longer, because the holder reports its signal over IPC.
+ * How long to delay forwarding a signal to the command, to see if both the lock-holding process and its watchdog child
+ * process received it. Keyed by the first receiver. The wait after `watchdog` is longer, because the lock-holding
+ * process reports its signal over IPC.
  */
 export const DUPLICATE_WAIT_MS = { holder: 250, watchdog: 1_000 } as const;
 

@@ -30,16 +30,19 @@ export type SupervisedEnd =
 type FinalMessage = Extract<FromWatchdog, { readonly kind: 'ended' | 'notStarted' }>;
 
 const POLL_MS = 100;
-/** If the watchdog misses the kill deadline by this much, the holder kills the command itself. */
+/**
+ * If the command still runs this long after its SIGKILL deadline, this process kills it instead of the watchdog
+ * process.
+ */
 const LATE_MS = 100;
-/** Grace period between SIGTERM and SIGKILL after the watchdog has died. */
+/** Grace period between SIGTERM and SIGKILL for the user's command, if the process that supervises it has died. */
 const NO_WATCHDOG_GRACE_MS = 2_000;
 
 export class SupervisedRun {
   readonly #holding: HeldLock;
   readonly #command: SupervisedCommand;
   readonly #watchdog: ChildProcess;
-  /** Marks the environment of the watchdog and the command, so that their processes can be found without a PID. */
+  /** The value of `_QUORATE_RUN` in the supervising child process and its command, to find them without a PID. */
   readonly #id = randomUUID();
   #deadlines: Deadlines;
   #pid: number | undefined;
@@ -49,12 +52,12 @@ export class SupervisedRun {
   /** A signal that arrived before the command started, and cancels it. */
   #canceledBy: NodeJS.Signals | undefined;
 
-  /** Spawns the watchdog process. */
+  /** Spawns the watchdog, a child process that runs `command` and kills it before the lock can expire. */
   constructor(holding: HeldLock, command: SupervisedCommand) {
     this.#holding = holding;
     this.#command = command;
     this.#deadlines = this.#currentDeadlines();
-    // `detached` gives the watchdog its own session, so that terminal signals such as Ctrl-C do not reach it.
+    // `detached` gives the supervising child process its own POSIX session, so that Ctrl-C does not reach it.
     this.#watchdog = fork(join(import.meta.dirname, 'watchdog.js'), {
       detached: true,
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
@@ -68,7 +71,7 @@ export class SupervisedRun {
     else this.#canceledBy ??= name;
   }
 
-  /** Resolves when all of the command's processes have exited. Rejects if the watchdog cannot be spawned. */
+  /** Resolves when all the command's processes have exited. Rejects if its supervising process cannot be spawned. */
   async end(): Promise<SupervisedEnd> {
     const poller = setInterval(() => this.#poll(), POLL_MS);
     const onLost = (): void => {
@@ -89,7 +92,7 @@ export class SupervisedRun {
     }
   }
 
-  /** Resolves with the watchdog's final message, or with undefined if the watchdog died before sending it. */
+  /** Resolves with the last IPC message of the child process that runs the command, or undefined if it died first. */
   #finalMessage(): Promise<FinalMessage | undefined> {
     return new Promise((resolve, reject) => {
       this.#watchdog.on('message', (message: FromWatchdog) => {
@@ -103,7 +106,7 @@ export class SupervisedRun {
     });
   }
 
-  /** Starts the command when the watchdog is ready. Recomputes the deadlines, since the watchdog may start slowly. */
+  /** Has the watchdog process start the command. Recomputes when to kill it, since the watchdog may start slowly. */
   #begin(resolve: (end: FinalMessage) => void): void {
     const signal = this.#canceledBy ?? null;
     this.#deadlines = this.#currentDeadlines();
@@ -130,7 +133,7 @@ export class SupervisedRun {
     const killAt = (): Instant => (this.#deadlines.kill.awakeMs < soon.awakeMs ? this.#deadlines.kill : soon);
     if (this.#pid !== undefined) await endSession(this.#pid, killAt);
     else {
-      // The watchdog may have started the command and died before reporting its PID.
+      // The supervising child process may have started the user's command and died before reporting its PID.
       const left = (): readonly number[] => sessionsWith(`_QUORATE_RUN=${this.#id}`);
       for (let ids = left(); ids.length > 0; ids = left()) await Promise.all(ids.map((id) => endSession(id, killAt)));
     }
@@ -143,7 +146,7 @@ export class SupervisedRun {
     return deadlinesOf(now, this.#holding.remainingMs, this.#command.ttlMs);
   }
 
-  /** Sends a message to the watchdog, unless it has exited. */
+  /** Sends a message to the child process that supervises the user's command, unless that process has exited. */
   #send(message: ToWatchdog): void {
     if (this.#watchdog.connected) this.#watchdog.send(message, () => undefined);
   }

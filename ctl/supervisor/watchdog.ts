@@ -8,7 +8,7 @@ import { awaitSession, endSession, isAlive, signalSession } from './process-sess
 import { DUPLICATE_WAIT_MS, SignalRelay } from './signal-relay.js';
 import { type Instant, instant, isPast, later, type Deadlines } from './deadlines.js';
 
-/** The deadline is polled at this interval, because a timer would not account for a suspend of the machine. */
+/** The deadlines for terminating the command are polled at this interval, because a timer ignores system suspend. */
 const POLL_MS = 50;
 /** Grace period before SIGKILL after the lock is lost. It is short, since another client may already hold the lock. */
 const LOST_MS = 1_000;
@@ -53,7 +53,7 @@ class Watchdog {
     });
     const { pid } = child;
     if (pid === undefined) return;
-    // A send error is ignored: if the holder has died, the `disconnect` event handles that.
+    // Ignore a send error: if the parent process, which holds the lock, has died, the `disconnect` event handles it.
     process.send?.({ kind: 'started', pid } satisfies FromWatchdog, () => undefined);
     const poller = setInterval(() => {
       if (isPast(this.#deadlines.term)) this.terminate(this.#deadlines.kill);
@@ -127,8 +127,8 @@ class Watchdog {
   }
 }
 
-// Rename the process so that `pkill node` misses it. A signal that reaches both the lock holder and the watchdog is
-// assumed to have reached the command too, and is not forwarded.
+// Rename this process so that `pkill node` misses it. A signal that reaches both this process and its lock-holding
+// parent is assumed to have reached the supervised command too, and is not forwarded.
 process.title = 'lock-watchdog';
 
 let watchdog: Watchdog | undefined;
@@ -147,7 +147,7 @@ process.on('message', (message: ToWatchdog) => {
   }
 });
 process.on('disconnect', () => (watchdog === undefined ? process.exit() : watchdog.orphaned()));
-// A bug in the watchdog must not leave the command running unsupervised.
+// A bug in this supervising process must not leave the user's command running after its lock is lost.
 process.on('uncaughtException', () => watchdog?.orphaned());
 // Signals that are sent to the watchdog are forwarded to the command.
 for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT'] as const)

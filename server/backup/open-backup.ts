@@ -15,8 +15,8 @@ import type { BackupReader } from '../storage/member-store.js';
 const AHEAD = 4;
 
 /**
- * Starts the worker. Returns undefined if it cannot run; the caller then reads through the engine. If a table file is
- * corrupt, calls `onCorruption` and throws CORRUPT.
+ * Starts a worker thread that produces a backup. Returns undefined if the thread cannot start; the caller then makes
+ * the backup on the main thread. If an SST file is corrupt, calls `onCorruption` and throws CORRUPT.
  */
 export async function openThreadedBackup(
   source: BackupSource,

@@ -28,7 +28,7 @@ export async function withDescriptionServer<T>(
   }
 }
 
-/** Returns the description from the first URL that responds, or the last error message if none does. */
+/** Fetches a peer's description of its cluster from the first URL that responds, or returns the last error message. */
 export async function fetchDescriptionFrom(
   peerUrls: readonly string[],
   certificates: Certificates | undefined,

@@ -73,8 +73,8 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
 }
 
 /**
- * Returns whether the described cluster lists this member by id, name or peer URL. A restored cluster has new ids, and
- * an unstarted member has only a URL.
+ * Returns whether a peer's Describe response has this member's cluster ID, or lists this member by ID, name or peer
+ * URL. A restored cluster has new IDs, and an unstarted member has only a URL.
  */
 function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Question): boolean {
   const isThis = (member: MemberRecord): boolean =>
@@ -82,7 +82,7 @@ function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Que
   return answer.clusterId === clusterId || answer.members.some(isThis);
 }
 
-/** Tracks the rounds of polling during one start of an initial member. */
+/** Tracks the responses while a starting member repeatedly polls the other initial members before bootstrapping. */
 export class BootstrapRounds {
   readonly #question: Question;
   readonly #own: BootstrapDisks;

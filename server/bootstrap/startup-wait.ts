@@ -7,7 +7,7 @@ import type { Logger } from '../lib/logger.js';
 export interface WaitOptions {
   /** Receives periodic messages about what the start is waiting for. */
   readonly logger: Logger;
-  /** Aborts the wait. */
+  /** Aborts any wait during the member's startup. */
   readonly signal: AbortSignal | undefined;
 }
 

@@ -26,7 +26,7 @@ export class WireWriter {
   #start = 0;
   #position = 0;
   #limit = 0;
-  /** The finished pieces since `beginPieces`. Undefined after a plain `begin`. */
+  /** The output buffers completed since `beginPieces`, which `takePieces` returns. Undefined after `begin`. */
   #pieces: Buffer[] | undefined;
 
   /** Starts a message of at most `bytesMax` bytes. Discards anything written but not yet taken. */

@@ -118,8 +118,8 @@ export interface GrantMember {
   /** Lists one page of locks with their holders and waiters, sorted by `ranking`. Locks can move between pages. */
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedReply>;
   /**
-   * Resolves with a lock's queue when it changes, or at once if the lock state version exceeds `change`. Rejects on
-   * abort.
+   * Resolves with a lock's holders and waiters when they change, or at once if the count of changes to all locks
+   * exceeds `change`. Rejects on abort.
    */
   next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply>;
   readonly timeMs: number;
@@ -230,7 +230,7 @@ export class NodeGrantMember implements GrantMember {
     return this.#requests.read(action, consistency, options, async () => {
       const max = Math.min(limit, DESCRIBE_NAMES_MAX);
       const found = await rankedNames(() => this.#node.machine.grants, ranking, max + 1, this.#clock);
-      // Authorize again, because permissions may have changed during the scan.
+      // Authorize again, because permissions may have changed while `rankedNames` scanned the locks.
       this.#requests.assertAllowed(action, options);
       const listed = found.slice(0, max);
       const more = found.length > listed.length;

@@ -210,7 +210,7 @@ export class NodeLeaseMember implements LeaseMember {
     });
   }
 
-  /** Returns the log index of the lease's grant, which distinguishes leases that reuse an id. */
+  /** Returns the index of the log entry that created the lease, which distinguishes leases that reuse an id. */
   #grantOf(id: bigint): LogIndex | undefined {
     return this.#parts.node.machine.leases.get(id)?.grantedIndex;
   }

@@ -28,7 +28,7 @@ export class RangeReader {
   readonly #store: MemberStore;
   readonly #clock: Clock;
   readonly #heap: MeasuredHeap | undefined;
-  /** Bytes of old versions that all reads in progress have loaded. */
+  /** Bytes of old key versions that all range reads in progress have loaded from disk. */
   #fetched = 0;
   #keys = 0;
   #inProgress = 0;

@@ -178,8 +178,8 @@ export class Requests {
 
   /**
    * Waits for `answer`, a response that is still being built, and rejects with the error code `late` at the deadline.
-   * For a write, `late` is OUTCOME_UNKNOWN. It then also replaces a QuorateError from `answer`, which would wrongly
-   * suggest that the write was not applied.
+   * For a write, `late` is OUTCOME_UNKNOWN, and a QuorateError from `answer` is also reported as OUTCOME_UNKNOWN,
+   * because any other code would wrongly suggest that the write was not applied.
    */
   within<T>(deadline: number, late: 'TIMEOUT' | 'OUTCOME_UNKNOWN' | 'TRANSFER_TIMEOUT', answer: Maybe<T>): Maybe<T> {
     if (!(answer instanceof Promise)) return answer;
@@ -297,7 +297,7 @@ export function cursorOf<Cursor>(opened: Opened<Cursor>): Cursor {
  */
 export const GRANT_ENTRIES_MAX = 4_000_000;
 
-/** Throws NO_SPACE if a new holder or waiter would exceed GRANT_ENTRIES_MAX. A retried request adds none. */
+/** Throws NO_SPACE if a new lock holder or waiter would exceed GRANT_ENTRIES_MAX. A retried request adds none. */
 function assertGrantRoom(grants: Pick<GrantView, 'size' | 'find'>, { attempt }: GrantAcquireCommand): void {
   if (grants.size < GRANT_ENTRIES_MAX || grants.find(attempt) !== undefined) return;
   throw new QuorateError('NO_SPACE', `locks have ${grants.size} holders and waiters, at most ${GRANT_ENTRIES_MAX}`);

@@ -26,7 +26,9 @@ export interface LeavingParts {
  */
 export const leaveMsMax = 45_000;
 const RETRY_MS = 500;
-/** Attempts to read the replica count. If all fail, the member stays in the cluster. */
+/**
+ * How many times to try reading the StatefulSet's replica count. If all tries fail, the member stays in the cluster.
+ */
 const READ_ATTEMPTS_MAX = 5;
 
 /**

@@ -53,8 +53,8 @@ export class ScaleDown {
   }
 
   /**
-   * Moves the data aside, so that the next start joins as a new member. Call it after a removed member has stopped.
-   * Never rejects.
+   * Moves this member's stored data aside, so that the process next starts as a new member. Call it after a removed
+   * member has stopped. Never rejects.
    */
   async moveDataAside(): Promise<void> {
     const { config, logger } = this.#parts;

@@ -27,8 +27,8 @@ const CODES = [
 type Code = (typeof CODES)[number];
 
 /**
- * Codes exported even at 0, because a rate alert needs a sample from before the first failure. Exporting every code for
- * every method would double the size of the page.
+ * gRPC status codes whose counters are exported even at 0, because a rate alert needs a sample from before the first
+ * failure. Exporting every code for every method would double the size of the metrics page.
  */
 const ALWAYS_EXPORTED: ReadonlySet<Code> = new Set([
   'OK',

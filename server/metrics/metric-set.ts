@@ -16,7 +16,7 @@ interface Sample {
   readonly value: number;
 }
 
-/** An undefined value is omitted from the page, not exported as 0. */
+/** A metric's value. If undefined, it is omitted from the /metrics output, not exported as 0. */
 type Value = number | undefined;
 
 const NO_LABELS: Labels = {};

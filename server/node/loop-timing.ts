@@ -1,4 +1,4 @@
-/** Decides when the node's loop runs: Raft ticks, and iterations that are requested in between. */
+/** Decides when RaftNode's processing loop runs: on each Raft tick, and on demand between ticks. */
 import type { Clock, Timer } from '../lib/clock.js';
 import { soon } from '../lib/soon.js';
 import { LIMITS } from './limits.js';
@@ -46,7 +46,7 @@ export class Ticker {
   }
 }
 
-/** Schedules the iterations of the node's loop. All requests made before an iteration runs share that iteration. */
+/** Schedules the iterations of RaftNode's loop. All `schedule` calls before an iteration runs share that iteration. */
 export class Scheduler {
   readonly #clock: Pick<Clock, 'defer'>;
   readonly #saveQueue: Pick<SaveQueue, 'isSyncing'>;

@@ -11,7 +11,9 @@ export interface NodeOptions {
   readonly electionMs: number;
   /** The log is trimmed when it holds more than this many applied entries. */
   readonly snapshotCount: number;
-  /** Applied entries that a trim keeps, so that slightly lagging followers need no snapshot. */
+  /**
+   * How many applied entries stay in the Raft log when it is trimmed, so that lagging followers can avoid a snapshot.
+   */
   readonly snapshotCatchUpEntries: number;
   /** Size limit of the log, which is also held in memory. Default: `LIMITS.logBytesMax`. */
   readonly logBytesMax?: number;

@@ -55,7 +55,7 @@ export interface Forward {
    * identifies one forwarding of that proposal.
    */
   readonly boot: number;
-  /** The feature level that the cluster must reach before these proposals may be appended. */
+  /** The feature level (cluster version) that the cluster must reach before these proposals may be appended. */
   readonly level: number;
   readonly proposals: readonly ForwardedProposal[];
 }

@@ -387,7 +387,10 @@ export class RaftNode implements PeerReceiver {
     if (!this.#isReloading) this.#reads.release(this.#raft.appliedIndex, this.machine.revision);
   }
 
-  /** Queues a Ready's writes. Its `afterSave` messages wait for all pending syncs, or go out now if there is none. */
+  /**
+   * Queues a Raft Ready's disk writes. Its `afterSave` messages are sent after all pending fsyncs, or now if there are
+   * none.
+   */
   #save(ready: Ready): void {
     const { afterSave } = ready;
     const mustWait = ready.mustSync || this.#saveQueue.isSyncing;
@@ -450,7 +453,7 @@ export class RaftNode implements PeerReceiver {
     if (this.#hasWork(now)) this.#scheduler.schedule();
   }
 
-  /** Whether a loop iteration has anything to do. Most ticks need none. */
+  /** Whether an iteration of this node's Raft loop would have anything to do. Most ticks need no iteration. */
   #hasWork(now: number): boolean {
     const { hasReady, leader } = this.#raft;
     const isAwaited = this.#proposals.hasWaiting || this.#reads.canStartRound;

@@ -11,7 +11,7 @@
 import { assert, InvariantError } from '../lib/assert.js';
 import type { Entry, EntryId, LogIndex, SnapshotMeta, Term } from './types.js';
 
-/** The overhead that the core's byte limits add to the data size of each entry. */
+/** The bytes added to each entry's data size when it is counted against Raft's size limits. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 
 export function entryBytes(entry: Entry): number {

@@ -80,7 +80,7 @@ export type CoreView = Pick<Raft, CoreFacts>;
 
 /** A read token (the ID of a ReadIndex request) is boot count * 2^32 + counter, so it is unique across restarts. */
 const READ_TOKENS_PER_BOOT = 2 ** 32;
-/** Maximum starts of a member: 2^53 / 2^32. With more, ReadIndex request IDs would not be safe integers. */
+/** Limit on a member's restarts. Each start reserves 2^32 ReadIndex request IDs, which must stay below 2^53. */
 const BOOTS_MAX = 2 ** 21;
 
 interface OutstandingHardState {

@@ -24,7 +24,7 @@ interface Round {
 
 export class ReadRounds {
   #lastNumber = 0;
-  /** Unconfirmed rounds, oldest first. */
+  /** Batches of ReadIndex requests that wait for a quorum of heartbeat responses, oldest first. */
   #rounds: Round[] = [];
   /** The newest ReadIndex round that each voter has confirmed with a heartbeat response. */
   #answered = new Map<NodeId, number>();

@@ -44,7 +44,9 @@ export interface ClientServerOptions extends ClientServicesOptions {
   /** The gRPC implementation that serves the port. Default: `builtin`. */
   readonly grpcServer?: GrpcServerKind | undefined;
   readonly enableReflection: boolean;
-  /** Returns the number of pending proposals and reads, for the read throttle. Default: always 0. */
+  /**
+   * Returns the number of pending proposals and reads. If it is high, socket reads are throttled. Default: always 0.
+   */
   readonly backlog?: () => number;
   /** Counts the bytes that client connections carry. Default: they are not counted. */
   readonly traffic?: Traffic;
@@ -88,7 +90,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     receiveBytesMax: options.maxRequestBytes + receiveOverheadBytes,
     budget: limiter,
     windowBytes: WINDOW_BYTES,
-    // The throttle waits for real I/O, so it uses the system clock even if a test has frozen the member's clock.
+    // ReadThrottle waits for real I/O, so it uses the system clock even if a test has frozen the member's clock.
     throttle: new ReadThrottle(systemClock, options.backlog ?? (() => 0)),
     onHttpRequest: plainHttp?.takeStream,
     addServices: (library) => reflection?.serveReflection(library, [...names, HealthDefinition.fullName]),

@@ -96,7 +96,7 @@ class DeletedSpans {
   }
 }
 
-/** Merges two lists. Spans contained in another span are dropped, so the result is sorted by both `from` and `end`. */
+/** Merges two lists of key ranges, dropping any range inside another, so the result is sorted by `from` and `end`. */
 function mergeRuns(a: readonly Span[], b: readonly Span[]): readonly Span[] {
   const merged: Span[] = [];
   for (const span of [...a, ...b].sort((one, other) => compareByteStrings(one.from, other.from))) {

@@ -29,9 +29,12 @@ export class PreparedDeletion {
   readonly #size: WriteSize;
   readonly #slices: Slices;
   readonly #sliceKeys: number;
-  /** How many more keys the preparation may visit before it yields. */
+  /** How many more keys may be visited before the scan for the keys to delete yields. */
   #budget = 0;
-  /** True once the command exceeds the write limits. It will be rejected, so preparing more keys would waste memory. */
+  /**
+   * True once the delete exceeds the write size limits. It will be rejected, so collecting more keys would waste
+   * memory.
+   */
   #isTooLarge = false;
 
   private constructor(store: Store, command: Command, sliceKeys: number) {
@@ -42,7 +45,10 @@ export class PreparedDeletion {
     this.#slices = this.#prepare(command);
   }
 
-  /** Starts preparing a large deletion. Undefined if the command visits at most `sliceKeys` keys or is malformed. */
+  /**
+   * Starts collecting the keys of a large deletion before it is applied. Returns undefined if the command visits at
+   * most `sliceKeys` keys or is malformed.
+   */
   static of(store: Store, command: Command, sliceKeys: number): PreparedDeletion | undefined {
     if (countKeys(store, command, sliceKeys + 1) <= sliceKeys) return undefined;
     if (command.kind === 'txn' && checkTxn(command) !== undefined) return undefined;
@@ -56,7 +62,9 @@ export class PreparedDeletion {
     return this.#revision === this.#store.revision;
   }
 
-  /** Prepares the deletion of a bounded number of keys. Returns whether more work remains. */
+  /**
+   * Collects a bounded number of the keys to delete, with their events and disk writes. Returns whether work remains.
+   */
   step(): boolean {
     this.#budget = this.#sliceKeys;
     return this.#slices.next().done !== true;

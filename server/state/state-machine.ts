@@ -124,7 +124,7 @@ export class StateMachine {
     return this.#store.oldVersions;
   }
 
-  /** Estimates how many keys the range compares of a transaction scan. */
+  /** Estimates how many keys must be scanned to evaluate a transaction's comparisons over key ranges. */
   comparedKeys(txn: TxnCommand): number {
     return comparedKeys(this.#store, txn);
   }
@@ -270,12 +270,13 @@ export class StateMachine {
   }
 
   /**
-   * Opens a range read and runs its first slice. Returns FUTURE_REVISION or COMPACTED for an unreadable revision. `at`
-   * is the position of a PendingRange and overrides the query's revision: apply has validated it, and the caller must
-   * have pinned it or call right after apply.
+   * Opens a range read and runs it for up to `maxKeys` keys. Returns FUTURE_REVISION or COMPACTED for an unreadable
+   * revision. `at` comes from a PendingRange, a transaction's read that completes after apply, and overrides the
+   * query's revision. Apply has validated `at`; the caller must have pinned it against compaction or call right after
+   * apply.
    *
-   * Drive the cursor as RangeProgress describes, and close it if you abandon it. Records listed by missing() may belong
-   * to recent writes that have not reached the disk yet.
+   * Drive the cursor as RangeProgress describes, and close it if you abandon it. Records listed by its missing() method
+   * may belong to recent writes that have not reached the disk yet.
    */
   openRange(query: RangeQuery, at?: Revision, maxKeys = RANGE_SLICE_KEYS): Opened<RangeCursor> {
     if (at !== undefined) {
@@ -305,7 +306,7 @@ export class StateMachine {
     return { ok: true, cursor: new HashCursor(this.#store, revision === 0 ? this.revision : revision) };
   }
 
-  /** Whether compactionStep can make progress now. False when nothing is left, or reads in progress need the rest. */
+  /** Whether `compactionStep` has work: false once no compacted versions remain, except those that reads still need. */
   get hasCompactionWork(): boolean {
     return this.#compaction.hasWork;
   }

@@ -15,13 +15,13 @@ export interface PrefixLoad {
 
 const SLOT_MS = 10_000;
 const SLOTS = 6;
-/** Maximum number of prefixes tracked in one time slot. */
+/** Maximum number of key prefixes whose requests are counted in one 10-second interval. */
 const PREFIXES_MAX = 512;
 const PREFIX_LENGTH_MAX = 256;
 const SHOWN_MAX = 20;
 /**
- * Beyond this many requests per time slot, only one in eight is counted, because counting by key prefix costs as much
- * CPU time as all other call statistics together.
+ * Beyond this many requests in one SLOT_MS interval, only one in eight is counted, because counting by key prefix costs
+ * as much CPU time as all other call statistics together.
  */
 const COUNTED_ALL = 25_000;
 const SAMPLED = 8;

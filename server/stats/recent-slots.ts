@@ -21,7 +21,7 @@ export class RecentSlots<Content> {
     this.#parts = parts;
   }
 
-  /** The content of the current time slot, created on first use. */
+  /** The data collected for the current period of `slotMs` milliseconds, created on first use. */
   get current(): Content {
     const number = this.#number;
     const last = this.#slots.at(-1);

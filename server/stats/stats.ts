@@ -38,7 +38,7 @@ export class Stats {
     if (isSynced) this.syncs.add(ms);
   }
 
-  /** Starts timing a snapshot read. Returns the function that ends it; only its first call counts. */
+  /** Starts timing how long a snapshot or backup is open. Returns a function that records the duration, only once. */
   snapshotOpened(): () => void {
     const openedAt = this.#clock.now();
     let isOpen = true;

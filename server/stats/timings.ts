@@ -68,7 +68,7 @@ export class Timings {
   }
 }
 
-/** The durations of one 5-second slot. The object is reused a minute later. */
+/** A histogram of the durations recorded in one 5-second interval. The object is reused a minute later. */
 class Slot {
   number = -Infinity;
   count = 0;

@@ -57,7 +57,9 @@ export class EngineMemberStore implements MemberStore {
   #version: StoreVersion;
   #isLoaded = false;
   #generation: number;
-  /** The number of the state copy (generation) for the next received snapshot. It exceeds any that is in the engine. */
+  /**
+   * The number (generation) under which the next received snapshot is stored. It exceeds that of any stored state copy.
+   */
   #nextGeneration: number;
   #hardState: HardState;
   #logStart: SnapshotMeta;

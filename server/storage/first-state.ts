@@ -17,7 +17,7 @@ export const FIRST_GENERATION = 1;
  */
 export const SEEDED_LOG_START = { index: 1, term: 0 } as const;
 
-/** Returns the operations that write a new member's metadata and applied point, but not the rest of its state. */
+/** Returns the operations that write a new member's metadata and last applied log position, but no other state. */
 export function firstRecords(identity: MemberIdentity, applied: AppliedPoint): readonly EngineOp[] {
   const { index, term, conf, level } = applied;
   return [

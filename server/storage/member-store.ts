@@ -80,7 +80,7 @@ export interface StateRecords {
    */
   nextRevisions(maxRecords: number): Promise<readonly StoredRevision[]>;
   nextLeases(maxRecords: number): Promise<readonly LeaseInfo[]>;
-  /** Returns the next session records. A session comes before its replies. */
+  /** Returns the next records of client sessions. Each session comes before the replies that it caches for retries. */
   nextSessions(maxRecords: number): Promise<readonly SessionRecord[]>;
   nextGrants(maxRecords: number): Promise<readonly GrantRecord[]>;
   nextAuth(maxRecords: number): Promise<readonly AuthRecord[]>;
@@ -100,7 +100,7 @@ export interface SnapshotReader {
 export interface BackupReader {
   /** The MVCC revision of the backup. */
   readonly revision: number;
-  /** The size of the file without its trailing checksum. */
+  /** The size of the backup file without its trailing checksum. */
   readonly bytes: number;
   /** The file in chunks, one per response message. A chunk is valid until the next one is requested. */
   readonly pieces: AsyncIterable<Buffer>;
@@ -141,8 +141,8 @@ export interface MemberStore {
   /** Starts to receive a snapshot, and aborts any previous one that is not installed yet. */
   receiveSnapshot(): Promise<SnapshotWriter>;
   /**
-   * Installs the finished snapshot and `hardState` in one fsynced batch, and discards the whole log. State, applied
-   * point and log start switch atomically, so a crash leaves either the old or the new state.
+   * Installs the fully received snapshot and `hardState` in one fsynced batch, and discards the whole log. The state,
+   * applied index and log start switch atomically, so a crash leaves either the old or the new state.
    */
   installSnapshot(meta: SnapshotMeta, hardState: HardState): Promise<void>;
   /** Returns the engine's disk usage in bytes. */
@@ -159,7 +159,10 @@ export interface MemberStore {
    * counted on them. Rejects with SnapshotError if the snapshot is older than the start of the log.
    */
   replaceState(loaded: LoadedMember): Promise<LoadedMember>;
-  /** Durably marks the state as diverged from the peers' at `index`. A new state, or index 0, clears the mark. */
+  /**
+   * Durably records that the state differs from the peers' at `index`. Replacing the state, or index 0, clears the
+   * record.
+   */
   markDiverged(index: LogIndex): Promise<void>;
   close(): Promise<void>;
 }

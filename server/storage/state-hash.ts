@@ -1,9 +1,9 @@
 /**
- * A rolling hash of the replicated state at each applied index. It is the 32-bit sum of one term per write (see
+ * A rolling hash of the replicated state at each applied index. It is the 32-bit sum of one hash value per write (see
  * codec/write-term.ts).
  *
- * Invariant: members that apply the same entries, and whose hashes have the same origin, have the same hash at every
- * index. Batching, restarts, snapshots and the order of writes within an entry do not affect it. The deletes of a
+ * Invariant: members that apply the same entries, and began hashing at the same point (`origin`), have the same hash at
+ * every index. Batching, restarts, snapshots and the order of writes within an entry do not affect it. The deletes of a
  * compaction are excluded, because each member performs them at its own pace.
  */
 import type { LogIndex } from '../raft/types.js';
@@ -20,7 +20,7 @@ export interface StateHash {
 
 /** Marks the end of one log entry's writes in a batch. */
 export interface EntryEnd {
-  /** The number of writes in the batch up to and including this entry. */
+  /** The total number of state writes of the log entries applied together, up to and including this entry. */
   readonly writes: number;
   readonly revision: number;
 }
@@ -34,7 +34,7 @@ export class StateHashes {
   #index: LogIndex = 0;
   /** The start of the unbroken run of log indexes, ending at the latest one, whose state hashes were recorded. */
   #oldest: LogIndex = 0;
-  /** Ring buffers, indexed by log index modulo RECENT. */
+  /** Ring buffers of the state hash and the MVCC revision at recent log indexes, indexed by log index modulo RECENT. */
   readonly #sums = new Uint32Array(RECENT);
   readonly #revisions = new Float64Array(RECENT);
 

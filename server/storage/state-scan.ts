@@ -89,7 +89,7 @@ export class StateScan implements StateRecords {
   readonly #upTo: number;
   /** Pairs that were read from the engine but not returned yet. */
   #ahead: readonly Pair[];
-  /** The prefetch of the next pairs, which runs while the caller processes the current ones. */
+  /** The engine read of the next key-value pairs, which runs while the caller processes the current ones. */
   #prefetch: Promise<readonly Pair[]> | undefined;
   #last: Revision | undefined;
   #isAtEnd = false;
@@ -105,12 +105,13 @@ export class StateScan implements StateRecords {
     this.#iterator = source.iterator;
     this.#upTo = Math.min(source.upTo, head.applied.revision);
     this.#ahead = ahead;
-    // Start the gap check as if all revisions before `from` had been read.
+    // Treat all revisions before `from` as read, so that they are not reported as missing.
     if (source.from !== undefined) this.#last = { main: source.from - 1, sub: 0 };
   }
 
   /**
-   * Reads the records that sort before the key history. Takes ownership of the iterators, and closes them on failure.
+   * Starts a scan of the stored state by reading the records that sort before the MVCC revisions, such as the applied
+   * index and the members. Takes ownership of the iterators, and closes them on failure.
    */
   static async open(source: ScanSource): Promise<StateScan> {
     const { head: before, ...rest } = source;

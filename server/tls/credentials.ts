@@ -11,7 +11,7 @@ export interface Credentials {
   readonly context: SecureContext;
   /** This member's own certificate. */
   readonly certificate: X509Certificate | undefined;
-  /** The first to expire among `certificate` and its CAs in the files. The whole chain expires with it. */
+  /** The first to expire among `certificate` and its CAs in the configured PEM files. The chain expires with it. */
   readonly firstToExpire: X509Certificate | undefined;
   readonly revoked: ReadonlySet<string>;
   /** A warning, set if the CA file has a certificate without its issuer, which this Node.js version cannot trust. */

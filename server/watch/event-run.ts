@@ -22,7 +22,7 @@ export class EventRun {
     this.#bytesWithPrevKv = bytesOf(last, true) + (before?.bytes(true) ?? 0);
   }
 
-  /** Returns a run with `event` appended. Repeated calls with the same event return the same object. */
+  /** Returns this event list with `event` appended. Repeated calls with the same event return the same object. */
   with(event: Event): EventRun {
     if (this.#next?.last !== event) this.#next = new EventRun(event, this);
     return this.#next;

@@ -22,7 +22,7 @@ import {
 } from './watch-stream.js';
 
 export interface HubOptions {
-  /** The current store revision. The first published events must have the next one. */
+  /** The current store revision. The first events passed to `WatchHub.publish` must have this revision plus 1. */
   readonly revision: number;
   /** Called when a stream has output or a watcher needs history. See takeReadable() and nextBehind(). */
   readonly wake: () => void;
@@ -56,7 +56,8 @@ export class WatchHub {
   readonly #host: StreamHost;
   #revision: number;
   /**
-   * The revision after the last batch of history. nextBehind() prefers watchers that need a later revision than this.
+   * The revision that follows the past events last sent to lagging watchers. nextBehind() prefers watchers that need a
+   * later revision than this.
    */
   #fedTo = 0;
   /** The number of history batches sent to lagging watchers so far, which also identifies the current batch. */
@@ -101,7 +102,7 @@ export class WatchHub {
   get streams(): readonly WatchStream[] {
     return [...this.#streams];
   }
-  /** Whether the hub holds no watcher state at all. Tests use it to detect leaks. */
+  /** Whether this WatchHub holds no watcher state at all. Tests use it to detect leaks. */
   get isEmpty(): boolean {
     return this.#watchers === 0 && this.#keyBytes === 0 && this.#index.isEmpty && this.#behind.size === 0;
   }
@@ -134,7 +135,7 @@ export class WatchHub {
         if (!watcher.isBehind) this.#fallBehind(watcher, Math.max(watcher.next, published + 1));
       });
     }
-    // Watchers that were already behind could not be fed during the snapshot install, so resume feeding them.
+    // Lagging watchers could not read past events during the snapshot install, so resume their catch-up.
     if (this.#behind.size > 0) this.#wake();
   }
 
@@ -237,7 +238,7 @@ export class WatchHub {
 
   /**
    * Adds a past event to a lagging watcher's batch. If the batch is still empty and the watcher's stream has no room,
-   * the watcher gets no events in this catch-up step.
+   * the watcher gets none of the past events that are now being distributed.
    */
   #collectFor(watcher: StreamWatcher, single: EventRun): void {
     const { stream, spec } = watcher;

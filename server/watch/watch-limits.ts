@@ -13,7 +13,8 @@ export const WATCH_LIMITS = {
   /** Maximum event bytes in one catch-up step. The last revision may exceed it, as revisions are never split. */
   sliceBytesMax: 1024 * 1024,
   /**
-   * A catch-up step ends with the revision that exceeds this many event-watcher pairs, so hot keys get shorter steps.
+   * One catch-up step for lagging watchers ends with the revision that exceeds this many event-watcher pairs, so keys
+   * with many watchers get shorter steps.
    */
   sliceVisitsMax: 100_000,
   /** The size of the cache of recent events, from which lagging watchers catch up without disk reads. */

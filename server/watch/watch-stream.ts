@@ -49,7 +49,7 @@ type Entry =
 
 export class WatchStream {
   readonly reader: StreamReader;
-  /** The stream's watchers that are still catching up. The hub maintains this set. */
+  /** The stream's watchers that are still catching up. WatchHub maintains this set. */
   readonly behind = new Set<StreamWatcher>();
   /** Bytes of past events that the stream may still take in the current catch-up step. WatchHub maintains it. */
   historyBytes = 0;
@@ -173,7 +173,7 @@ export class WatchStream {
     return entry.watcher === undefined ? entry.output : batchOf(entry.watcher, entry);
   }
 
-  /** Removes all watchers and discards the queue. It is idempotent. */
+  /** Removes all watchers and discards the queued events and responses. Idempotent. */
   close(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
@@ -258,7 +258,7 @@ export class WatchStream {
   }
 }
 
-/** Converts a dequeued batch to its output form, and closes it to further merges. */
+/** Converts a watcher's dequeued events to a WatchBatch. Later events can no longer be appended to `batch`. */
 function batchOf(watcher: StreamWatcher, batch: WaitingBatch): WatchBatch {
   if (watcher.waiting === batch) watcher.waiting = undefined;
   const { last, events } = batch.run;

@@ -27,7 +27,7 @@ export class Watcher<Stream> {
   isBehind: boolean;
   /** No event was queued for the watcher since the last round of progress notifications. */
   isQuiet = true;
-  /** The events that the hub has collected for the watcher's next batch. */
+  /** The events that WatchHub has collected for this watcher and has not yet queued on the watcher's stream. */
   collected: EventRun | undefined;
   /** The watcher's newest batch that is still in the output queue. The stream maintains this field. */
   waiting: WaitingBatch | undefined;

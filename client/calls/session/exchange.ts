@@ -204,8 +204,7 @@ export class Exchange {
 
 /**
  * The initial timeout of the session handshake. Opening a session is a Raft write, which may wait for an election. The
- * timeout doubles after each round in which the handshake timed out on every member, because then the whole cluster is
- * slow.
+ * timeout doubles each time the handshake has timed out on every member, because then the whole cluster is slow.
  */
 const HANDSHAKE_MS = 3_000;
 const HANDSHAKE_MS_MAX = 24_000;

@@ -54,7 +54,7 @@ export class ReadBalancer {
     return true;
   }
 
-  /** Closes all read streams, because their session has ended. */
+  /** Closes the extra streams that spread reads across members, because their client session has ended. */
   leaveAll(): void {
     for (const { stream } of this.#slots.values()) stream?.leave();
   }

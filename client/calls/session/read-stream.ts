@@ -87,7 +87,7 @@ export class ReadStream {
     this.#flushSoon();
   }
 
-  /** Closes the stream and hands back its pending reads. */
+  /** Closes the stream and passes its unanswered reads to the `onEnd` hook. */
   leave(): void {
     this.#exchange.leave();
     this.#end();

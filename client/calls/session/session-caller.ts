@@ -77,7 +77,7 @@ export class SessionCaller implements Caller {
   readonly writes = new PendingWrites<PendingCall>();
   #sessionId = 0n;
   #requestBytesMax = Infinity;
-  /** The main stream, or undefined while the client is disconnected. */
+  /** The session's gRPC stream and the member that serves it, or undefined while the client is disconnected. */
   #current: { readonly exchange: Exchange; readonly member: string } | undefined;
   /** A stream whose handshake is in progress. */
   #opening: { readonly exchange: Exchange; readonly member: string } | undefined;
@@ -245,7 +245,8 @@ export class SessionCaller implements Caller {
       onReplies: (bytes) => this.#onReplies(bytes),
       onLeadership: (leadership) => this.#onLeadership(member, leadership),
       onEnd: (end) => this.#onEnd(exchange, member, end),
-      // A frame stuck in the send buffer counts too: it blocks later frames even if its calls were canceled.
+      // Also time out the member if a frame is stuck in the send buffer: even if its calls were canceled, it blocks
+      // later frames.
       expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
       onSilence: () => {
         if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
@@ -327,7 +328,10 @@ export class SessionCaller implements Caller {
     if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);
   }
 
-  /** Settles a pending `start` and returns true if the end of the stream shows an etcd server or a fatal error. */
+  /**
+   * Settles a pending `start()` call, and returns true, if the session stream ended because the server does not
+   * implement sessions (as with etcd) or with a fatal error.
+   */
   #detectProtocol(end: ExchangeEnd): boolean {
     const found = this.#detected === undefined ? undefined : detectProtocol(end);
     if (found === undefined) return false;

@@ -151,7 +151,7 @@ export class KeptLease implements HeldLease {
     this.#renewTimer = this.#clock.setTimer(renew, pauseMs);
   }
 
-  /** Starts the timer that reports the loss at the deadline. It restarts itself if it fires slightly early. */
+  /** Starts the timer that reports the lease as lost at its deadline. It restarts if it fires slightly early. */
   #awaitLoss(): void {
     const leftMs = Math.max(1, this.#deadline.lostAt - this.#clock.now());
     this.#lossTimer = this.#clock.setTimer(() => {

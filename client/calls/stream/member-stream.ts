@@ -24,12 +24,12 @@ export interface MemberStreamOptions {
 }
 
 export interface MemberStreamHooks {
-  /** Called each time a stream opens, so that the owner can send its initial requests. */
+  /** Called each time a gRPC stream opens, so that the initial requests can be sent on it. */
   readonly onOpened: () => void;
   readonly onMessage: (bytes: Uint8Array) => void;
-  /** Called before reopening when the cluster's history was replaced. `revision` is its new revision. */
+  /** Called before reopening if the cluster's history was replaced, as by a restore. `revision` is its new revision. */
   readonly onHistory: (revision: Revision) => void;
-  /** Called whenever the current underlying stream is closed, for any reason. */
+  /** Called whenever the gRPC stream to the current member is closed, for any reason. */
   readonly onLeft: () => void;
   /** Called when a fatal error or closing the client ends the stream permanently. Not called after `end`. */
   readonly onOver: (error: QuorateError | undefined) => void;
@@ -65,7 +65,7 @@ export class MemberStream {
     return this.#isOver;
   }
 
-  /** Closes the current stream, if any, and opens a new one to the rotation's current member. */
+  /** Closes the current stream, if any, and opens a new one to the member that MemberRotation currently selects. */
   open(): void {
     this.#leave();
     if (this.#isOver) return;
@@ -133,7 +133,7 @@ export class MemberStream {
     this.open();
   }
 
-  /** Ends the stream because the client is closing, and notifies the owner. */
+  /** Ends the stream because the client is closing, and calls the `onOver` hook. */
   close(): void {
     this.end();
     this.#hooks.onOver(undefined);

@@ -40,7 +40,7 @@ export class ObserveStream {
     this.#stream.open();
   }
 
-  /** Waits for the latest unread state. Resolves with undefined after `end`, and rejects on a permanent error. */
+  /** Waits for the latest unread list of holders. Resolves with undefined after `end`; rejects on a permanent error. */
   async next(): Promise<Observed | undefined> {
     for (;;) {
       const latest = this.#latest;

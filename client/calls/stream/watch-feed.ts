@@ -12,13 +12,13 @@ export type WatchNotification =
   | { readonly kind: 'compacted'; readonly revision: Revision };
 
 export interface WatchFeedHooks {
-  /** Called when the buffer becomes full. All events up to `deliveredRevision` are buffered or were read. */
+  /** Called when the watch's event buffer fills. All events up to `deliveredRevision` are buffered or were read. */
   readonly onFull: (deliveredRevision: Revision) => void;
   /** Called when a full buffer can accept events again. */
   readonly onRoom: () => void;
-  /** Called when the reader ends the watch, possibly more than once. */
+  /** Called when the code that reads the watch's events ends the watch, possibly more than once. */
   readonly onEnd: () => void;
-  /** Returns true from a change of the cluster ID, as after a restore, until `resetHistory` is called. */
+  /** Returns true between a change of the cluster ID, as after a restore, and the call of `resetHistory`. */
   readonly isChanging: () => boolean;
 }
 

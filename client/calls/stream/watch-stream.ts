@@ -147,7 +147,7 @@ export class WatchStream {
     );
   }
 
-  /** Cancels the watch's watcher on the member, but keeps its buffer and position. */
+  /** Cancels the server-side watcher of `feed`. The feed keeps its buffered events and the revision to resume from. */
   #release(feed: WatchFeed): void {
     const id = this.#feeds.get(feed);
     if (id === undefined) return;

@@ -106,7 +106,7 @@ class Listing {
   /** Reads a range. All reads of one listing use the revision of the first. */
   async #range(wanted: Partial<RangeRequest>, from: Buffer): Promise<RangeResponse> {
     const key = from.length === 0 ? Buffer.of(0) : from;
-    // After the first read, this member is known to have the revision, so later reads can be serializable.
+    // After the first read, this member is known to have applied `this.revision`, so later reads can be serializable.
     const at = { revision: BigInt(this.revision), serializable: this.#isBegun };
     const request = RangeRequest.create({ ...wanted, ...at, key });
     const answer = await this.#calls.unary(KVDefinition, KVDefinition.methods.range, request);

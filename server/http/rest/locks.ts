@@ -174,7 +174,7 @@ function namesOf({ name }: Target): Names {
   return { own: Buffer.concat([MUTEX, name]), legacy: name };
 }
 
-/** Returns true for PERMISSION_DENIED. A lock's legacy name is skipped if the user has no access to it. */
+/** Returns true for PERMISSION_DENIED. Callers then skip the lock name without `mutex/` that older releases used. */
 function isForbidden(error: unknown): boolean {
   return error instanceof CallFailed && error.status.name === 'PERMISSION_DENIED';
 }

@@ -15,7 +15,10 @@ import type { Secrets } from './secrets.js';
 export interface TokenScheme {
   /** Returns a token for `user`. Throws if this member is not configured to issue tokens. */
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
-  /** Returns the token's login, or undefined if the token is invalid or expired. May throw AUTH_OLD_REVISION. */
+  /**
+   * Returns the user that the token authenticates, or undefined if it is invalid or expired. May throw
+   * AUTH_OLD_REVISION.
+   */
   loginOf(token: string, auth: AuthView, timeMs: number): Caller | undefined;
 }
 

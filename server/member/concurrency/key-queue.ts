@@ -22,7 +22,7 @@ export interface KeyQueueParts {
 
 export interface Place {
   readonly key: ByteString;
-  /** Increases with each new key, so it can serve as a fencing token. */
+  /** The key's create revision. It is higher for each key that joins the queue, so it can serve as a fencing token. */
   readonly createRevision: number;
   readonly lease: bigint;
   /** The response header of the transaction that created or found the key. */
@@ -125,7 +125,7 @@ export class KeyQueue {
     }
   }
 
-  /** Resolves when one of `keys` is deleted or its watch is canceled, so the queue should be read again. */
+  /** Resolves when one of `keys` is deleted or its watch is canceled. The caller should then reread the waiters. */
   async #untilDeleted(keys: readonly ByteString[], from: number, options: RequestOptions): Promise<void> {
     const specs = keys.map((key) => ({ ...watchOf(key, '', from), noPut: true }));
     for await (const { kind } of watchOutputs(this.#parts.watches, specs, options)) if (kind !== 'created') return;

@@ -45,7 +45,10 @@ export class Contacts {
     if (this.#silenceOf(peer) === undefined) this.#expectedSince.set(peer, this.#parts.clock.now());
   }
 
-  /** Returns the peer's contact status. Call it periodically, because the time of a disconnect is found by polling. */
+  /**
+   * Returns whether the peer is connected and how long it has been silent. Call it periodically, because the time of a
+   * disconnect is found by polling.
+   */
   of(peer: NodeId, isLeader: boolean): Contact {
     const { transport, problemOf, clock, electionMs } = this.#parts;
     const now = clock.now();

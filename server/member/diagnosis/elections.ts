@@ -70,8 +70,8 @@ export class Elections {
     else if (message.type === 'timeoutNow')
       this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(to)}`;
     else if (message.type === 'voteRequest') {
-      // A vote request means that the leader is lost. Record that now, so that the event precedes that of the election:
-      // the Raft node reports the loss only later.
+      // Sending a vote request means that this member has lost its leader. Log that event now, so that it precedes the
+      // election's event: the Raft node reports the loss only later.
       this.#lose();
       this.#parts.contacts.requestSent(to);
       this.#roundOf(to, message.pre, message.term).votes.set(to, 'none');

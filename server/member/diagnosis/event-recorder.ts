@@ -216,7 +216,7 @@ function namesIn(change: AuthChange): string {
 }
 
 const MASS_EXPIRY_MIN = 10;
-/** Lease expiries within this window count as one group. */
+/** Leases that expire within this many milliseconds count toward the same mass expiry event. */
 const TOGETHER_MS = 5_000;
 /** For this long after a mass lease expiry is reported, only one at least twice as large is reported. */
 const KNOWN_MS = 600_000;

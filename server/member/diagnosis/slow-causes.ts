@@ -47,9 +47,9 @@ export class SlowCauses {
   }
 
   /**
-   * Returns how many of the last `ms` milliseconds each cause accounts for. `diskCallMs` is the age of the pending disk
-   * operation, and `lateMs` the current event loop delay. Time when the event loop was blocked is not blamed on the
-   * disk, because a disk completion could not have been processed then.
+   * Returns how many of the last `ms` milliseconds were spent without a leader, waiting for the disk, and with a
+   * blocked event loop. `diskCallMs` is the age of the pending disk operation, and `lateMs` the current event loop
+   * delay. Blocked time is not blamed on the disk, because a disk completion could not have been processed then.
    */
   shares(ms: number, diskCallMs: number, lateMs: number): Readonly<Record<SlowCause, number>> {
     const now = this.#clock.now();

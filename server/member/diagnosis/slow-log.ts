@@ -19,7 +19,7 @@ interface Slowest {
   readonly reason: string;
 }
 
-/** A method's slow requests since its last log line. */
+/** The slow requests of one RPC method since the last log line about that method. */
 interface Waiting {
   count: number;
   slowest: Slowest | undefined;

@@ -41,7 +41,7 @@ export const SLOW_REQUESTS_MAX = 20;
  */
 const SLOT_MS = 300_000;
 const SLOTS = 12;
-/** A cause is reported only if it accounts for at least this fraction of a request's duration. */
+/** A cause of delay is reported for a slow request only if it accounts for at least this fraction of its duration. */
 const SHARE_MIN = 0.3;
 const DIAGNOSIS = '/quorate.v1.Diagnosis/';
 const LARGE_BYTES = 1024 * 1024;
@@ -63,7 +63,7 @@ const OWN_WORK: ReadonlyMap<string, string> = new Map([
 
 export class SlowRequests {
   readonly #parts: SlowRequestsParts;
-  /** The slow requests of each time slot, slowest first. */
+  /** The slow requests of each recent five-minute period, slowest first. */
   readonly #slots: RecentSlots<KeptRequest[]>;
 
   constructor(parts: SlowRequestsParts) {

@@ -17,7 +17,7 @@ export interface Retention {
 /** Compaction checks per retention period, so history is kept up to a tenth longer than configured. */
 const CHECKS_PER_PERIOD = 10;
 const INTERVAL_MS_MIN = 1_000;
-/** The check interval for retention by number of revisions. */
+/** How often to check whether to compact, when auto-compaction retains a fixed number of revisions. */
 const INTERVAL_MS = 60_000;
 
 interface Sample {

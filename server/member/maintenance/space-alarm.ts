@@ -36,7 +36,7 @@ export class SpaceAlarm {
   readonly #failures: LogThrottle;
   #timer: Timer | undefined;
   #isChecking = false;
-  /** Whether the quota or the heap is full, and a write has already triggered an immediate space check. */
+  /** Whether the storage quota or the heap is known to be full, so that further writes trigger no extra space check. */
   #isReached = false;
   #hasWarnedOfHistory = false;
   /** The fraction of space in use (one of WARNED_SHARES) for which the last low-space warning was logged, or 0. */

@@ -8,7 +8,7 @@ import { RECOVERED_SHARE, HeapSpace, type HeapSpaceParts } from './heap-space.js
 
 /** Lower bound of the free disk space that a member needs. Startup waits for at least half of it. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
-/** On a small disk, the minimum free space is this fraction of its size instead. */
+/** The minimum free disk space as a fraction of the disk's size. It applies where it is less than FREE_BYTES_MIN. */
 const FREE_SHARE_MIN = 0.02;
 /**
  * Caps the free disk space that a member requires. To reclaim space, a storage engine copies live data before it
@@ -97,7 +97,7 @@ export class Space {
     return isDiskKnown && this.grownShare < RECOVERED_SHARE && !this.#isDiskFull;
   }
 
-  /** Updates the heap and disk figures, and starts reclaiming disk space if it is tight. The reclaim is not awaited. */
+  /** Measures heap and disk usage. If free disk space is low, starts reclaiming space without awaiting it. */
   async check(): Promise<void> {
     const { disk } = this.#parts;
     this.#heap.check();

@@ -24,7 +24,7 @@ interface RecordSlice {
 
 type HistoryNode = Pick<RaftNode, 'machine' | 'isServing' | 'written'>;
 
-/** Records per read of the store. */
+/** The maximum number of key history records fetched in one read of the store. */
 const READ_RECORDS = 256;
 
 export class WatchHistory {
@@ -39,9 +39,9 @@ export class WatchHistory {
   }
 
   /**
-   * Reads a bounded run of watch events from revision `from`, which must lie between the compacted and the current
-   * revision. `wantsPrevKv` returns whether any watcher needs previous values. Resolves with undefined if a snapshot
-   * replaced the state meanwhile.
+   * Reads a limited number of watch events, starting at revision `from`, which must lie between the compacted and the
+   * current revision. `wantsPrevKv` returns whether any watcher needs previous values. Resolves with undefined if a
+   * snapshot replaced the state meanwhile.
    */
   async read(from: number, wantsPrevKv: (to: number) => boolean): Promise<HistorySlice | undefined> {
     const { machine } = this.#node;
@@ -85,7 +85,8 @@ export class WatchHistory {
 
   /**
    * Builds events with previous values, loading a few at a time because one revision can change any number of keys. It
-   * cuts the slice short if the values are large. Resolves with undefined if a snapshot replaced `machine` meanwhile.
+   * returns fewer revisions if the values are large. Resolves with undefined if a snapshot replaced `machine`
+   * meanwhile.
    */
   async #withPrevKvs(machine: StateMachine, { records, to }: RecordSlice): Promise<HistorySlice | undefined> {
     const events: Event[] = [];

@@ -42,8 +42,8 @@ export class Applier {
   #lastIndex: LogIndex;
   #removedRevision: number;
   /**
-   * The decoded commands of an entry that waits while its large deletion is prepared. They are cached because the state
-   * machine finds the prepared work by the identity of the command object.
+   * The decoded commands of a log entry that waits while the keys of its large deletion are collected. They are cached
+   * because the state machine finds the collected keys by the identity of the command object.
    */
   #waiting: { readonly index: LogIndex; readonly commands: readonly LoggedCommand[] } | undefined;
 
@@ -75,8 +75,8 @@ export class Applier {
   }
 
   /**
-   * Applies entries in order. Stops early if the save queue is full or a large deletion needs more preparation; the
-   * Raft core then returns the remaining entries again.
+   * Applies entries in order. Stops early if the save queue is full or the keys of a large delete are still being
+   * collected. The Raft core then returns the remaining entries again.
    */
   apply(entries: readonly Entry[]): void {
     const { raft, saveQueue } = this.#parts;

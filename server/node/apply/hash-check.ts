@@ -54,7 +54,7 @@ export class HashCheck {
   readonly #newlyConnected = new Set<NodeId>();
   /** The leader's hash request, kept until this member has applied the requested index. */
   #request: (StateCheck & { readonly from: NodeId }) | undefined;
-  /** The last index at which this member's hash was confirmed to match. */
+  /** The last log index at which this member's state hash matched the hashes that it received from other members. */
   #equalAt: LogIndex = 0;
   #hasDiverged = false;
 
@@ -117,8 +117,8 @@ export class HashCheck {
   }
 
   /**
-   * Whether a newly connected peer's state hash can be compared now. Such a peer is checked early, because it may have
-   * restarted and loaded corrupt state.
+   * Whether a newly connected peer's state hash can be compared now. Such a peer is checked before the next periodic
+   * check, because it may have restarted and loaded corrupt state.
    */
   get #hasNewlyConnected(): boolean {
     return [...this.#newlyConnected].some((id) => this.#isComparable(id, this.#parts.store.hashes.index));

@@ -6,7 +6,7 @@ import type { MemberStore } from '../../storage/member-store.js';
 import { LIMITS } from '../limits.js';
 
 export interface RebuildOptions {
-  /** Reports heap usage, which is checked after each slice. */
+  /** Reports heap usage, which is checked after each batch of records is loaded. */
   readonly heap?: MeasuredHeap;
 }
 

@@ -19,7 +19,7 @@ const VERSION_FIELD_BYTES = 2;
 const MEMBER_FIELD_BYTES = 9;
 const FLAG_FIELD_BYTES = 2;
 
-/** This writer is not shared with other encoders, because its output stays in memory until the log is trimmed. */
+/** Not shared with other encoders: encoded puts keep this writer's buffers in memory until the Raft log is trimmed. */
 const writer = new WireWriter();
 
 /** Encodes a put as a LogCommand. The put must have no lease. */

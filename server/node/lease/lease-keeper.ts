@@ -54,7 +54,7 @@ export interface KeeperParts {
   readonly read: (waiter: ReadWaiter) => void;
   readonly requestTimeoutMs: number;
   readonly checkpointMs: number;
-  /** A leadership confirmation that took longer than this is discarded, because the process may have been paused. */
+  /** Lease requests are refused if their ReadIndex took longer than this, because the process may have been paused. */
   readonly staleMs: number;
   readonly observer?: Pick<NodeObserver, 'renewed'> | undefined;
 }
@@ -71,7 +71,7 @@ export class LeaseKeeper {
    * time. Undefined once all have one.
    */
   #untimed: Iterator<LeaseInfo> | undefined;
-  /** All requests that have no response yet. */
+  /** All lease renewals and TTL queries that have no response yet. */
   readonly #open = new Set<KeeperRequest>();
   /** Lease requests since the last loop iteration. They still need a ReadIndex round to confirm leadership. */
   #arrived: KeeperRequest[] = [];
@@ -89,7 +89,7 @@ export class LeaseKeeper {
    */
   readonly #clearing = new Map<bigint, KeeperRequest[]>();
   #clear: { readonly index: LogIndex; readonly ids: readonly bigint[] } | undefined;
-  /** The checkpoint command in flight. */
+  /** The lease checkpoint (a log entry that stores remaining TTLs) in flight: its log index and its lease IDs. */
   #checkpoint: { readonly index: LogIndex; readonly ids: ReadonlySet<bigint> } | undefined;
   #checkpointScan: Iterator<TimedLease> | undefined;
   /** Leases whose checkpoint could not be appended to the log. The next loop iteration retries them first. */
@@ -303,7 +303,10 @@ export class LeaseKeeper {
     this.#expiry = { index: proposed.id.index, taken: expired, waiting };
   }
 
-  /** Identifies a lease by id and grant index, because the id may be reused before a command about it is applied. */
+  /**
+   * Identifies a lease by its id and the log index that created it, because the id may be reused before a command about
+   * the lease is applied.
+   */
   #granted(id: bigint): LeaseGranted {
     const lease = this.#parts.leases.get(id);
     assert(lease !== undefined, 'deadline of a lease that does not exist', { id });
@@ -372,7 +375,7 @@ export class LeaseKeeper {
     else this.#checkpoint = { index, ids: new Set(checkpoints.map(({ id }) => id)) };
   }
 
-  /** Returns the next leases to consider for a checkpoint. */
+  /** Returns the next leases whose remaining TTL may need a checkpoint in the Raft log. */
   #checkpointCandidates(): readonly TimedLease[] {
     const slice = [...this.#checkpointRetries];
     while (this.#checkpointScan !== undefined && slice.length < LIMITS.leasesPerCheckpoint) {

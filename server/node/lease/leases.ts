@@ -41,7 +41,7 @@ export class Leases {
   readonly #parts: LeasesParts;
   readonly #requests: LeaseRequests;
   #keeper: LeaseKeeper | undefined;
-  /** Responses to send to each follower at the end of the loop iteration. */
+  /** Responses to forwarded lease requests, by follower. They are sent at the end of the Raft loop's iteration. */
   readonly #outboxes = new Map<NodeId, Outbox>();
   #lastLeader: NodeId = 0n;
   #lastTerm: Term = 0;
@@ -85,12 +85,12 @@ export class Leases {
     this.#keeper?.step(now);
   }
 
-  /** Whether another loop iteration should run at once. */
+  /** Whether RaftNode's loop should run again at once, because a new leader is still setting lease deadlines. */
   get wantsIteration(): boolean {
     return this.#keeper?.isTiming === true;
   }
 
-  /** Sends the queued responses, one message per follower. Runs at the end of each loop iteration. */
+  /** Sends the queued lease responses, one message per follower. Runs at the end of each Raft loop iteration. */
   flush(): void {
     for (const [to, { boot, answers, refused }] of this.#outboxes) {
       this.#parts.transport.send(to, { kind: 'leaseAnswers', boot, answers, refused });

@@ -68,7 +68,7 @@ export class SaveQueue {
   #inFlight: Promise<void> | undefined;
   #isSyncInFlight = false;
   #isDemanded = false;
-  /** When the non-urgent pending writes began to wait. */
+  /** When the pending writes began to wait. Writes that the Raft log can restore wait up to `LIMITS.lazyWriteMs`. */
   #lazySince: number | undefined;
   #hasFailed = false;
   #writingSince: number | undefined;
@@ -103,14 +103,14 @@ export class SaveQueue {
   get isFull(): boolean {
     return this.pendingWrites >= LIMITS.pendingWritesMax || this.#pending.writeBytes >= LIMITS.pendingWriteBytesMax;
   }
-  /** Whether the next batch already holds its maximum of compaction deletes. */
+  /** Whether the next disk write already holds the maximum number of deletes of compacted key versions. */
   get hasEnoughMaintenance(): boolean {
     return this.#pending.maintenance.length >= LIMITS.pendingRemovalsMax;
   }
   get isIdle(): boolean {
     return this.#inFlight === undefined && !this.#hasWork;
   }
-  /** The number of the batch that holds the most recently queued write. */
+  /** The sequence number of the disk write batch that holds the most recently queued write. */
   get lastBatch(): number {
     return this.#hasWork ? this.#lastBatch + 1 : this.#lastBatch;
   }
@@ -175,7 +175,7 @@ export class SaveQueue {
     this.#pending.trimTo = trimTo;
   }
 
-  /** Whether a write with fsync is running or queued. `afterSave` messages must wait for it. */
+  /** Whether a write with fsync is running or queued. Raft messages that need durable state must wait for it. */
   get isSyncing(): boolean {
     return this.#isSyncInFlight || this.#pending.mustSync;
   }
@@ -193,7 +193,7 @@ export class SaveQueue {
 
   /**
    * Starts writing the next batch, unless a write is in progress or has ever failed. A batch with only applied state
-   * and the commit index waits up to `lazyWriteMs` for an urgent write, because the log can restore both after a crash.
+   * and the commit index may be delayed by up to `lazyWriteMs`, because the log can restore both after a crash.
    */
   flush(now: number): void {
     if (!this.isDue(now)) return;

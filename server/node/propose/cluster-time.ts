@@ -23,7 +23,7 @@ export interface ClusterTimeParts {
 
 interface LeaderTerm {
   readonly term: Term;
-  /** The local monotonic time up to which this leader has advanced cluster time. */
+  /** The local monotonic time up to which this leader has added elapsed time to the cluster's replicated clock. */
   advancedTo: number;
   /** Log index of the last proposed `clusterTime` command. */
   index: LogIndex;

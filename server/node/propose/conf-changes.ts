@@ -19,7 +19,9 @@ import type { PeerTransport } from '../ports.js';
 export interface ConfChangesParts {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'isConfKnown' | 'propose' | 'proposeConfChange' | 'status'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  /** Returns the state machine. Its member list is current, since a change waits for the previous one to apply. */
+  /**
+   * Returns the state machine. Its member list is current: a membership change waits until the previous one is applied.
+   */
   readonly machine: () => Pick<StateMachine, 'memberRecords' | 'authorize'>;
 }
 
@@ -85,8 +87,8 @@ export class ConfChanges {
   }
 
   /**
-   * For the removal of a voter, returns whether a quorum of the remaining voters has responded since it was first
-   * requested. An open connection proves nothing, because a dead peer's connection looks open for a while.
+   * For the removal of a voter, returns whether a quorum of the remaining voters has responded since the removal was
+   * first requested. An open connection proves nothing, because a dead peer's connection looks open for a while.
    */
   #isConfirmed({ change, id, replaces }: ChangeMemberCommand): boolean {
     const { raft } = this.#parts;
@@ -106,8 +108,9 @@ export class ConfChanges {
   }
 
   /**
-   * Whether the feature level may be raised for this command while a member is disconnected. True for removing or
-   * replacing a member, possibly that one, and for raising an alarm, without which all members could run out of space.
+   * Whether this command may raise the feature level (cluster version) while a member is disconnected. Removing or
+   * replacing a member may, since it can be the disconnected one. So may raising an alarm, or all members could run out
+   * of space.
    */
   isRepair(data: Uint8Array, level: number): boolean {
     if (level < CHANGES_LEVEL) return false;

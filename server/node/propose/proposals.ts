@@ -16,7 +16,7 @@ import type { Applied } from '../../state/model/result.js';
 import { LIMITS } from '../limits.js';
 
 export interface ProposalWaiter {
-  /** Called synchronously when the entry is applied, so that the waiter can pin the state for its reads. */
+  /** Called synchronously when the entry is applied, so that the request can keep that store revision readable. */
   applied(applied: Applied, term: Term): void;
   failed(error: QuorateError): void;
 }
@@ -74,7 +74,7 @@ export class Proposals {
     return this.#lastSeq + 1;
   }
 
-  /** Reserves a sequence number for an entry that no client waits for. */
+  /** Reserves a proposal sequence number for a log entry that no client waits for. */
   takeSeq(): number {
     this.#lastSeq += 1;
     return this.#lastSeq;
@@ -105,7 +105,7 @@ export class Proposals {
     return this.#waiting.size > 0;
   }
 
-  /** Takes the proposals that wait for a leader. The caller must place, forward, put back or fail each one. */
+  /** Takes the proposals that wait for a leader. The caller must append, forward, `putBack` or fail each one. */
   takeWaiting(): readonly Proposal[] {
     const waiting = [...this.#waiting];
     this.#waiting.clear();
@@ -117,7 +117,9 @@ export class Proposals {
     this.#waiting.add(proposal);
   }
 
-  /** Marks a proposal as forwarded to the leader. Returns a new attempt number to send with it. */
+  /**
+   * Marks a proposal as forwarded to the leader. Returns a new number that identifies this forwarding, to send with it.
+   */
   forwarded(proposal: Proposal, term: Term, now: number): number {
     this.#lastAttempt += 1;
     this.#sent(proposal, term, this.#lastAttempt, now);

@@ -45,7 +45,7 @@ export class Reads implements Freshness {
   readonly #retryMs: number;
   #waiting: ReadWaiter[] = [];
   #round: Round | undefined;
-  /** Confirmed rounds that wait for their index to be applied, in ascending order of index. */
+  /** ReadIndex rounds that a quorum has confirmed and that wait for their index to be applied, lowest index first. */
   #confirmed: Confirmed[] = [];
   #size = 0;
   #earliestDeadline = Infinity;

@@ -66,7 +66,7 @@ async function send(writer: ResponseWriter, backup: Backup, clock: Clock): Promi
     const header = headerToWire(backup.header);
     let remaining = backup.bytes;
     for await (const piece of backup.pieces) {
-      // Clamp at 0, because the pieces end with a checksum that `backup.bytes` does not count.
+      // Clamp at 0, because the backup stream ends with a checksum that `backup.bytes` does not count.
       remaining = Math.max(remaining - piece.length, 0);
       const message = { header, remainingBytes: BigInt(remaining), blob: EMPTY, version: '' };
       // Appending the blob after its tag and length saves the copy that the generated encoder would make.

@@ -29,7 +29,7 @@ export class ReadThrottle {
     this.#idleMs = idleMs;
   }
 
-  /** Whether to throttle a connection: both its `open` pending calls and the member's backlog exceed OPEN_MAX. */
+  /** Whether to throttle a connection: both its `open` calls and the member's pending requests exceed OPEN_MAX. */
   isBehind(open: number): boolean {
     return open > OPEN_MAX && this.#backlog() > OPEN_MAX;
   }

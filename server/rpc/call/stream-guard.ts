@@ -1,6 +1,6 @@
 /**
  * Ends a client's stream when the member shuts down, when it loses its leader and the client requires one, or when the
- * client's authentication is no longer valid. A learner rejects every guarded stream, as in etcd.
+ * client's authentication is no longer valid. As in etcd, a learner rejects every stream that uses these checks.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';

@@ -261,8 +261,8 @@ class Context implements CallContext {
 }
 
 /**
- * Counts a call with a large response in the limiter until the response is sent, so that shutdown waits for it. `held`
- * is the bytes already counted for the call; `responseBytes` is the response size if not yet counted.
+ * Keeps a call counted in `limiter` until its large response is sent, so that shutdown waits for it. `held` is the
+ * bytes already counted for the call; `responseBytes` is the response size if not yet counted.
  */
 function leaveOnceSent(limiter: RequestLimiter, call: UnaryCall, held: number, responseBytes: number): void {
   limiter.hold(responseBytes);

@@ -64,7 +64,7 @@ export class MessageBundle {
   }
 }
 
-/** The serializer to pass to Server.register() for a method that responds with bundles. A bundle must not be empty. */
+/** The grpc-js serializer for a method that sends several messages in one write. `bundle` must not be empty. */
 export function serializeBundle(bundle: MessageBundle): Buffer {
   // A MessageBundle is not a Buffer, but has `byteLength` and `copy`, which is all that grpc-js uses.
   return bundle as Pick<Buffer, 'byteLength'> as Buffer;

@@ -27,7 +27,7 @@ const SESSION_RESETS_MAX = 500;
 export class Relay {
   readonly #serve: (connection: Duplex) => void;
   readonly #sessions = new Set<InnerSession>();
-  /** The session for new requests. The other sessions only finish the requests that they already have. */
+  /** The HTTP/2 session to grpc-js for new requests. Older sessions only finish the requests that they have. */
   #current: InnerSession | undefined;
 
   /** `serve` hands the server end of a new in-memory connection to grpc-js. */
@@ -82,7 +82,7 @@ class InnerSession {
     return !closed && !destroyed && this.#openStreams + this.#resets < SESSION_RESETS_MAX;
   }
 
-  /** Forwards a client's request over this in-memory session. Throws if Node.js rejects the headers. */
+  /** Forwards a client's request to grpc-js over an in-memory HTTP/2 session. Throws if Node.js rejects the headers. */
   forward(stream: Http2Stream, headers: RequestHeaders, roundTrips: RoundTrips): DataReader {
     const cancellation = new AbortController();
     const request = this.#session.request({ ...headers }, { endStream: false, signal: cancellation.signal });
@@ -96,7 +96,7 @@ class InnerSession {
     return new RelayedStream(stream, request, cancellation, hasKnownLength ? undefined : roundTrips);
   }
 
-  /** Destroys the session as soon as it has no open stream. */
+  /** Destroys the in-memory HTTP/2 session to grpc-js as soon as it has no open stream. */
   retire(): void {
     this.#isRetired = true;
     if (this.#openStreams === 0) this.destroy();

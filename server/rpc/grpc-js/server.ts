@@ -103,7 +103,7 @@ export class GrpcJsServer {
 
   drain(): void {
     this.#isDraining = true;
-    // Not the injector's drain(): it ends the remaining calls with CANCELLED, and clients must see a lost connection.
+    // Avoid ConnectionInjector.drain: it ends open calls with CANCELLED, and clients must see a lost connection.
     this.#injector.destroy();
   }
 

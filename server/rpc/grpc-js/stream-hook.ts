@@ -22,8 +22,8 @@ export function interceptStreams(server: Http2Server, budget: MemoryBudget, onHt
       stream.on('error', () => undefined).destroy();
       return;
     }
-    // Node.js emits 'end' even on a stream that was reset or lost its connection. Remove the listeners, or grpc-js
-    // would take that for the end of the request and execute it.
+    // Node.js emits 'end' even on a stream that was reset or lost its connection. Remove the 'end' listeners, or
+    // grpc-js would treat the request as complete and execute it.
     stream.once('aborted', () => stream.removeAllListeners('end'));
     if (onHttpRequest !== undefined && !hasGrpcContentType(headers)) {
       onHttpRequest(stream, headers, ...rest);

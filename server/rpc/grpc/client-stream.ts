@@ -90,7 +90,7 @@ export class OutgoingStream implements ResponseReader {
     return true;
   }
 
-  /** Closes the connection without calling the handler. Idempotent. */
+  /** Closes the connection without reporting the end of the stream to its callbacks. Idempotent. */
   close(): void {
     this.#isClosed = true;
     this.#keepalive.cancel();
@@ -160,7 +160,7 @@ export class OutgoingStream implements ResponseReader {
       this.#pingSentAt = sentAt;
       this.#connection.ping();
       this.#keepalive = clock.setTimer(() => {
-        // Let pending I/O run first. If this process was paused, the acknowledgment may already be in the socket.
+        // Let pending I/O run first. If this process was paused, the PING acknowledgment may already be in the socket.
         clock.defer(() => {
           if (this.#pingSentAt === sentAt) this.#end('keepalive timed out');
         });

@@ -30,7 +30,7 @@ export interface GrpcServer {
   accept(socket: Socket): void;
   /** Sends GOAWAY on every connection. Each connection closes when its last call has ended. */
   drain(): void;
-  /** Releases the server. The caller destroys the sockets. */
+  /** Frees the gRPC server's resources. The caller destroys the sockets. */
   close(): void;
 }
 

@@ -87,7 +87,7 @@ export class UnaryStream implements UnaryCall, DataReader {
     for (const listener of this.#onClosed ?? []) listener();
   }
 
-  // UnaryCall: used by the service
+  // The UnaryCall interface, which the gRPC method handlers use.
 
   get isClosed(): boolean {
     return this.#stream.isClosed;

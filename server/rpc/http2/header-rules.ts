@@ -18,7 +18,7 @@ const VALUE_SYNTAX = new Map([
   ['te', /^trailers$/i],
 ]);
 
-/** Checks the rules that depend on one field alone. */
+/** Returns whether a header field's name and value are valid in HTTP/2, regardless of the other fields. */
 export function isValidField(name: string, value: string): boolean {
   if (INVALID_VALUE.test(value)) return false;
   return VALUE_SYNTAX.get(name)?.test(value) ?? (NAME.test(name) && !CONNECTION_SPECIFIC.has(name));

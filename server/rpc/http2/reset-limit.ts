@@ -9,10 +9,10 @@ import { ConnectionError } from './connection-error.js';
 /** Maximum burst of stream resets per connection. It allows for a client whose calls all time out together. */
 export const RESET_BURST_MAX = 4_096;
 export const RESETS_PER_SECOND = 256;
-/** A SETTINGS change that resizes the windows of this many streams counts as one reset in the rate limit. */
+/** A SETTINGS change that resizes this many streams' flow-control windows is rate-limited as one stream reset. */
 const WINDOWS_PER_RESET = 64;
 
-/** A leaky bucket for one connection. Its methods throw ConnectionError when the bucket overflows. */
+/** Limits a connection's stream resets and window size changes (leaky bucket). Throws ConnectionError on overflow. */
 export class ResetLimit {
   readonly #clock: Pick<Clock, 'now'>;
   #level = 0;

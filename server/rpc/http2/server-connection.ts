@@ -203,7 +203,10 @@ export class Http2Connection implements StreamTransport {
     }
   }
 
-  /** Resumes reading the socket. It waits first if reading took too long or this client has too many pending calls. */
+  /**
+   * Resumes reading the socket. It first waits if this event loop iteration has spent too long on reading requests, or
+   * if this client has too many pending calls.
+   */
   #resumeReading(throttle: ReadThrottle): void {
     const isBehind = throttle.isBehind(this.#unanswered.size);
     if (!isBehind && !isSliceUsedUp()) {
@@ -213,8 +216,8 @@ export class Http2Connection implements StreamTransport {
     this.#socket.pause();
     const open = (): number => this.#unanswered.size;
     void throttle.caughtUp(open).then(() => {
-      // Stop counting the calls that are still pending. Some, such as lock waits, stay open for long and would
-      // otherwise throttle the client again and again.
+      // Calls that are still pending no longer count toward throttling. Some, such as lock waits, stay open for a long
+      // time and would otherwise throttle the client again and again.
       if (isBehind) this.#unanswered.clear();
       this.#read(NOTHING, throttle);
       this.#resumeReading(throttle);

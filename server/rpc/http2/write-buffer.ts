@@ -5,7 +5,7 @@ import { FRAME_HEAD_BYTES, type Frame, writeFrameHead } from './frames.js';
 /** Small frames are copied into shared buffers. The first buffer is small, because most flushes carry little data. */
 const FIRST_PIECE_BYTES = 1024;
 const PIECE_BYTES = 16 * 1024;
-/** A larger payload is written directly instead of being copied. */
+/** A frame payload above this size is written directly instead of being copied into a shared buffer. */
 const COPIED_BYTES_MAX = 4 * 1024;
 /** No DATA frames are added above this backlog, so that urgent frames such as PING acks are not delayed. */
 const DATA_BYTES_MAX = 256 * 1024;

@@ -116,7 +116,9 @@ export function bytesOfOps(results: readonly TxnOpReply[]): number {
   return bytes;
 }
 
-/** Returns whether a response is too large to encode without yielding. Throws RESPONSE_TOO_LARGE over the limit. */
+/**
+ * Returns whether encoding a response must yield to the event loop. Throws RESPONSE_TOO_LARGE above `answerBytesMax`.
+ */
 export function needsSlices(bytes: number): boolean {
   if (bytes > answerBytesMax) throw new QuorateError('RESPONSE_TOO_LARGE', tooLarge(bytes));
   return bytes > sliceBytes;

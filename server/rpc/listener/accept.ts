@@ -160,7 +160,7 @@ export class Acceptor {
     const { onReady, onHttp1 } = this.#parts;
     const negotiatedHttp2 = socket instanceof TLSSocket && socket.alpnProtocol === 'h2';
     if (onHttp1 === undefined || negotiatedHttp2 || firstBytes.subarray(0, HTTP2_BEGIN.length).equals(HTTP2_BEGIN)) {
-      // RFC 9113, section 9.2.1. Node.js reports a renegotiation as an error, but leaves the socket open.
+      // HTTP/2 forbids TLS renegotiation (RFC 9113, 9.2.1). Node.js reports it as an error, but leaves the socket open.
       if (socket instanceof TLSSocket) socket.on('error', () => socket.destroy()).disableRenegotiation();
       onReady(socket);
       return;

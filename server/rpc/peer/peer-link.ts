@@ -18,7 +18,7 @@ import { GrpcJsPeerStream } from './grpc-js-stream.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
 import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerChannel, sizeOf } from './peer-frames.js';
 
-/** The limits and timeouts of one link. */
+/** The limits and timeouts of a PeerLink, which is one outgoing stream to one peer. */
 const LINK_LIMITS = {
   queueItemsMax: 8_192,
   queueBytesMax: 64 * 1024 * 1024,

@@ -259,7 +259,7 @@ export class GrpcPeerTransport implements PeerTransport {
     };
   }
 
-  /** Drops the links to a non-member when its last stream closes, so that made-up member IDs cannot pile up. */
+  /** Closes our streams to a non-member when its last incoming stream closes, so made-up member IDs cannot pile up. */
   #onStreamClosed(stream: MessageStream): void {
     const from = this.#senders.get(stream);
     this.#senders.delete(stream);

@@ -97,7 +97,7 @@ export class Exchange implements SessionExchange {
   readonly #origin: Origin;
   readonly #replies: SessionReplies;
   readonly #inFlight = new Map<number, InFlight>();
-  /** The received batches that still have requests to start. */
+  /** The request batches from the client in which some requests have not started yet. */
   readonly #unread: Frame[] = [];
   #stage: 'first' | 'opening' | 'open' | 'leaving' | 'over' = 'first';
   #session = 0;

@@ -31,7 +31,7 @@ export type DecodedClientFrame =
   /** A kind of frame that was added in a later release. */
   | { readonly kind: 'unknown' };
 
-/** The fields that hold nested messages, by field number, for the well-formedness check. */
+/** The fields that hold nested messages, by field number, so that `wireFault` can check their encoding too. */
 const readShape: MessageShape = { 1: FLAT, 2: FLAT, 3: FLAT, 4: FLAT };
 const flatRequests = Object.fromEntries([5, 6, 8, 9, 10, 11, 12, 13, 14, 15].map((field) => [field, FLAT]));
 const requestShape: MessageShape = { ...flatRequests, 4: readShape, 7: txnRequestShape };

@@ -17,7 +17,8 @@ interface EntryState {
 }
 
 /**
- * An operation that names a lease. `attached` holds the keys, or the locks' key ranges, that it attaches to the lease.
+ * An operation that names a lease. `attached` holds the keys that it attaches to the lease, or for a lock request, the
+ * key ranges of its locks.
  */
 interface LeaseUse {
   readonly kind: 'put' | 'grantAcquire' | 'leaseRevoke';

@@ -9,7 +9,7 @@ export class LeasedKeys {
   readonly #table = new LeaseTable();
   readonly #leaseOf = new LargeMap<ByteString, bigint>();
 
-  /** Attaches `key` to `lease` (0n for none). If the lease is full, detaches the key and returns false. */
+  /** Attaches `key` to `lease` (0n for none). If that exceeds the lease's key limits, detaches it and returns false. */
   attach(key: ByteString, lease: bigint): boolean {
     const before = this.#leaseOf.get(key) ?? NONE;
     if (lease === before) return true;

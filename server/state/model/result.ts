@@ -80,8 +80,8 @@ export interface SessionInfo {
 }
 
 /**
- * The stored outcome of a session write. It also carries the session's new `settled` and `contactMs`, so that the
- * session's own record need not be rewritten for each write.
+ * The stored outcome of a session write. It also carries the session's last acknowledged sequence number and last
+ * activity time, so that the session's own record need not be rewritten for each write.
  */
 export interface SessionReply extends Pick<SessionInfo, 'settled' | 'contactMs'> {
   readonly session: number;
@@ -105,8 +105,8 @@ export type CommandResult =
   | { readonly kind: 'leaseGrant'; readonly id: bigint; readonly ttlMs: number }
   | { readonly kind: 'leaseRevoke' }
   /**
-   * `expired` lists the leases that ended. The command's other leases no longer existed or did not fit into
-   * EXPIRE_KEYS_TARGET. Empty if the command is from an earlier term.
+   * `expired` lists the leases that ended. The command's other leases no longer existed, or were skipped to limit the
+   * keys and locks removed at once (EXPIRE_KEYS_TARGET). Empty if the command is from an earlier term.
    */
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' }
@@ -166,7 +166,7 @@ export type SessionOutcome = Outcome<SessionResult>;
 
 export interface Applied<Result extends CommandResult = CommandResult> {
   readonly outcome: Outcome<Result>;
-  /** The store revision after the command. For a replay, the revision after the original write. */
+  /** The store revision after the command. For a retry of an applied write, the revision after the original write. */
   readonly revision: number;
   /** The command is a retry of an applied session write: it gets the stored outcome and is not executed again. */
   readonly isReplay?: true;

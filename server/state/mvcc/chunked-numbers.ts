@@ -54,7 +54,7 @@ export class ChunkedNumbers {
     this.#start -= released * this.#chunkLength;
   }
 
-  /** Stores a copy, because an array that was filled by `push` has up to 50 % spare capacity. */
+  /** Appends a full chunk. It stores a copy, because an array filled by `push` has up to 50 % spare capacity. */
   #seal(chunk: readonly number[]): void {
     this.#chunks.push(chunk.slice());
   }

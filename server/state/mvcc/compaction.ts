@@ -11,8 +11,8 @@ import type { Store } from './store.js';
 
 export interface CompactionSlice {
   /**
-   * Deletions to store in this order, slice after slice. A key's older versions come first, so that a crash midway
-   * cannot resurrect a deleted key.
+   * Deletions to write in this order, after those of earlier compaction steps. A key's older versions come first, so
+   * that a crash midway cannot resurrect a deleted key.
    */
   readonly writes: readonly StateWrite[];
   /** Whether physical compaction has finished. It stays false while reads in progress need some old versions. */

@@ -16,7 +16,10 @@ export function validateFence(store: Store, { key, token }: FenceOp): Refusal | 
   return Number(mark) <= token ? undefined : refuse('FENCED', `token ${token} came after ${mark}`);
 }
 
-/** Returns the put that stores a fence operation's token at its key, or undefined if the key already holds it. */
+/**
+ * Returns the put that stores the fencing token `token` as the value of `key`, or undefined if the key already holds
+ * it.
+ */
 export function raiseFence(store: Store, { key, token }: FenceOp): PutCommand | undefined {
   if (markAt(store, key) === String(token)) return undefined;
   const value = String(token);

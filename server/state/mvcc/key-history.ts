@@ -27,7 +27,7 @@ export function isInMemory(version: SelectedVersion): version is KeyValue {
   return 'value' in version;
 }
 
-/** The number of array elements per older version: main, sub, version and stored bytes. */
+/** Array elements per older version of a key: main revision, sub-revision, version number and stored size in bytes. */
 export const STRIDE = 4;
 /**
  * A history with more older versions than this is stored in chunks of this many versions. The list of chunks would reach
@@ -147,7 +147,7 @@ export class KeyHistory {
     return isTombstone ? before : newest;
   }
 
-  /** Counts the older versions that satisfy `holds`, by binary search. They must form a prefix of the list. */
+  /** Counts the key's older versions that satisfy `holds`, by binary search. Those must precede all that do not. */
   #countUntil(holds: (main: number, sub: number) => boolean): number {
     let low = 0;
     let high = this.#olderCount;

@@ -124,8 +124,8 @@ export class RangeCursor {
   }
 
   /**
-   * Runs the current phase on up to `max` keys, and moves to the next phase when it is done. Returns the work done, in
-   * keys.
+   * Runs the read's current phase (select, sort, fetch or shape) on up to `max` keys, and moves to the next phase when
+   * it is done. Returns the work done, in keys.
    */
   #run(max: number): number {
     switch (this.#phases[this.#phase]) {

@@ -10,7 +10,7 @@ import { isInMemory, type SelectedVersion } from './key-history.js';
 export type Order = (a: SelectedVersion, b: SelectedVersion) => number;
 
 export interface RangePlan {
-  /** How many versions to select in key order. Later keys are only counted. */
+  /** The maximum number of keys that the range read collects, in key order. Later keys are only counted. */
   readonly selectMax: number;
   /** The revision filters of the query, or undefined if it has none. */
   readonly filter: ((version: SelectedVersion) => boolean) | undefined;

@@ -28,7 +28,7 @@ export interface KeyDeletion {
   readonly write: StateWrite;
 }
 
-/** Deletions allocated before a command is applied, in key order, for each range to delete or lease ID to end. */
+/** KeyDeletion objects created before a command is applied, in key order, per key range or lease ID to delete. */
 export type PreparedKeys = Map<KeyRange | bigint, readonly KeyDeletion[]>;
 
 export class RevisionWriter {
@@ -125,13 +125,13 @@ export class RevisionWriter {
   }
 
   /**
-   * Returns the deletions for `range` that were prepared before this request ran, plus deletions for the keys that the
-   * request has since created in that range.
+   * Returns the deletions for a large `range` whose keys were collected before this request ran, plus deletions for the
+   * keys that the request has since created in it. Returns undefined if no keys were collected for `range`.
    */
   #preparedRange(range: KeyRange): readonly KeyDeletion[] | undefined {
     const prepared = this.#prepared?.get(range);
     if (prepared === undefined) return undefined;
-    // Use each preallocated deletion only once, because its objects become watch events.
+    // Use each preallocated KeyDeletion only once, because the event object in it is passed on to watchers.
     this.#prepared?.delete(range);
     const created: KeyDeletion[] = [];
     const add = (history: KeyHistory): boolean => created.push(allocateDeletion(history, this.#cause)) > 0;

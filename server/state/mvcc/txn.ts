@@ -39,7 +39,9 @@ export function decidePath(store: Store, txn: TxnCommand): TakenPath {
   return { succeeded, ops };
 }
 
-/** Estimates how many keys the range compares of a transaction scan. Every member scans them without yielding. */
+/**
+ * Estimates how many keys a transaction's comparisons over key ranges visit. Every member scans them without yielding.
+ */
 export function comparedKeys(store: Store, { compares, success, failure }: TxnCommand): number {
   let keys = 0;
   for (const compare of compares)
@@ -101,7 +103,7 @@ function isSatisfied(result: CompareResult, order: number): boolean {
   }
 }
 
-/** Validates puts, then ranges, then the size. This is etcd's order, so the same error wins if several apply. */
+/** Validates the chosen branches: puts, ranges, then write size. This is etcd's order, so the same error wins. */
 export function validatePath(store: Store, path: TakenPath, prepared?: PreparedKeys): Refusal | undefined {
   return (
     new PutValidation(store).validate(path) ??

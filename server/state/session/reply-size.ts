@@ -13,7 +13,7 @@ export function replyBytes(outcome: Outcome): number {
   return REPLY_BYTES;
 }
 
-/** The result of a transaction operation or a standalone request, without `revision`, whose size is in REPLY_BYTES. */
+/** The result of a transaction operation or standalone request. It omits `revision`, which REPLY_BYTES covers. */
 type Op = TxnOpResult extends infer Result ? (Result extends unknown ? Omit<Result, 'revision'> : never) : never;
 
 function bytesOf(op: Op): number {

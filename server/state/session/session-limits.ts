@@ -14,7 +14,7 @@ export const SESSION_TTL_MS_MAX = 86_400_000;
 /** Maximum number and bytes of a session's unacknowledged replies. At either limit, its writes are rejected. */
 export const WINDOW_REPLIES = 1_024;
 export const WINDOW_BYTES = 1024 * 1024;
-/** A larger reply is not stored, and a retry of its write gets REPLY_TOO_LARGE. */
+/** The largest write reply that a session caches for retries. With a larger one, a retry gets REPLY_TOO_LARGE. */
 export const REPLY_BYTES_MAX = 256 * 1024;
 /** Maximum size of the stored replies of all sessions together. */
 export const REPLIES_BYTES_MAX = 256 * 1024 * 1024;

@@ -135,8 +135,8 @@ export class SessionTable {
 
   /**
    * Advances the replicated clock and expires idle sessions. The clock moves by at most CLUSTER_TIME_PERIOD_MS per
-   * command. A session's last activity is recorded by this clock, so it is at most that much too early, however long
-   * the cluster had no leader.
+   * command, so a session's idle time on this clock is overstated by at most that period, however long the cluster had
+   * no leader.
    */
   advance({ term, ms }: ClusterTimeCommand, entryTerm: number): { expired: readonly number[]; writes: StateWrite[] } {
     const expired: number[] = [];
@@ -166,7 +166,7 @@ export class SessionTable {
     return { expired, writes };
   }
 
-  /** Loads one record from disk. A session must come before its replies. */
+  /** Loads a client session or one of its cached replies from disk. A session must come before its replies. */
   restore(record: SessionRecord): void {
     if (record.kind === 'sessionClock') {
       this.#timeMs = record.clock.timeMs;

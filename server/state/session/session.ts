@@ -63,7 +63,7 @@ export class Session {
   get replies(): ReadonlyMap<number, KeptReply> {
     return this.#replies;
   }
-  /** The estimated size of the kept replies. */
+  /** The estimated size of the write replies that this session caches to answer retries. */
   get bytes(): number {
     return this.#bytes;
   }

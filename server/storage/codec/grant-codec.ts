@@ -1,4 +1,7 @@
-/** Encodes and decodes the stored records of locks, semaphores and elections. Log entries share the request message. */
+/**
+ * Encodes and decodes the stored records of locks, semaphores and elections, and the acquire request (GrantWish) that
+ * both these records and Raft log entries contain.
+ */
 import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';

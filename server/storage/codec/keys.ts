@@ -19,7 +19,7 @@ const LOG_PREFIX = 0x6c;
 const STATE_PREFIX = 0x73;
 const GENERATION_OFFSET = 1;
 const GENERATION_END = 5;
-/** The offset of the subkey (the part after prefix and generation) in the key of a state record. */
+/** The offset in a state record's key after the 's' prefix and the u32 that numbers the copy of the state. */
 export const STATE_SUBKEY_START = GENERATION_END;
 
 /** The table byte of state keys. A scan returns the tables in this order, and rebuilding the state relies on that. */

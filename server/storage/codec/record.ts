@@ -16,7 +16,8 @@ const SHORT_BYTES_MAX = 512;
 export const RECORD_BYTES_MAX = 48 * 1024 * 1024;
 
 /**
- * Prepends the checksum of `key` and `payload`. For a state record, pass the key without its prefix (`stateSubkey`).
+ * Returns `payload` preceded by a checksum of `key` and `payload`. For a record of the replicated state, pass
+ * `stateSubkey(key)`, which is the same on every member.
  */
 export function frameRecord(key: Buffer, payload: Uint8Array): Buffer {
   const record = Buffer.allocUnsafe(CRC_BYTES + payload.length);

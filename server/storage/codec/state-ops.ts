@@ -95,8 +95,8 @@ class ReplyRun {
   }
 
   /**
-   * Ends the run and returns one write for it: the last reply with the number of earlier ones. Undefined if it is
-   * empty.
+   * Returns one write for the collected put replies, and clears them. The write holds the last reply and the number of
+   * earlier ones. Returns undefined if there are no replies.
    */
   take(): StateWrite | undefined {
     const last = this.#last;

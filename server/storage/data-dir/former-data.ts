@@ -23,7 +23,7 @@ export async function setDataAside(directory: string): Promise<string> {
   // Delete the data that was moved aside when this member was last removed from a cluster.
   await rm(former, { recursive: true, force: true });
   await rename(path, former);
-  // Recreate the directory, because a dangling symlink would look like an unmounted volume.
+  // Recreate the directory: if `directory` is a symlink, it would dangle and look like an unmounted volume.
   await mkdir(path, { mode: 0o700 });
   return former;
 }

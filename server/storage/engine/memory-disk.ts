@@ -9,7 +9,7 @@ type Batch = readonly EngineOp[];
 
 /** Hooks for injecting delays and faults. A rejection fails the write, and with it the engine. */
 export interface MemoryDiskHooks {
-  /** Runs before the batches take effect. A crash during the hook loses them. */
+  /** Runs before a write's `batches` take effect. A simulated crash during this callback loses them. */
   readonly beforeWrite?: (batches: readonly Batch[], sync: boolean) => Promise<void> | void;
   /** Runs after the batches take effect and before they are durable. A crash during the hook may keep or lose them. */
   readonly beforeSync?: () => Promise<void> | void;

@@ -8,7 +8,9 @@ import { EngineError, type Engine, type EngineOp, type KeyRange } from './engine
 const SLICE_KEYS = 500;
 /** After this many deletes the range is compacted, because scans would otherwise have to skip all the tombstones. */
 const COMPACT_FROM_KEYS = 10_000;
-/** Deleting this many bytes also triggers a compaction. On a full disk there are no writes that would trigger one. */
+/**
+ * After this many deleted bytes the engine compacts the range. On a full disk, no writes would trigger a compaction.
+ */
 const COMPACT_FROM_BYTES = 16 * 1024 * 1024;
 
 export class RangeCleaner {

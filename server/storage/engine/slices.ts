@@ -8,7 +8,9 @@ import type { EngineOp, Pause } from './engine.js';
 const SLICE_ITEMS_MAX = 2_000;
 const SLICE_BYTES = 1024 * 1024;
 
-/** Passes each slice to `take`, and awaits `pause` after it. A slice ends with the item that reaches a limit. */
+/**
+ * Passes `items` to `take` in slices, awaiting `pause` after each. A slice ends once it reaches its item or byte limit.
+ */
 export async function inSlices<T>(
   items: readonly T[],
   bytesOf: (item: T) => number,
@@ -30,8 +32,8 @@ interface NativeBatch {
 }
 
 /**
- * Adds `operations` to `batch`, and yields to the event loop after each slice. If they fit in one slice, it adds them
- * synchronously and returns undefined. `storedValue` converts a value to the form that the engine stores.
+ * Adds `operations` to `batch` in size-limited groups, and yields to the event loop between them. If one group is
+ * enough, it is synchronous and returns undefined. `storedValue` converts a value to the form that the engine stores.
  */
 export function fillBatch(
   batch: NativeBatch,

@@ -32,7 +32,7 @@ export class WritePipeline {
   async #endFirst(): Promise<void> {
     const [first] = this.#writes;
     await first;
-    // A failed write throws above and stays in the list, so that every later call rejects too.
+    // If the write failed, the `await` throws and it stays in `#writes`, so that every later call rejects too.
     void this.#writes.shift();
   }
 }

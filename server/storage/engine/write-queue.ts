@@ -50,7 +50,7 @@ export class WriteQueue {
   readonly #mayLose: boolean;
   readonly #waiting: WaitingBatch[] = [];
   #running: Promise<void> | undefined;
-  /** The batches of the last write, if it was not fsynced. The next write repeats them. */
+  /** The batches of the last engine write, if it was not fsynced. They are copied into the next engine write. */
   #carried: readonly Batch[] = [];
   #failure: EngineError | undefined;
 

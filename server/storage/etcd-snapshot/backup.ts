@@ -39,7 +39,10 @@ export interface StateHost {
   readonly roomForSnapshot?: (writtenBytes: number) => Promise<void>;
 }
 
-/** Opens a backup, through `host.openBackup` if possible. `generation` returns the currently active generation. */
+/**
+ * Opens a backup, through `host.openBackup` if possible. `generation` returns the number of the state's active copy in
+ * the database.
+ */
 export async function openBackupOf(engine: Engine, generation: () => number, host: StateHost): Promise<BackupReader> {
   const { name, location } = engine;
   const openHere = (): Promise<BackupReader> => {

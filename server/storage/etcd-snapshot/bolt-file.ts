@@ -13,7 +13,7 @@ const ROOT_PAGE = 2;
 /** The first data page. Pages 0 and 1 are the meta pages, and page 2 is the root, which lists the buckets. */
 const FIRST_PAGE = 3;
 
-/** The content of a database: one bucket after another, each in key order. An empty bucket needs one empty slice. */
+/** A bbolt database's entries in batches, bucket by bucket and in key order. An empty bucket needs one empty batch. */
 export type Slices = AsyncIterable<readonly [bucket: string, elements: readonly LeafElement[]]>;
 
 export interface BoltFile {
@@ -61,7 +61,7 @@ async function* piecesOf(slices: Slices, counted: Counted, spare: Buffer[]): Asy
   yield hash.digest();
 }
 
-/** Allocates pages inside the output chunks. The chunks avoid Node's buffer pool, whose memory is shared. */
+/** Allocates bbolt pages in the buffers that are output as the file. They avoid Node's shared buffer pool. */
 class PageMemory {
   readonly #spare: Buffer[];
   #full: Buffer[] = [];

@@ -108,7 +108,7 @@ export function readAs<T>(bucket: string, { key }: LeafElement<Buffer>, read: ()
   }
 }
 
-/** Returns the elements of an inline bucket: a small bucket whose only page follows its header in the root. */
+/** Returns the elements of a bbolt inline bucket, whose only page is stored in `value`, after the bucket header. */
 function inlineElements(value: Buffer, bucket: string): readonly LeafElement<Buffer>[] {
   try {
     const page = openPage(0, value.subarray(BUCKET_HEADER_BYTES));

@@ -12,8 +12,8 @@ import { PAGE_BYTES, pagesOf, writeBranch, writeLeaf } from './bolt-page.js';
 /** The maximum number of children of a branch page: one fewer than would fill the page with etcd's revision keys. */
 const CHILDREN_MAX = 119;
 /**
- * A leaf takes no more elements once at most this fraction of its pages' bytes is unused, so that large values waste
- * little space.
+ * A B+tree leaf, which may span several pages, counts as full once at most this fraction of its bytes is unused. This
+ * keeps large values from wasting much space.
  */
 const EMPTY_SHARE_MAX = 1 / 16;
 const LEAF_PAGES_MAX = 16;

@@ -25,7 +25,7 @@ export interface RestoreOptions {
   readonly nowMs: number;
   /** The index at which the new cluster's Raft log starts. Restored leases count as granted at this index. */
   readonly startIndex: number;
-  /** The highest ID that is reserved for built-in callers. Restored users get IDs above it. */
+  /** The highest user ID that is reserved for the server's own use. Restored users get IDs above it. */
   readonly lastReservedId: number;
   /** Generates a key for signing auth tokens. */
   readonly newKey: () => ByteString;

@@ -45,7 +45,9 @@ export interface StagedSnapshot {
 
 export interface SnapshotWriterEvents {
   finished(staged: StagedSnapshot): void;
-  /** Called when the snapshot is aborted, so that the key range (generation) that it was written to can be deleted. */
+  /**
+   * Called when the snapshot is aborted, so that its partial copy of the state, number `generation`, can be deleted.
+   */
   dropped(generation: number): void;
 }
 

@@ -65,7 +65,7 @@ export namespace ForwardRefusal {
 export const StateCheckPurpose = {
   /** UNSPECIFIED - The zero value, which is never sent. */
   UNSPECIFIED: 0,
-  /** ASK - Requests the receiver's state hash at the index, once it has applied that far. */
+  /** ASK - Requests the receiver's state hash at log index `StateCheck.index`, once it has applied that far. */
   ASK: 1,
   /** ANSWER - Returns the requested state hash. */
   ANSWER: 2,
@@ -153,7 +153,7 @@ export interface Forward {
  * never appends a command that it cannot apply.
  */
 export interface LeveledForward {
-  /** The required feature level, at least 1. */
+  /** The cluster feature level that the forwarded commands require, at least 1. */
   level: number;
   /** The proposals. */
   forward: Forward | undefined;
@@ -184,7 +184,7 @@ export interface ForwardResult {
 
 /** A forwarded proposal was appended to the leader's log. It is not committed yet, and may never be. */
 export interface ForwardAccepted {
-  /** The `attempt` of the ForwardedProposal. */
+  /** Identifies the accepted proposal: a copy of `ForwardedProposal.attempt`, which the follower assigned. */
   attempt: bigint;
   /** The index of the proposal's log entry. The entry's term is `ForwardResult.term`. */
   index: bigint;
@@ -230,7 +230,7 @@ export interface LeaseAnswers {
   boot: bigint;
   /** The responses. They are only sent once a quorum has confirmed the sender's leadership after the request arrived. */
   answers: LeaseAnswer[];
-  /** The numbers of the requests that had no effect, because the sender is not the leader. */
+  /** The numbers of the lease renewals and TTL queries that had no effect, because the sender is not the leader. */
   refused: bigint[];
 }
 

@@ -309,7 +309,7 @@ export interface StoredGrant {
     | undefined;
   /** The request's arrival number, from a cluster-wide counter. */
   place: bigint;
-  /** True if the previous holder handed the lock to this request, which puts it ahead of all priorities. */
+  /** True if the previous holder handed the lock to this request, which puts it ahead of waiters of any priority. */
   isFirst: boolean;
   /** When the request was queued, by the replicated clock. */
   cameMs: bigint;

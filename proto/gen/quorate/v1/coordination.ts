@@ -272,7 +272,7 @@ export interface GrantQueue {
   grantedCount: number;
 }
 
-/** One acquire request in a queue, either granted or waiting. */
+/** One acquire request in a lock's queue: either a holder or a waiter. */
 export interface GrantEntry {
   /** The client-chosen ID of the acquire request. */
   attempt: string;

@@ -116,8 +116,8 @@ export class EngineFiles {
     try {
       this.#mark.set({ operation: this.#synced, isLast: true });
     } catch {
-      // The record of a failed write only serves to excuse garbage at the end of the WAL. A disk that rejects even this
-      // small write has also kept the engine from appending any, so the error is ignored.
+      // Recording a failed write only lets the next startup accept garbage at the end of the WAL. A disk that rejects
+      // even this small write has also kept the engine from appending garbage, so the error is ignored.
     }
   }
 

@@ -1,7 +1,7 @@
 /**
- * Speeds up startup by reading the table files of a newly opened engine directly. At that point both engines have
- * flushed all data to tables. Startup reads millions of entries, and the bindings take three times as long because they
- * allocate two buffers for each.
+ * Speeds up startup by reading the table files (SSTs) of a newly opened database directly. On opening, both LevelDB and
+ * RocksDB flush all data to table files. Startup reads millions of entries, and the native bindings take three times as
+ * long because they allocate two buffers for each entry.
  */
 import type { BindingIterator } from '../engine-binding.js';
 import type { EngineOp, KeyRange, Pair } from '../engine.js';
@@ -15,7 +15,7 @@ import { TableMerge } from './table-merge.js';
 const WRITTEN_KEYS_MAX = 64;
 /** With more table files than this, reads go through the engine, to limit the number of open file descriptors. */
 const TABLES_MAX = 100;
-/** The number of entries that are sampled through the engine to estimate the entry size in a range. */
+/** The first entries of a range are read through the engine's iterator, up to this many, to estimate the entry size. */
 const FIRST_ENTRIES = 64;
 /** Above this average entry size, the engine beats direct table reads: it decompresses faster, off the main thread. */
 const ENTRY_BYTES_MAX = 1024;
@@ -40,7 +40,8 @@ export class FreshTables {
   }
 
   /**
-   * Must be called before each engine write. Records its keys, whose ranges can no longer be read from the table files.
+   * Call before each engine write. Records the written keys: a range that contains one of them can no longer be read
+   * directly from the table files.
    */
   willWrite(operations: readonly EngineOp[]): void {
     if (this.#writtenKeys === undefined) return;
@@ -60,7 +61,9 @@ export class FreshTables {
     return this.#writtenKeys?.every((key) => key.compare(gte) < 0 || key.compare(lt) >= 0) ?? false;
   }
 
-  /** Opens the table files for `range`. Returns undefined if the engine should do the reading instead. */
+  /**
+   * Opens the table files to read `range` directly. Returns undefined if it must be read through the storage engine.
+   */
   async #open(range: KeyRange): Promise<TableMerge | undefined> {
     this.#tables ??= this.#list();
     const tables = await this.#tables;

@@ -16,7 +16,7 @@ export interface Manifest {
   readonly firstWal: number;
   /** Every operation up to this sequence number is in a table or in a WAL file that is replayed. */
   readonly lastSequence: number;
-  /** Set if a crash left the last edit incomplete. */
+  /** Set if a crash left the last record (version edit) of the MANIFEST file incomplete. */
   readonly tornTail: TornTail | undefined;
 }
 

@@ -46,7 +46,7 @@ export function uncompress(input: Buffer, output: Buffer): void {
           distance += (input[at] ?? 0) << (8 * place);
         length += 1;
       }
-      // An element copies at most 64 bytes, so a longer run is a series of equal elements. Merge them into one copy.
+      // A Snappy copy element covers at most 64 bytes, so a longer copy is a series of equal elements. Merge them.
       for (const each = length; kind === COPY && isRepeated(input, at); at += COPY_BYTES) length += each;
       if (distance < 1 || distance > to) throw malformedBlock(`a Snappy copy at byte ${to} has offset ${distance}`);
       copyWithin(output, to, distance, length);

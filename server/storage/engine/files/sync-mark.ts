@@ -13,11 +13,11 @@ import { crc32 } from 'node:zlib';
 import { ifExists } from '../../files.js';
 
 const FILE = 'synced';
-/** Replaces the space after the sequence number once a write has failed: nothing later in the WAL was acknowledged. */
+/** The flag after the last fsynced sequence number once a write has failed: no later WAL record was acknowledged. */
 const LAST = '!';
 /**
- * The file's content: the sequence number, a flag and a CRC. It has a fixed length and fits in one sector, so a power
- * failure leaves either the old or the new content.
+ * The format of the `synced` file: the last fsynced WAL sequence number, a write-failure flag and a CRC. It has a fixed
+ * length and fits in one sector, so a power failure leaves either the old or the new content.
  */
 const TEXT = /^(\d{16})([ !])[0-9a-f]{8}\n$/;
 
@@ -45,8 +45,8 @@ export class SyncMark {
     const isFirst = this.#descriptor === undefined;
     this.#descriptor ??= openSync(this.#path, constants.O_WRONLY | constants.O_CREAT, 0o600);
     writeSync(this.#descriptor, textOf(synced), 0);
-    // Fsync the first mark after the engine opens. Otherwise a power failure could bring back the previous run's mark,
-    // which may state that a write failed and nothing later was acknowledged.
+    // Fsync this file on its first write after the engine opens. Otherwise a power failure could bring back its old
+    // content, which may state that an engine write failed and that nothing later was acknowledged.
     if (isFirst) fdatasyncSync(this.#descriptor);
   }
 
@@ -67,7 +67,7 @@ export async function readSyncMark(folder: string): Promise<Synced | undefined> 
   return text === textOf(synced) ? synced : undefined;
 }
 
-/** Formats the file's content. Older releases cannot parse the form with `isLast`, and treat the file as missing. */
+/** Formats the file that holds the last fsynced sequence number. With `isLast`, older releases treat it as missing. */
 function textOf({ operation, isLast }: Synced): string {
   const digits = String(operation).padStart(16, '0');
   const checked = isLast ? digits + LAST : digits;

@@ -23,7 +23,7 @@ export async function readBlock(file: FileWindow, { at, size }: BlockHandle): Pr
   return isIntact ? bytes.subarray(0, size + TRAILER_BYTES) : undefined;
 }
 
-/** Returns the uncompressed content of a verified block, in a buffer from `allocate`. */
+/** Returns the uncompressed content of a table block with a verified checksum, in a buffer from `allocate`. */
 export function contentOf(block: Buffer, allocate: (bytes: number) => Buffer): Buffer {
   const size = block.length - TRAILER_BYTES;
   const stored = block.subarray(0, size);

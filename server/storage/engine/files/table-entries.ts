@@ -19,7 +19,7 @@ const NUMBER_BYTES = 6;
 export const PUT = 1;
 /** A block ends with its restart points (offsets of uncompressed keys) and their count, each of this size. */
 const RESTART_BYTES = 4;
-/** Decoded keys share buffers of this size, because one allocation per key would cost more than the reading. */
+/** Decoded keys share buffers of this size, because one allocation per key would cost more than decoding the key. */
 const MEMORY_BYTES = 64 * 1024;
 
 /** Returns the offset at which the entries of a data or index block end and its restart points begin. */
@@ -38,8 +38,8 @@ export class EntryReader {
   #keyEnd = 0;
 
   /**
-   * Appends the entries of a verified block to `entries`, keeping only the newest version of each key. The values share
-   * memory with `block`. Blocks must be read in order.
+   * Appends the entries of a table block with a verified checksum to `entries`, keeping only the newest version of each
+   * key. The values share memory with `block`. Blocks must be read in order.
    */
   read(block: Buffer, entries: TableEntry[]): void {
     const end = entriesEnd(block);

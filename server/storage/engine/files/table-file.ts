@@ -10,7 +10,7 @@ import { FileWindow } from './file-window.js';
 import { readBlock, readIndex, TRAILER_BYTES } from './table-block.js';
 import { type BlockHandle, readFooter, type TableFooter } from './table-footer.js';
 
-/** The bindings support only two compression types: 0 (none) and 1 (Snappy). */
+/** The LevelDB and RocksDB bindings support only two compression types: 0 (none) and 1 (Snappy). */
 const TYPE_MAX = 1;
 
 /** Returns the offset of the first corruption in a table file, or undefined if the file is intact. */

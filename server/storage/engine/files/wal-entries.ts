@@ -39,7 +39,7 @@ export async function readWalEntries(logs: readonly string[], range: KeyRange): 
 /** The numbers kept per entry: index of its write batch, start and end of key and value, and sequence number. */
 const FIELDS = 6;
 const [WRITE, KEY, KEY_END, VALUE, VALUE_END, OPERATION] = [0, 1, 2, 3, 4, 5];
-/** The value offset of a deleted key. */
+/** Stored in place of the value's byte offset when a WAL entry is a delete. */
 const DELETED = -1;
 
 export class WalIndex {

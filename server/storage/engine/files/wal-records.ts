@@ -30,7 +30,7 @@ export interface WalRecord {
 export interface WalGap {
   readonly isGap: true;
   readonly at: number;
-  /** Whether the gap is a torn write (a truncated record or a zeroed sector) rather than corruption. */
+  /** Whether these unreadable bytes are a torn write (a truncated record or a zeroed sector), not corruption. */
   readonly isTorn: boolean;
   /** The offset of the record's first fragment, if that fragment is intact. */
   readonly begunAt?: number | undefined;
@@ -120,7 +120,7 @@ class RecordReader {
   }
 }
 
-/** Yields the fragments and gaps of one block. `isLast` is true for the last block of the file. */
+/** Yields the record fragments and unreadable parts of one WAL block. `isLast` is true for the file's last block. */
 function* readFragments(block: Buffer, isLast: boolean): Generator<Fragment | WalGap> {
   let isSkipped = false;
   let at = 0;
