@@ -82,6 +82,8 @@ export default defineConfig({
           ...longOptions,
           name: 'grpc-js',
           include: ['test/conformance/**/*.long.test.ts'],
+          // CI leaves the slow tests of semantics, which no transport affects, to the built-in server.
+          exclude: isExploring ? [] : ['**/*{differential,-recipes,rights}.long.test.ts'],
           env: { QUORATE_GRPC_SERVER: 'grpc-js' },
         },
       },

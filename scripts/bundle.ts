@@ -1,5 +1,5 @@
 /** Bundles a command into one file, because resolving and linking its modules takes most of its startup time. */
-import { readFile } from 'node:fs/promises';
+import { chmod, readFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
 import { build, type Plugin } from 'esbuild';
 
@@ -25,6 +25,7 @@ export async function bundleCommand(entry: string, command: string): Promise<rea
     target: 'node20',
     plugins: [keepImportMeta(dirname(outfile))],
   });
+  await chmod(outfile, 0o755);
   const packageOf = /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/;
   return Object.keys(metafile.inputs).flatMap((file) => packageOf.exec(file) ?? []);
 }

@@ -41,6 +41,7 @@ export const PARTS: readonly Part[] = [
     share: 4,
     steps: ({ seed }) => [testStep(seed, 'long', ['test/conformance/gateway-clients.long.test.ts'])],
   },
+  { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
   { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3')] },
 ];
 

@@ -59,7 +59,11 @@ export function mutantStep(names: readonly string[]): Step {
 }
 
 /** Returns a step that runs test files with a new seed, at their larger exploratory sizes. */
-export function testStep(seed: number, project: 'unit' | 'integration' | 'long', files: readonly string[]): Step {
+export function testStep(
+  seed: number,
+  project: 'unit' | 'integration' | 'long' | 'grpc-js',
+  files: readonly string[],
+): Step {
   return {
     name: files.length === 0 ? `all ${project} tests` : files.join(', '),
     args: (report) => [

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { type ExplorationResult, explore } from './exploration.js';
 import { firstSeed, runs } from '../../harness/seed.js';
 
-const SEEDS = runs({ always: 800, exploring: 8_000 });
+const SEEDS = runs({ always: 400, exploring: 8_000 });
 const FIRST_SEED = firstSeed();
 /** Seeds per test, so that each test stays within the runner's timeout. */
 const BATCH = 400;

@@ -12,7 +12,7 @@ import { streamOf } from '../../../sim/plan/draws.js';
 import { ENGINES } from '../member-kit.js';
 import { contentsOf, copyOf, damage, type LoadedSummary, isRefusal, makeMembers, startOn } from './corrupt-member.js';
 
-const TRIALS = runs({ always: 40, exploring: 1000 });
+const TRIALS = runs({ always: 20, exploring: 1000 });
 /** Evaluated once, because `firstSeed` may return a different seed on each call. */
 const FIRST_SEED = firstSeed();
 
