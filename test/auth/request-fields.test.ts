@@ -139,7 +139,7 @@ async function effectsOf(method: DescMethod, request: JsonObject): Promise<strin
   await stage.startAll();
   const { kv, leases, sessions, grants, auth, diagnosis } = stage.nodes.member(1n);
   const effects: unknown[] = [];
-  for (const port of [kv, leases, sessions, grants, auth, diagnosis]) record(port, effects);
+  for (const port of [kv, kv.admin, leases, sessions, grants, auth, diagnosis]) record(port, effects);
   const path = `/${method.parent.typeName}/${method.name}`;
   const bytes = messageFromJson(method.input, JSON.stringify(request));
   const connection = stage.connectionTo(1n);

@@ -10,7 +10,7 @@ import { FAULT_KINDS } from './plan/plan-types.js';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Seeds from here on can draw every kind of fault. */
 const FIRST_SEED = 2_000_000_001;
-const SEEDS = 40;
+const SEEDS = 80;
 const REPEATED_SEEDS = 4;
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
