@@ -199,7 +199,8 @@ export class Keyspace<Input, Output, Key> {
   }
 
   /**
-   * Writes `next` only if the key matches `expected`. Rejects with INVALID_VALUE for an invalid new or stored value.
+   * Writes `next` only if the key matches `expected`; otherwise returns the current entry. Rejects with INVALID_VALUE
+   * if `next` is invalid, or if the key does not match and its stored value is invalid.
    */
   async compareAndSwap(
     key: Key,

@@ -18,8 +18,8 @@ export function unknownOptionsWarning(
 }
 
 /**
- * Options that every method tolerates, even one that does not use them, because programs often pass one options object
- * to several calls.
+ * Options that a method tolerates even if it does not use them, because programs often pass one options object to
+ * several calls. A method still rejects those that it would be misleading to ignore, such as `ttl` on a put.
  */
 const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ...['signal', 'timeout', 'consistency', 'revision', 'limit', 'keysOnly', 'sort', 'pageSize', 'invalid'],

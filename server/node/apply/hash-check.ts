@@ -196,8 +196,9 @@ export class HashCheck {
   }
 
   /**
-   * Returns the members whose state hash differs from the majority's. If no majority agrees, returns all members that
-   * reported a hash, or none while a missing voter's hash may still arrive within `stateTieTimeoutMs`.
+   * Returns the members whose state hash differs from that of a majority of voters. If the hashes differ and no
+   * majority agrees, returns all members that reported one, or none while a missing voter's hash may still arrive
+   * within `stateTieTimeoutMs`.
    */
   #divergedMembers(round: Round): readonly NodeId[] {
     if (!differs(round)) return [];

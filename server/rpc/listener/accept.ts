@@ -57,7 +57,10 @@ export class Acceptor {
   readonly #parts: AcceptorParts;
   readonly #log: LogThrottle;
   readonly #tls: TlsServer | undefined;
-  /** Pending connections, oldest first. Keyed by `keyOf` because a TLS socket does not expose its TCP socket. */
+  /**
+   * Connections that have not sent their first HTTP bytes, oldest first. Keyed by client address, client port and local
+   * port, which a TLS socket shares with its TCP socket: Node.js does not expose the TCP socket of a TLS socket.
+   */
   readonly #pending = new Map<string, PendingConnection>();
 
   constructor(parts: AcceptorParts) {

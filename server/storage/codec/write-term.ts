@@ -56,8 +56,10 @@ function termOfMember({ id, peerUrls, clientUrls, isRemoved, willVote }: MemberR
 }
 
 /**
- * Hashes a cached error or simple put reply by its fields, not its stored bytes: several put replies may share one
- * record, and a later release may reword error texts. Returns undefined for other replies.
+ * Returns the value that a cached reply adds to the state hash, if the reply is an error or is for a put that returns
+ * no previous value. Otherwise returns undefined. Hashes the fields, because the stored bytes may differ between
+ * members: each member may merge consecutive put replies into one disk record, and releases may word errors
+ * differently.
  */
 function termOfReply(reply: SessionReply): number | undefined {
   const { session, sequence, settled, contactMs, revision, outcome } = reply;
