@@ -37,5 +37,7 @@ export function recordSockets(...ports: readonly number[]): () => readonly Socke
   onTestFinished(() => spy.mockRestore());
   const isWanted = (options: unknown): boolean => ports.includes((options as { port: number }).port);
   return () =>
-    spy.mock.results.filter((_, call) => isWanted(spy.mock.calls[call]?.[0])).map(({ value }) => value as Socket);
+    spy.mock.results
+      .filter(({ type }, call) => type === 'return' && isWanted(spy.mock.calls[call]?.[0]))
+      .map(({ value }) => value as Socket);
 }

@@ -18,9 +18,10 @@ class AbortableResolver implements experimental.Resolver {
       addresses: addresses.map((address) => ({
         ...address,
         // grpc-js makes one pending retry even after the channel is closed. Given a signal that is already aborted,
-        // `net.connect` would connect all the same and leak the socket.
+        // `net.connect` would connect all the same and leak the socket. Throwing fails that retry before it connects.
         get signal() {
-          return signal.aborted ? AbortSignal.timeout(0) : signal;
+          signal.throwIfAborted();
+          return signal;
         },
       })),
     });

@@ -1,11 +1,11 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
-import { Channel, credentials } from '@grpc/grpc-js';
+import { Channel, connectivityState, credentials } from '@grpc/grpc-js';
 import { expect, it, onTestFinished } from 'vitest';
 import { abortableTarget } from '../../../client/transport/abortable-target.js';
 import { recordSockets } from '../../harness/silent-addresses.js';
 
-it('a connection attempt that starts after the abort leaves no open socket', async () => {
+it('a connection attempt that starts after the abort opens no socket', async () => {
   const server = createServer((socket) => socket.on('error', () => undefined).resume()).listen(0, '127.0.0.1');
   onTestFinished(() => void server.close());
   await once(server, 'listening');
@@ -15,7 +15,6 @@ it('a connection attempt that starts after the abort leaves no open socket', asy
   const channel = new Channel(target, credentials.createInsecure(), options);
   onTestFinished(() => channel.close());
   channel.getConnectivityState(true);
-  await expect.poll(() => sockets().length).toBeGreaterThan(0);
-  await expect.poll(() => sockets()[0]?.connecting).toBe(false);
-  await expect.poll(() => sockets()[0]?.destroyed, { timeout: 10_000 }).toBe(true);
+  await expect.poll(() => channel.getConnectivityState(false)).toBe(connectivityState.TRANSIENT_FAILURE);
+  expect(sockets()).toEqual([]);
 });

@@ -101,5 +101,13 @@ it('does not attach the sockets of all reconnects to one abort signal', async ()
   const { call, sockets } = setUp(port);
   while (sockets().length <= 2 * DIALS_MAX) await call();
   const dials = vi.mocked(net.connect).mock.calls.map(([options]) => options as unknown as net.TcpNetConnectOpts);
-  expect(new Set(dials.filter((dial) => dial.port === port).map(({ signal }) => signal)).size).toBeGreaterThan(1);
+  // Reading an aborted signal throws its reason, which identifies it just as well.
+  const signalOf = (dial: net.TcpNetConnectOpts): unknown => {
+    try {
+      return dial.signal;
+    } catch (reason) {
+      return reason;
+    }
+  };
+  expect(new Set(dials.filter((dial) => dial.port === port).map(signalOf)).size).toBeGreaterThan(1);
 });
