@@ -7,7 +7,6 @@
  *   grpc-js       The conformance suite again, on members that run with `--grpc-server=grpc-js`.
  */
 import { readdirSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isExploring } from './test/harness/seed.js';
@@ -31,15 +30,8 @@ const unitTests = readdirSync(new URL('test', import.meta.url), { recursive: tru
   .filter((file) => !slowFiles.some((slow) => slow.test(file)))
   .map((file) => `test/${file}`);
 
-const cores = availableParallelism();
-/** These tests often wait for real timers, so two more workers than cores keep the machine busy. */
-const slowOptions = { maxWorkers: cores + 2, sequence: { groupOrder: 1 } };
-const longOptions = {
-  ...slowOptions,
-  // Exploratory runs search for races and measure latency, so each file gets the whole machine.
-  fileParallelism: !isExploring,
-  testTimeout: isExploring ? 3_000_000 : 600_000,
-};
+/** Exploratory runs search for races and measure latency, so each file gets the whole machine. */
+const longOptions = { fileParallelism: !isExploring, testTimeout: isExploring ? 3_000_000 : 600_000 };
 
 /** Starts the slowest files first, whatever their project, so that none of them is left running alone at the end. */
 class SlowestFirst extends BaseSequencer {
@@ -58,6 +50,8 @@ export default defineConfig({
     pool: 'forks',
     // Test files share no state, and a process for each file would cost more than most of them.
     isolate: false,
+    // Vitest's default leaves one core idle. More workers than cores make tests of real processes flaky.
+    maxWorkers: '100%',
     sequence: { sequencer: SlowestFirst },
     setupFiles: ['test/harness/fast-check-seed.ts'],
     // Timeouts only catch hangs. They are generous, because the machine may be busy.
@@ -65,11 +59,10 @@ export default defineConfig({
     testTimeout: isExploring ? 600_000 : 120_000,
     hookTimeout: 120_000,
     projects: [
-      { extends: true, test: { name: 'unit', maxWorkers: cores, include: unitTests } },
+      { extends: true, test: { name: 'unit', include: unitTests } },
       {
         extends: true,
         test: {
-          ...slowOptions,
           name: 'integration',
           include: ['test/**/*.test.ts'],
           exclude: [longTests, ...unitTests],
