@@ -1,4 +1,4 @@
-/** Tells a cron schedule's own keys from application keys that happen to be under the same `cron/NAME/` prefix. */
+/** Distinguishes a cron schedule's own keys from application keys under the same `cron/NAME/` prefix. */
 import { invalidArgument } from '../core/quorate-error.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';

@@ -262,7 +262,7 @@ async function awaitGrant(
         });
       }
       // DEADLINE_EXCEEDED with an empty `detail` means that the wait ran out while another holder still had the lock.
-      // The next loop iteration throws an error that says so.
+      // The next loop iteration reports this as an error.
       if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;
     }
   }

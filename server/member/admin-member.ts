@@ -38,7 +38,7 @@ export class AdminMember implements Admin {
 
   /**
    * `removed` resolves when peers report that this member was removed from the cluster. That report is needed because
-   * the leader may never tell a removed member that its removal was committed.
+   * the leader may never notify a removed member that its removal was committed.
    */
   constructor(node: RaftNode, store: MemberStore, clock: Clock, requests: Requests, removed: Promise<void>) {
     this.#node = node;

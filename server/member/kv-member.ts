@@ -47,7 +47,7 @@ export interface KvMemberOptions {
   readonly heap?: MeasuredHeap;
   /**
    * Resolves when peers report that this member was removed from the cluster. That report is needed because the leader
-   * may never tell a removed member that its removal was committed.
+   * may never notify a removed member that its removal was committed.
    */
   readonly removed?: Promise<void>;
 }

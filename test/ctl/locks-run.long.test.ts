@@ -83,7 +83,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
 
   it('ends a command whose watchdog dies before it can say that it has started it', async () => {
     const file = join(folder, 'unannounced');
-    // So many at once that some watchdogs do not get their turn in time.
+    // With this many processes at once, some watchdogs are scheduled too late.
     const holders = Array.from({ length: 16 }, (_, place) => {
       const script = `kill -9 $PPID; while :; do echo ${place} >> '${file}'; sleep 0.01; done`;
       return run(endpoint, `unannounced ${place}`, '--', 'bash', '-c', script);

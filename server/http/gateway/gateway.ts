@@ -119,7 +119,7 @@ export class Gateway {
     response.end();
   }
 
-  /** Serves a bidirectional stream as JSON objects in both HTTP bodies. Responses may go on after the requests end. */
+  /** Serves a bidirectional stream as JSON objects in both HTTP bodies. Responses may continue after the last request. */
   #serveBidirectional(exchange: Exchange, method: GatewayMethod): void {
     const { request } = exchange;
     const splitter = new JsonSplitter(this.#jsonBytesMax);
