@@ -1,15 +1,14 @@
 /** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
 import { nextWords } from './arguments/complete.js';
-import { optionsFor, readCommandLine } from './arguments/command-line.js';
+import { parsedOptions, readCommandLine } from './arguments/command-line.js';
 import type { Candidate } from './cluster/names.js';
-import { ParsedOptions } from './core/options.js';
 import type { Host } from './core/host.js';
 import { oneLine } from './output/text.js';
 import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js';
 import { settingsFrom } from './settings/settings.js';
-import { globalOptions } from './spec/global-options.js';
 import type { CommandSpec } from './spec/spec.js';
 
+/** Timeout for fetching names from the cluster. */
 const NAMES_MS = 300;
 const NAMES_MAX = 1_000;
 
@@ -41,16 +40,12 @@ async function liveNames(
       meaning: maskSecrets('endpoints', endpoints),
     }));
   }
-  const { command, values } = readCommandLine(words, commands);
-  const options = command === undefined ? globalOptions : optionsFor(command);
-  const opts = new ParsedOptions(
-    values,
-    options.map(({ name }) => name),
-  );
+  const line = readCommandLine(words, commands);
+  const opts = parsedOptions(line);
   const settings = settingsFrom({ opts, environment, contexts });
   const ending = new AbortController();
   const [{ Cluster }, { namesOf }] = await Promise.all([import('./cluster/cluster.js'), import('./cluster/names.js')]);
-  const namespace = command?.isNamespaced === true ? opts.text('namespace') : undefined;
+  const namespace = line.command?.isNamespaced === true ? opts.text('namespace') : undefined;
   // Completion must never prompt for a password.
   const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);
   const timer = setTimeout(() => ending.abort(new Error('late')), NAMES_MS);

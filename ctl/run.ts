@@ -4,7 +4,7 @@ import {
   checkCommandLine,
   checkOptionNames,
   type CommandLine,
-  optionsFor,
+  parsedOptions,
   readCommandLine,
   unknownCommand,
 } from './arguments/command-line.js';
@@ -13,8 +13,7 @@ import type { Call, Command } from './commands/command.js';
 import { complete } from './completion.js';
 import type { Cluster } from './cluster/cluster.js';
 import { type Exit, exitCodes } from './core/exit.js';
-import { Failure, failureOf } from './core/failure.js';
-import { ParsedOptions } from './core/options.js';
+import { Failure, failureOf, usageError } from './core/failure.js';
 import type { Host } from './core/host.js';
 import { type Format, formats, Output } from './output/output.js';
 import { jsonText } from './output/text.js';
@@ -69,12 +68,9 @@ async function explain(host: Host, line: CommandLine, words: readonly string[]):
   return 'done';
 }
 
-async function execute(host: Host, { args, rest, values }: CommandLine, spec: CommandSpec): Promise<Exit | number> {
+async function execute(host: Host, line: CommandLine, spec: CommandSpec): Promise<Exit | number> {
   const { environment } = host;
-  const opts = new ParsedOptions(
-    values,
-    optionsFor(spec).map(({ name }) => name),
-  );
+  const opts = parsedOptions(line);
   const contexts = await readContexts(contextsFile(environment));
   const settings = settingsFrom({ opts, environment, contexts, makesContexts: spec.name.startsWith('context ') });
   const format = formatFrom(settings.get('output')?.value);
@@ -91,7 +87,7 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
     return opened;
   };
   const output = new Output(host, format, hasColors);
-  const call: Call = { args, rest, opts, settings, output, host, signal: ending.signal, cluster };
+  const call: Call = { args: line.args, rest: line.rest, opts, settings, output, host, signal: ending.signal, cluster };
   try {
     const command = await spec.load();
     return await (spec.isRepeatable === true ? repeated(command, call) : runOnce(command, call));
@@ -103,22 +99,20 @@ async function execute(host: Host, { args, rest, values }: CommandLine, spec: Co
   }
 }
 
-/** Runs the command. If it returns a result, prints the result and reports success. */
 async function runOnce(command: Command, call: Call): Promise<Exit | number> {
   const result = await command(call);
   if (typeof result !== 'object') return result;
   await call.output.show(result);
-  return 'done';
+  return result.exit ?? 'done';
 }
 
 /** Runs the command once, or with `--watch` repeatedly until interrupted. Only usage errors end the repetition. */
 async function repeated(command: Command, call: Call): Promise<Exit | number> {
-  const { opts, output, host, signal } = call;
+  const { opts, output, signal } = call;
   const pauseMs = opts.duration('watch', 100);
   if (pauseMs === undefined) return runOnce(command, call);
   for (;;) {
-    // On a terminal, each result replaces the previous one.
-    if (host.isTerminal && output.format === 'table') await host.print('\x1b[H\x1b[2J');
+    await output.clear();
     await runOnce(command, call).catch((error: unknown) => {
       const failure = failureOf(error);
       if (failure.exit === 'usage' || signal.aborted) throw error;
@@ -132,7 +126,7 @@ function formatFrom(text = 'table'): Format {
   // `simple` is etcdctl's name for the human-readable format.
   const format = text === 'simple' ? 'table' : formats.find((known) => known === text);
   if (format !== undefined) return format;
-  throw new Failure('usage', `unknown output format ${JSON.stringify(text)}`, { hint: formats.join(', ') });
+  throw usageError(`unknown output format ${JSON.stringify(text)}`, formats.join(', '));
 }
 
 /** Whether errors are printed as JSON. It does not use the settings, because loading them may be what failed. */

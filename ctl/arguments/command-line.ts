@@ -2,7 +2,7 @@
 import { parseArgs } from 'node:util';
 import { closestMatch } from 'leven';
 import { usageError } from '../core/failure.js';
-import { booleanFrom, type Values } from '../core/options.js';
+import { booleanFrom, ParsedOptions, type Values } from '../core/options.js';
 import { globalOptions, namespaceOption, watchOption } from '../spec/global-options.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 
@@ -30,19 +30,20 @@ export function readCommandLine(args: readonly string[], commands: readonly Comm
   const found = commandFrom(words, commands);
   const command = found?.command;
   const last = positionals[(found?.length ?? 0) - 1];
-  const own =
-    command?.passesOn === true && last !== undefined ? tokens.filter(({ index }) => index <= last.index) : tokens;
-  const end = own.find(({ kind }) => kind === 'option-terminator')?.index ?? Infinity;
-  const takesRest = command !== undefined && (/(^|\s)-- /.test(command.args) || command.passesOn === true);
-  const passed = command?.passesOn === true && last !== undefined ? args.slice(last.index + 1) : args.slice(end + 1);
-  const isOwn = ({ index }: { readonly index: number }): boolean => !takesRest || index < end;
+  if (command?.passesOn === true && last !== undefined) {
+    const own = tokens.filter(({ index }) => index <= last.index);
+    const values = valuesOf(own, optionsOf(commands));
+    return { command, words, args: [], rest: args.slice(last.index + 1), values, hasSplitArgs: false };
+  }
+  const end = tokens.find(({ kind }) => kind === 'option-terminator')?.index ?? Infinity;
+  const takesRest = /(^|\s)-- /.test(command?.args ?? '');
   const argTokens = positionals.slice(found?.length ?? 0);
   return {
     command,
     words,
-    args: command?.passesOn === true ? [] : argTokens.filter(isOwn).map(({ value }) => value),
-    rest: takesRest ? passed : [],
-    values: valuesOf(own, optionsOf(commands)),
+    args: argTokens.filter(({ index }) => !takesRest || index < end).map(({ value }) => value),
+    rest: takesRest ? args.slice(end + 1) : [],
+    values: valuesOf(tokens, optionsOf(commands)),
     hasSplitArgs: argTokens.some(({ index }) => index < end) && argTokens.some(({ index }) => index > end),
   };
 }
@@ -119,17 +120,22 @@ export function unknownCommand(words: readonly string[], commands: readonly Comm
   );
 }
 
-export function optionsFor(command: CommandSpec): readonly OptionSpec[] {
+export function optionsFor(command: CommandSpec | undefined): readonly OptionSpec[] {
   return [
-    ...(command.options ?? []),
-    ...(command.isNamespaced === true ? [namespaceOption] : []),
-    ...(command.isRepeatable === true ? [watchOption] : []),
+    ...(command?.options ?? []),
+    ...(command?.isNamespaced === true ? [namespaceOption] : []),
+    ...(command?.isRepeatable === true ? [watchOption] : []),
     ...globalOptions,
   ];
 }
 
+export function parsedOptions({ command, values }: CommandLine): ParsedOptions {
+  const names = optionsFor(command).map(({ name }) => name);
+  return new ParsedOptions(values, names);
+}
+
 /** Returns the command with the longest name or alias that `words` starts with, and that name's number of words. */
-export function commandFrom(
+function commandFrom(
   words: readonly string[],
   commands: readonly CommandSpec[],
 ): { readonly command: CommandSpec; readonly length: number } | undefined {
@@ -165,18 +171,14 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
     const isSwitch = option !== undefined && option.value === undefined;
     const value =
       token.value === undefined || (!token.inlineValue && isOption(token.value, options)) ? true : token.value;
-    const earlier = values.get(option?.name ?? token.name);
+    const name = option?.name ?? token.name;
+    const earlier = values.get(name);
     // An option that was given without its value stays an error, even if it is repeated with a value.
     if (!isSwitch && earlier === true) continue;
-    if (token.name === 'endpoints' && typeof earlier === 'string' && typeof value === 'string') {
-      values.set(token.name, `${earlier},${value}`);
-      continue;
-    }
+    if (typeof value !== 'string') values.set(name, value);
+    else if (name === 'endpoints' && typeof earlier === 'string') values.set(name, `${earlier},${value}`);
     // As in etcdctl, a boolean flag may have a value, such as `--prefix=false`.
-    values.set(
-      option?.name ?? token.name,
-      isSwitch && typeof value === 'string' ? (booleanFrom(value) ?? value) : value,
-    );
+    else values.set(name, isSwitch ? (booleanFrom(value) ?? value) : value);
   }
   return values;
 }

@@ -2,23 +2,22 @@
 import type { Candidate } from '../cluster/names.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 import { optionsFor, readCommandLine } from './command-line.js';
-import { globalOptions } from '../spec/global-options.js';
 
 export interface Wanted {
   readonly candidates: readonly Candidate[];
   /** The placeholder, such as LOCK or MEMBER, whose values must be fetched from the cluster or the contexts file. */
-  readonly names: string | undefined;
+  readonly names?: string;
 }
 
 /** Returns the completions for the partial word `typed`, given the `words` before it. */
 export function nextWords(words: readonly string[], typed: string, commands: readonly CommandSpec[]): Wanted {
   const line = readCommandLine(words, commands);
   const { command } = line;
-  const known = command === undefined ? globalOptions : optionsFor(command);
+  const known = optionsFor(command);
   const value = valueWanted(words.at(-1) ?? '', known);
   if (value !== undefined) return value.includes('|') ? only(value.split('|')) : { candidates: [], names: value };
-  if (typed.startsWith('-')) return { candidates: known.map(optionCandidate), names: undefined };
-  if (command === undefined) return { candidates: commandWords(line.words, commands), names: undefined };
+  if (typed.startsWith('-')) return { candidates: known.map(optionCandidate) };
+  if (command === undefined) return { candidates: commandWords(line.words, commands) };
   const place = command.args.split(/\s+/)[line.args.length] ?? '';
   if (place.includes('|')) return only(place.split('|'));
   return {
@@ -35,7 +34,7 @@ function valueWanted(before: string, options: readonly OptionSpec[]): string | u
 }
 
 function only(words: readonly string[]): Wanted {
-  return { candidates: words.map((word) => ({ word, meaning: '' })), names: undefined };
+  return { candidates: words.map((word) => ({ word, meaning: '' })) };
 }
 
 function optionCandidate({ name, summary }: OptionSpec): Candidate {
@@ -48,13 +47,12 @@ function commandWords(words: readonly string[], commands: readonly CommandSpec[]
   const [first] = words[0] === 'help' ? words.slice(1) : words;
   for (const { name, summary } of commands) {
     const [head = '', second] = name.split(' ');
-    if (first === undefined)
-      found.set(head, second === undefined ? summary : `${[...subjectsOf(head, commands)].join(', ')}`);
+    if (first === undefined) found.set(head, second === undefined ? summary : subcommandsOf(head, commands).join(', '));
     else if (first === head && second !== undefined) found.set(second, summary);
   }
   return [...found].map(([word, meaning]) => ({ word, meaning }));
 }
 
-function subjectsOf(head: string, commands: readonly CommandSpec[]): readonly string[] {
+function subcommandsOf(head: string, commands: readonly CommandSpec[]): readonly string[] {
   return commands.flatMap(({ name }) => (name.startsWith(`${head} `) ? [name.slice(head.length + 1)] : []));
 }

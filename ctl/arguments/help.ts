@@ -26,8 +26,7 @@ export function groupHelp(word: string, commands: readonly CommandSpec[]): strin
 
 export function commandHelp(command: CommandSpec): string {
   const { name, args, summary, details, aliases = [] } = command;
-  const isGlobal = (option: OptionSpec): boolean => globalOptions.includes(option);
-  const own = optionsFor(command).filter((option) => !isGlobal(option));
+  const own = optionsFor(command).filter((option) => !globalOptions.includes(option));
   return [
     `Usage: quoratectl ${name} ${args}`.trimEnd(),
     `${summary[0]?.toUpperCase()}${summary.slice(1)}.`,

@@ -18,11 +18,6 @@ const FILE_MODE = 0o600;
 /** Matches paths of open file descriptors, such as /dev/fd/3. They are written directly, not replaced by a rename. */
 const DESCRIPTOR_PATH = /^\/dev\/(stderr|fd\/\d+)$|^\/proc\/[^/]+\/fd\/\d+$/;
 
-interface Io {
-  readonly host: Host;
-  readonly signal: AbortSignal;
-}
-
 /** Whether `path` is `-`, or another name of stdin (0) or stdout (1), such as /dev/stdout. */
 export function isStandardStream(path: string, descriptor: 0 | 1): boolean {
   if (path === '-') return true;
@@ -31,11 +26,7 @@ export function isStandardStream(path: string, descriptor: 0 | 1): boolean {
 }
 
 /** Saves a backup, with gzip if `path` ends in `.gz`. A regular file gets its name only once it is complete. */
-export async function saveBackup(
-  backup: Backup,
-  path: string,
-  { host, signal }: Io,
-): Promise<BackupInfo & { readonly revision: number }> {
+export async function saveBackup(backup: Backup, path: string, host: Host, signal: AbortSignal): Promise<BackupInfo> {
   const verifier = new BackupVerifier();
   async function* download(): AsyncGenerator<Uint8Array> {
     for await (const blob of backup) {
@@ -43,13 +34,13 @@ export async function saveBackup(
       yield blob;
     }
   }
-  const writeTo = async (sink: Writable): Promise<BackupInfo & { readonly revision: number }> => {
+  const writeTo = async (sink: Writable): Promise<BackupInfo> => {
     if (path.endsWith('.gz')) await pipeline(download(), createGzip(), sink, { signal });
     else await pipeline(download(), sink, { signal });
-    return { ...verifier.finish(), revision: backup.revision };
+    return verifier.finish();
   };
   try {
-    const stream = await openStream(path, { host, signal });
+    const stream = await openStream(path, host, signal);
     return await (stream === undefined ? replaceFile(path, writeTo) : writeTo(stream));
   } catch (error) {
     if (!isFileError(error)) throw error;
@@ -58,7 +49,7 @@ export async function saveBackup(
 }
 
 /** Opens stdout, a pipe or a device for writing. Returns undefined if `path` is a regular file or does not exist. */
-async function openStream(path: string, { host, signal }: Io): Promise<Writable | undefined> {
+async function openStream(path: string, host: Host, signal: AbortSignal): Promise<Writable | undefined> {
   if (isStandardStream(path, 1)) {
     if (host.isTerminal) throw usageError('a backup is binary data, and stdout is a terminal', 'redirect or pipe it');
     return sinkOf((chunk) => printChunk(host, chunk));

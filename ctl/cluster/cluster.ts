@@ -8,6 +8,7 @@ import { type Target, targetOf } from './target.js';
 
 /** How long an exiting command waits for the cluster to acknowledge that its clients have closed. */
 const CLOSE_MS = 2_000;
+const RETRY_PAUSE_MS = 500;
 const ignore = (): void => undefined;
 const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
@@ -68,6 +69,23 @@ export class Cluster {
     return client;
   }
 
+  /**
+   * Connects a client for a long-running command. While the cluster is unavailable, it retries until `giveUpAt`, a
+   * `performance.now()` value.
+   */
+  async clientWithRetry(signal: AbortSignal, giveUpAt = Infinity): Promise<Client> {
+    for (let failures = 0; ; failures += 1) {
+      try {
+        return await this.client({ signal });
+      } catch (error) {
+        const { exit, message } = failureOf(error);
+        if (signal.aborted || exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;
+        if (failures === 0) this.#host.printError(`quoratectl: waiting for the cluster: ${message}\n`);
+      }
+      await delay(RETRY_PAUSE_MS, undefined, { signal });
+    }
+  }
+
   /** Closes a client before the command ends, so that `--watch` does not accumulate connections. */
   async release(client: Promise<Client>): Promise<void> {
     this.#clients.delete(client);
@@ -83,29 +101,5 @@ export class Cluster {
 
   #closeAdmins(): void {
     for (const admin of this.#admins) admin.close();
-  }
-}
-
-const RETRY_PAUSE_MS = 500;
-
-export interface RetryOptions extends ClientOptions {
-  /** When to stop retrying, as a `performance.now()` value. Default: never. */
-  readonly giveUpAt?: number;
-  /** Called once, with the error message of the first failed attempt. */
-  readonly onWait: (reason: string) => void;
-}
-
-/** Connects for long-running commands, retrying while the cluster is unavailable. */
-export async function connectWithRetry(cluster: Cluster, options: RetryOptions): Promise<Client> {
-  const { giveUpAt = Infinity, signal, onWait } = options;
-  for (let failures = 0; ; failures += 1) {
-    try {
-      return await cluster.client(options);
-    } catch (error) {
-      const { exit, message } = failureOf(error);
-      if (signal?.aborted === true || exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;
-      if (failures === 0) onWait(message);
-    }
-    await delay(RETRY_PAUSE_MS, undefined, { signal });
   }
 }

@@ -13,6 +13,12 @@ export interface WaitEdge {
 
 export type Deadlock = readonly WaitEdge[];
 
+/** An edge of the wait-for graph, and the identity of the holder that it points to. */
+interface Link {
+  readonly link: WaitEdge;
+  readonly to: string;
+}
+
 /** Identifies a client by its owner string, or by its lease if it has none. */
 const identityOf = ({ owner, lease }: QueueEntry): string => (owner === '' ? `lease ${lease}` : owner);
 
@@ -21,7 +27,7 @@ const identityOf = ({ owner, lease }: QueueEntry): string => (owner === '' ? `le
  * may also wait for one lock while it works under another, in which case the cycle resolves by itself.
  */
 export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
-  const links = new Map<string, { readonly link: WaitEdge; readonly to: string }[]>();
+  const links = new Map<string, Link[]>();
   for (const { kind, name, granted, waiting } of queues) {
     // Election candidates are not blocked while they wait.
     if (kind === 'election') continue;
@@ -36,26 +42,17 @@ export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
       }
     }
   }
-  const deadlocks: Deadlock[] = [];
   const done = new Set<string>();
-  for (const start of links.keys()) {
-    const deadlock = findCycle(start, links, done);
-    if (deadlock !== undefined) deadlocks.push(deadlock);
-  }
-  return deadlocks;
+  return [...links.keys()].map((start) => findCycle(start, links, done)).filter((cycle) => cycle !== undefined);
 }
 
 /** Finds a cycle by depth-first search from `start`. `done` holds the clients from which no new cycle can be found. */
 function findCycle(
   start: string,
-  links: ReadonlyMap<string, readonly { readonly link: WaitEdge; readonly to: string }[]>,
+  links: ReadonlyMap<string, readonly Link[]>,
   done: Set<string>,
 ): Deadlock | undefined {
-  const path: {
-    readonly at: string;
-    readonly links: { readonly link: WaitEdge; readonly to: string }[];
-    taken?: WaitEdge;
-  }[] = [];
+  const path: { readonly at: string; readonly links: Link[]; taken?: WaitEdge }[] = [];
   const places = new Map<string, number>();
   const enter = (at: string): void => {
     places.set(at, path.length);

@@ -1,17 +1,12 @@
 /** Reads locks, semaphores and elections. Members store each as a named queue of holders and waiters. */
 import type { Admin } from '@quorate/client';
-import {
-  CoordinationDefinition,
-  type GrantEntry,
-  type GrantQueue,
-  type GrantWait,
-} from '@quorate/proto/quorate/v1/coordination.js';
+import { CoordinationDefinition, type GrantEntry, type GrantQueue } from '@quorate/proto/quorate/v1/coordination.js';
 import { formatDuration } from '../core/duration.js';
 import { jsonBytes, formatBytes, textOf } from '../output/text.js';
 import type { Cluster } from './cluster.js';
-import { hexId } from './ids.js';
+import { formatLeaseId } from './leases.js';
 import { type Entry, readRange } from './keys.js';
-import { prefixRange, type WireRange } from './ranges.js';
+import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.js';
 
 /** The SDK stores a lock as `KIND/NAME`, so that equal names of different kinds do not collide. */
 export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron'] as const;
@@ -49,8 +44,7 @@ export interface Queue {
 
 export interface Grants {
   readonly queues: readonly Queue[];
-  readonly waits: readonly GrantWait[];
-  /** The address of the member that answered. */
+  /** The address of the member that responded. */
   readonly member: string;
 }
 
@@ -62,22 +56,19 @@ export function listQueues({ admin, namespace }: Cluster, serializable: boolean)
 /** Reads the queues of a range of full names, or all queues. The returned names are relative to `namespace`. */
 export async function readGrants(
   admin: Admin,
-  range?: WireRange,
+  range: WireRange = prefixRange(Buffer.alloc(0)),
   serializable = false,
   namespace = '',
 ): Promise<Grants> {
   const queues: Queue[] = [];
-  const waits: GrantWait[] = [];
-  let name = range?.key ?? Buffer.from([0]);
-  const rangeEnd = range?.rangeEnd ?? Buffer.from([0]);
+  let name = range.key;
   for (;;) {
-    const request = { name, rangeEnd, serializable };
+    const request = { name, rangeEnd: range.rangeEnd, serializable };
     const { response, endpoint: member } = await admin.rpc.read(CoordinationDefinition, 'describe', request);
     queues.push(...response.queues.map((queue) => queueFrom(queue, namespace)));
-    waits.push(...response.waits);
     const last = response.queues.at(-1);
-    if (!response.more || last === undefined) return { queues, waits, member };
-    name = Buffer.concat([last.name, Buffer.from([0])]);
+    if (!response.more || last === undefined) return { queues, member };
+    name = keyAfter(last.name);
   }
 }
 
@@ -89,15 +80,14 @@ export async function findQueues(
   serializable = false,
 ): Promise<Grants> {
   const names = [...kinds.map((kind) => `${kind}/${name}`), ...(name.includes('/') ? [name] : [])];
-  const rangeEnd = Buffer.alloc(0);
   const found = await Promise.all(
-    names.map((full) => readGrants(admin, { key: Buffer.from(namespace + full), rangeEnd }, serializable, namespace)),
+    names.map((full) => readGrants(admin, singleKey(Buffer.from(namespace + full)), serializable, namespace)),
   );
-  const queues = found
-    .flatMap((grants) => grants.queues)
-    .filter((queue) => queue.granted.length + queue.waitingCount > 0);
-  return { queues, waits: found.flatMap(({ waits }) => waits), member: found[0]?.member ?? '' };
+  const queues = found.flatMap((grants) => grants.queues).filter(isInUse);
+  return { queues, member: found[0]?.member ?? '' };
 }
+
+export const isInUse = ({ granted, waitingCount }: Queue): boolean => granted.length + waitingCount > 0;
 
 /** Describes a holder or waiter by its metadata, or else by its owner string or lease. */
 export function describeClient({ metadata, owner, lease }: QueueEntry): string {
@@ -108,18 +98,18 @@ export function describeClient({ metadata, owner, lease }: QueueEntry): string {
 /** The resolution of the ages of holders and waiters, which come from a coarse clock that the cluster replicates. */
 const STEP_MS = 10_000;
 
+/** Formats how long a holder has held its lock, or a waiter has waited. */
 export function ageText({ ageMs }: QueueEntry): string {
   return ageMs < STEP_MS ? `<${formatDuration(STEP_MS)}` : formatDuration(ageMs);
 }
 
-export function queueJson({ kind, name, fullName, granted, waiting, waitingCount }: Queue): object {
+export function queueJson(queue: Queue): object {
+  const { fullName, granted, waiting } = queue;
   return {
-    kind,
-    name,
+    ...queue,
     fullName: jsonBytes(fullName),
     granted: granted.map(attemptJson),
     waiting: waiting.map(attemptJson),
-    waitingCount,
   };
 }
 
@@ -162,7 +152,7 @@ function attemptFrom(entry: GrantEntry): QueueEntry {
   return {
     attempt,
     token: Number(entry.token),
-    lease: hexId(entry.lease),
+    lease: formatLeaseId(entry.lease),
     ageMs: Number(entry.ageMs),
     owner,
     metadata,

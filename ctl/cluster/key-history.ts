@@ -4,6 +4,7 @@ import { type Event, Event_DeleteCause, Event_EventType } from '@quorate/proto/e
 import { WatchDefinition, WatchRequest, type WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { Failure } from '../core/failure.js';
 import { Entry, readRange } from './keys.js';
+import { singleKey } from './ranges.js';
 
 export interface Change {
   readonly kind: 'put' | 'delete';
@@ -37,7 +38,7 @@ const PROGRESS_INTERVAL_MS = 100;
 const IDLE_REPORTS = 3;
 
 export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number): Promise<KeyHistory> {
-  const single = { key, rangeEnd: Buffer.alloc(0) };
+  const single = singleKey(key);
   const now = await readRange(admin, single);
   const [last] = now.entries;
   const goal = { revision: now.revision, lastChange: last?.modRevision };
@@ -73,11 +74,21 @@ async function watchChanges(
   if (lastChange !== undefined && lastChange < from) return [];
   const changes: Change[] = [];
   let quiet = 0;
-  const poller = new ProgressPoller(timeoutMs);
+  let poller: NodeJS.Timeout | undefined;
+  let isOver = false;
+  const start = (stream: Stream): void => {
+    clearInterval(poller);
+    const giveUpAt = performance.now() + timeoutMs;
+    send(stream, { requestUnion: { $case: 'createRequest', value: { key, startRevision: BigInt(from) } } });
+    poller = setInterval(() => {
+      isOver = performance.now() >= giveUpAt;
+      if (isOver) stream.cancel();
+      else send(stream, { requestUnion: { $case: 'progressRequest', value: {} } });
+    }, PROGRESS_INTERVAL_MS);
+  };
   try {
-    const start = (stream: Stream): void => poller.begin(stream, key, from);
     for await (const message of admin.rpc.stream(WatchDefinition, 'watch', start, { endpoint: member })) {
-      if (poller.isOver) break;
+      if (isOver) break;
       if (message.canceled) return compactionOrThrow(message);
       for (const event of message.events) changes.push(changeOf(event));
       if ((changes.at(-1)?.revision ?? 0) >= (lastChange ?? Infinity)) return changes;
@@ -89,7 +100,7 @@ async function watchChanges(
       hint: 'increase --timeout',
     });
   } finally {
-    poller.end();
+    clearInterval(poller);
   }
 }
 
@@ -110,31 +121,6 @@ function putOf(entry: Entry): Change {
   return { kind: 'put', revision: entry.modRevision, entry, cause: undefined };
 }
 
-/** Creates the watch, sends periodic progress requests, and cancels the stream at the timeout. */
-class ProgressPoller {
-  readonly #timeoutMs: number;
-  #timer: NodeJS.Timeout | undefined;
-  isOver = false;
-
-  constructor(timeoutMs: number) {
-    this.#timeoutMs = timeoutMs;
-  }
-
-  begin(stream: Stream, key: Buffer, from: number): void {
-    this.end();
-    const giveUpAt = performance.now() + this.#timeoutMs;
-    const send = (message: Parameters<typeof WatchRequest.fromPartial>[0]): void =>
-      stream.send(WatchRequest.encode(WatchRequest.fromPartial(message)).finish());
-    send({ requestUnion: { $case: 'createRequest', value: { key, startRevision: BigInt(from) } } });
-    this.#timer = setInterval(() => {
-      if (performance.now() >= giveUpAt) {
-        this.isOver = true;
-        stream.cancel();
-      } else send({ requestUnion: { $case: 'progressRequest', value: {} } });
-    }, PROGRESS_INTERVAL_MS);
-  }
-
-  end(): void {
-    clearInterval(this.#timer);
-  }
+function send(stream: Stream, request: Parameters<typeof WatchRequest.fromPartial>[0]): void {
+  stream.send(WatchRequest.encode(WatchRequest.fromPartial(request)).finish());
 }

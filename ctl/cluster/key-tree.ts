@@ -1,7 +1,7 @@
 /** Lists keys as directories separated by `/`. The keys of a large subdirectory are counted without being read. */
 import type { Cluster } from './cluster.js';
 import { readRange } from './keys.js';
-import { endOfPrefix, prefixRange } from './ranges.js';
+import { endOfPrefix, keyAfter, prefixRange } from './ranges.js';
 
 export interface Child {
   /** A full key, or a directory's prefix including its trailing slash. */
@@ -13,7 +13,7 @@ export interface Child {
 export interface Listing {
   readonly children: readonly Child[];
   readonly revision: number;
-  /** The address of the member that answered. */
+  /** The address of the member that responded. */
   readonly member: string;
 }
 
@@ -39,7 +39,7 @@ export async function listDir({ admin, namespace }: Cluster, dir: Buffer, serial
     }
     if (last.keys === undefined) {
       children.push(...found);
-      key = Buffer.concat([last.path, Buffer.from([0])]);
+      key = keyAfter(last.path);
       continue;
     }
     // Count the keys of the last subdirectory, and skip past it.

@@ -3,8 +3,8 @@ import type { Admin } from '@quorate/client';
 import { KVDefinition, type RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { jsonBytes } from '../output/text.js';
-import { hexId } from './ids.js';
-import { inNamespace, type WireRange } from './ranges.js';
+import { formatLeaseId } from './leases.js';
+import { inNamespace, keyAfter, type WireRange } from './ranges.js';
 
 /** A key-value pair with the same JSON form as the SDK's `KeyValue`. */
 export class Entry {
@@ -21,7 +21,7 @@ export class Entry {
     this.createRevision = Number(createRevision);
     this.modRevision = Number(modRevision);
     this.version = Number(version);
-    this.lease = lease === 0n ? undefined : hexId(lease);
+    this.lease = lease === 0n ? undefined : formatLeaseId(lease);
   }
 
   toJSON(): object {
@@ -44,11 +44,11 @@ export interface Found {
   readonly more: boolean;
   readonly count: number;
   readonly revision: number;
-  /** The address of the member that answered. */
+  /** The address of the member that responded. */
   readonly member: string;
 }
 
-/** Keys per Range call, chosen to stay far below the response size limit. */
+/** Keys per Range call. It keeps responses small unless the values are large. */
 const PAGE = 1_000;
 
 /** Reads a range of any size, in pages that all use the same revision. */
@@ -76,6 +76,6 @@ export async function readRange(admin: Admin, keys: WireRange, options: ReadOpti
       const { count, header } = response;
       return { entries, more, count: Number(count), revision: Number(header?.revision ?? 0n), member };
     }
-    key = Buffer.concat([last.key, Buffer.from([0])]);
+    key = keyAfter(last.key);
   }
 }

@@ -1,10 +1,10 @@
-/** Helpers that resolve member names, IDs and client addresses. */
+/** Resolves member names, IDs and client addresses. */
 import { type Admin, type Member, type MemberReport, parseEndpoints } from '@quorate/client';
 import { formatDuration } from '../core/duration.js';
 import { Failure, usageError } from '../core/failure.js';
 
 /**
- * Returns the IDs of the members that cannot vote. Quorate adds a new voter as a learner until it has caught up, which
+ * Returns the IDs of the members that cannot vote. A new voter is a learner until it has caught up, which
  * the member list does not show. Returns an empty set without a diagnosis `report`, which etcd does not provide.
  */
 export function nonVoterIds(report: MemberReport | undefined): ReadonlySet<string> {
@@ -39,10 +39,12 @@ export function findMember(text: string, members: readonly Member[]): Member {
   if (found.length > 1)
     throw usageError(`${found.length} members are named ${JSON.stringify(text)}: use the member ID`);
   if (member !== undefined) return member;
-  const known = members.map(({ id: own, name }) => (name === '' ? own : `${name} (${own})`)).join(', ');
-  throw new Failure('notFound', `there is no member ${JSON.stringify(text)}`, {
-    hint: `members: ${known}`,
-  });
+  const hint = `members: ${members.map(memberLabel).join(', ')}`;
+  throw new Failure('notFound', `there is no member ${JSON.stringify(text)}`, { hint });
+}
+
+export function memberLabel({ id, name }: Member): string {
+  return name === '' ? id : `${name} (${id})`;
 }
 
 const INSPECT_TIMEOUT_MS = 1_000;

@@ -9,16 +9,20 @@ export interface WireRange {
   readonly rangeEnd: Buffer;
 }
 
-const NOTHING = Buffer.alloc(0);
 /** In etcd's API, a zero byte means "from the first key" as a key, and "up to the last key" as a range end. */
-const BOUNDLESS = Buffer.from([0]);
+export const BOUNDLESS = Buffer.from([0]);
 
 export function prefixRange(prefix: Uint8Array): WireRange {
   return { key: prefix.length === 0 ? BOUNDLESS : Buffer.from(prefix), rangeEnd: endOfPrefix(prefix) };
 }
 
-export function fromKeyOn(key: Uint8Array): WireRange {
-  return { key: key.length === 0 ? BOUNDLESS : Buffer.from(key), rangeEnd: BOUNDLESS };
+export function singleKey(key: Buffer): WireRange {
+  return { key, rangeEnd: Buffer.alloc(0) };
+}
+
+/** Returns the smallest key that is greater than `key`. */
+export function keyAfter(key: Uint8Array): Buffer {
+  return Buffer.concat([key, Buffer.from([0])]);
 }
 
 /** Returns the smallest key that is greater than every key with the prefix, or BOUNDLESS if there is none. */
@@ -38,9 +42,9 @@ export function rangeFrom([key = '', end]: readonly string[], opts: ParsedOption
     throw usageError(`--${isPrefix ? 'prefix' : 'from-key'} cannot be combined with a range end`);
   }
   if (isPrefix) return prefixRange(Buffer.from(key));
-  if (isFrom) return fromKeyOn(Buffer.from(key));
+  if (isFrom) return { key: key === '' ? BOUNDLESS : Buffer.from(key), rangeEnd: BOUNDLESS };
   if (key === '') throw usageError('the key is empty', 'use --prefix with an empty key to select all keys');
-  return { key: Buffer.from(key), rangeEnd: end === undefined ? NOTHING : Buffer.from(end) };
+  return { key: Buffer.from(key), rangeEnd: Buffer.from(end ?? '') };
 }
 
 export function isSingle({ rangeEnd }: WireRange): boolean {

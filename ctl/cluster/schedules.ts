@@ -1,11 +1,11 @@
 /** Finds schedules across client namespaces. Members keep no list of namespaces, so this takes a bounded scan of the keys. */
 import type { Admin, Client, ScheduleInfo } from '@quorate/client';
-import { ifDenied } from '../core/failure.js';
+import { ignore } from '../core/failure.js';
 import { textOf } from '../output/text.js';
 import type { Cluster } from './cluster.js';
 import { splitFullName } from './grants.js';
 import { readRange } from './keys.js';
-import { endOfPrefix, prefixRange, type WireRange } from './ranges.js';
+import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange, type WireRange } from './ranges.js';
 
 const SCAN_PAGE_KEYS = 1_000;
 const SCAN_PAGES_MAX = 50;
@@ -24,7 +24,7 @@ export interface ScheduleList {
 export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
   const schedules = [...(await schedulesIn(cluster, cluster.namespace))];
   if (cluster.namespace !== '') return { schedules, gap: undefined };
-  const scan = await scanNamespaces(cluster.admin).catch(ifDenied);
+  const scan = await scanNamespaces(cluster.admin).catch(ignore('PERMISSION_DENIED'));
   if (scan === undefined) return { schedules, gap: 'this user may not read all keys' };
   for (const namespace of scan.namespaces) {
     for (const info of await schedulesIn(cluster, namespace)) {
@@ -34,12 +34,11 @@ export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
   return { schedules, gap: scan.gap };
 }
 
-/**
- * Finds a schedule and connects to its namespace. `text` is tried as a plain name, then as `NAMESPACE` + `cron/NAME`.
- */
+/** Finds a schedule and connects to its namespace. `text` is tried as a plain name, then as a full name. */
 export async function openSchedule(cluster: Cluster, text: string): Promise<{ client: Client; name: string }> {
   const exists = async (namespace: string, name: string): Promise<boolean> =>
-    (await schedulesIn(cluster, namespace).catch(ifDenied))?.some((info) => info.name === name) === true;
+    (await schedulesIn(cluster, namespace).catch(ignore('PERMISSION_DENIED')))?.some((info) => info.name === name) ===
+    true;
   const full = cluster.namespace === '' ? splitFullName(text, ['cron']) : undefined;
   if (full && full.namespace !== '' && !(await exists('', text)) && (await exists(full.namespace, full.name))) {
     return { client: await cluster.client({ namespace: full.namespace }), name: full.name };
@@ -91,8 +90,8 @@ function remainingRanges(first: Buffer, last: Buffer, rangeEnd: Buffer): readonl
     last.findIndex((byte, index) => byte !== first[index]),
   );
   const prefix = common.subarray(0, common.lastIndexOf('/') + 1);
-  const next = Buffer.concat([last, Buffer.from([0])]);
-  const isOpenEnded = rangeEnd.equals(Buffer.from([0]));
+  const next = keyAfter(last);
+  const isOpenEnded = rangeEnd.equals(BOUNDLESS);
   const cuts = [Buffer.concat([prefix, Buffer.from('cron/')]), endOfPrefix(prefix)].filter(
     (cut) => cut.compare(next) > 0 && (isOpenEnded || cut.compare(rangeEnd) < 0),
   );

@@ -2,9 +2,9 @@
 import { readFile } from 'node:fs/promises';
 import { type Credentials, type Endpoints, parseEndpoints, type TlsOptions } from '@quorate/client';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
-import { Failure } from '../core/failure.js';
+import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
-import { loginOf, type Settings, timeoutOf } from '../settings/settings.js';
+import { type Settings, splitLogin, timeoutOf } from '../settings/settings.js';
 
 export interface Target extends Pick<Endpoints, 'addresses'> {
   readonly tls: TlsOptions | undefined;
@@ -19,9 +19,7 @@ const MEMBER_TIMEOUT_MS = 2_000;
 export async function targetOf(settings: Settings, host: Host): Promise<Target> {
   // Checked first, because the errors of parseEndpoints quote the endpoint with its password.
   if (settings.get('endpoints')?.value.includes('@') === true) {
-    throw new Failure('usage', '--endpoints must not contain a user or password', {
-      hint: 'use --user and --password-file',
-    });
+    throw usageError('--endpoints must not contain a user or password', 'use --user and --password-file');
   }
   const { addresses, isSecure } = parseEndpoints(settings.get('endpoints')?.value);
   const files = {
@@ -30,11 +28,10 @@ export async function targetOf(settings: Settings, host: Host): Promise<Target> 
     keyFile: settings.get('keyFile')?.value,
   };
   const tlsFiles = Object.fromEntries(Object.entries(files).filter(([, path]) => path !== undefined));
-  // As in etcdctl, an `http` endpoint turns TLS off even if certificates are configured, for example for another
-  // cluster.
+  // As in etcdctl, an `http` endpoint turns TLS off: the configured certificates may be for another cluster.
   const hasTls = isSecure ?? Object.keys(tlsFiles).length > 0;
   if (hasTls && (files.certFile === undefined) !== (files.keyFile === undefined))
-    throw new Failure('usage', 'a client certificate needs its private key: give both --cert and --key');
+    throw usageError('a client certificate needs its private key: give both --cert and --key');
   return {
     addresses,
     tls: hasTls ? tlsFiles : undefined,
@@ -45,15 +42,21 @@ export async function targetOf(settings: Settings, host: Host): Promise<Target> 
 }
 
 async function credentialsFrom(settings: Settings, host: Host): Promise<Credentials | undefined> {
-  const login = loginOf(settings);
-  if (login === undefined) return undefined;
-  const { user, password, passwordFile } = login;
+  const login = settings.get('user');
+  const [file, given] = [settings.get('passwordFile'), settings.get('password')];
+  if (login === undefined) {
+    const source = file ?? given;
+    if (source === undefined) return undefined;
+    throw usageError(`${source.from} sets a password, but no user is set`, 'add --user NAME');
+  }
+  const [user, password = given?.value] = splitLogin(login.value);
   if (password !== undefined) return { user, password };
-  if (passwordFile !== undefined) return { user, password: await passwordIn(passwordFile) };
+  if (file !== undefined) return { user, password: await passwordIn(file.value) };
   if (host.isInputTerminal) return { user, password: await host.readSecret(`Password for ${user}: `) };
-  throw new Failure('usage', `no password was given for ${user}`, {
-    hint: 'give --password-file FILE, or set QUORATE_PASSWORD_FILE or QUORATE_PASSWORD',
-  });
+  throw usageError(
+    `no password was given for ${user}`,
+    'give --password-file FILE, or set QUORATE_PASSWORD_FILE or QUORATE_PASSWORD',
+  );
 }
 
 async function passwordIn(file: string): Promise<string> {

@@ -1,11 +1,14 @@
 /** The `auth`, `user` and `role` commands. */
-import type { Access } from '@quorate/client';
+import type { Access, Permission } from '@quorate/client';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
-import { clientRange, endOfPrefix, inNamespace, rangeFrom, type WireRange } from '../cluster/ranges.js';
-import { Failure, failureOf, usageError } from '../core/failure.js';
+import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../cluster/ranges.js';
+import { Failure, failureOf, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
-import { doneView, listView } from '../output/view.js';
+import { doneView, listView, type View } from '../output/view.js';
+import { splitLogin } from '../settings/settings.js';
 import type { Call, Command } from './command.js';
+
+type Keys = Pick<Permission, 'key' | 'rangeEnd'>;
 
 const ACCESS: readonly Access[] = ['read', 'write', 'readwrite'];
 
@@ -14,9 +17,7 @@ export const authEnable: Command = async ({ output, cluster }) => {
   await admin.auth.enable().catch(async (error: unknown) => {
     if (failureOf(error).code !== 'ROOT_ROLE_NOT_GRANTED') throw error;
     // Like etcdctl, create the root role and grant it to the root user.
-    await admin.roles.add('root').catch((refusal: unknown) => {
-      if (failureOf(refusal).code !== 'ROLE_EXISTS') throw refusal;
-    });
+    await admin.roles.add('root').catch(ignore('ROLE_EXISTS'));
     await admin.users.grantRole('root', 'root');
     output.note('granted the role root to the user root');
     await admin.auth.enable();
@@ -40,7 +41,7 @@ export const authStatus: Command = async ({ cluster }) => {
 export const userAdd: Command = async (call) => {
   const { args, opts, cluster } = call;
   const noPassword = opts.has('no-password');
-  const [name = '', inlinePassword] = noPassword ? args : splitName(args[0] ?? '');
+  const [name = '', inlinePassword] = noPassword ? args : splitLogin(args[0] ?? '');
   const password = noPassword ? null : (inlinePassword ?? (await newPassword(call, name)));
   const { admin } = await cluster();
   await admin.users.add(name, password);
@@ -64,12 +65,6 @@ export const userPasswd: Command = async (call) => {
   return doneView(oneLine(`user ${name} has a new password`), { user: name });
 };
 
-/** Splits etcdctl's `NAME:PASSWORD` form. */
-function splitName(text: string): readonly [string, string | undefined] {
-  const colon = text.indexOf(':');
-  return colon === -1 ? [text, undefined] : [text.slice(0, colon), text.slice(colon + 1)];
-}
-
 async function newPassword({ host }: Call, name: string): Promise<string> {
   if (!host.isInputTerminal) return decodeSavedSecret(await host.readInput());
   const password = await host.readSecret(`New password for ${name}: `);
@@ -80,14 +75,8 @@ async function newPassword({ host }: Call, name: string): Promise<string> {
 export const userGet: Command = async ({ args, cluster }) => {
   const [name = ''] = args;
   const { admin } = await cluster();
-  return listView({
-    rows: await admin.users.roles(name),
-    columns: [{ title: 'ROLE', of: (role) => role }],
-    raw: (role) => role,
-    json: (role) => role,
-    document: (roles) => ({ user: name, roles }),
-    none: `${oneLine(name)} has no roles`,
-  });
+  const roles = await admin.users.roles(name);
+  return { ...namesView('ROLE', roles, `${oneLine(name)} has no roles`), json: { user: name, roles } };
 };
 
 export const userList: Command = async ({ cluster }) => {
@@ -133,22 +122,17 @@ export const roleGet: Command = async ({ args, cluster }) => {
       { title: 'KEYS', of: keysText },
     ],
     raw: (permission) => `${permission.access} ${keysText(permission)}`,
-    json: (permission) => ({
-      right: permission.access,
-      key: jsonBytes(permission.key),
-      rangeEnd: jsonBytes(permission.rangeEnd),
-    }),
+    json: (permission) => ({ right: permission.access, ...rangeJson(permission) }),
     document: (permissions) => ({ role, permissions }),
     none: `${oneLine(role)} has no permissions`,
   });
 };
 
-function keysText(range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array }): string {
-  const [key, rangeEnd] = [Buffer.from(range.key), Buffer.from(range.rangeEnd)];
+function keysText({ key, rangeEnd }: Keys): string {
   if (rangeEnd.length === 0) return formatBytes(key);
-  if (key.equals(Buffer.from([0])) && rangeEnd.equals(key)) return 'all';
-  if (rangeEnd.equals(Buffer.from([0]))) return `${formatBytes(key)} and all after it`;
-  return rangeEnd.equals(endOfPrefix(key))
+  if (BOUNDLESS.equals(key) && BOUNDLESS.equals(rangeEnd)) return 'all';
+  if (BOUNDLESS.equals(rangeEnd)) return `${formatBytes(key)} and all after it`;
+  return endOfPrefix(key).equals(rangeEnd)
     ? `${formatBytes(key)}*`
     : `${formatBytes(key)} up to ${formatBytes(rangeEnd)}`;
 }
@@ -186,11 +170,11 @@ export const roleRevokePermission: Command = async ({ args, opts, cluster }) => 
   return doneView(oneLine(text), { role, ...rangeJson(range) });
 };
 
-function rangeJson({ key, rangeEnd }: WireRange): object {
+function rangeJson({ key, rangeEnd }: Keys): object {
   return { key: jsonBytes(key), rangeEnd: jsonBytes(rangeEnd) };
 }
 
-function namesView(title: string, names: readonly string[], none: string): ReturnType<typeof listView> {
+function namesView(title: string, names: readonly string[], none: string): View {
   const same = (name: string): string => name;
-  return listView({ rows: names, columns: [{ title, of: same }], raw: same, json: same, none });
+  return listView({ rows: names, columns: [{ title, of: same }], raw: same, none });
 }

@@ -14,7 +14,8 @@ export const save: Command = async ({ args, output, cluster, host, signal }) => 
   if (leader === undefined) {
     output.note(`${endpoint} has no leader: the backup contains its local state, which may be stale`);
   }
-  const facts = await saveBackup(admin.maintenance.backup({ endpoint }), path, { host, signal });
+  const backup = admin.maintenance.backup({ endpoint });
+  const facts = { ...(await saveBackup(backup, path, host, signal)), revision: backup.revision };
   const text = `${path}: ${formatSize(facts.bytes)}, the state at revision ${facts.revision}`;
   if (!isStandardStream(path, 1)) return doneView(oneLine(text), { file: path, ...facts }, path);
   output.note(oneLine(text));

@@ -1,6 +1,6 @@
 /** The `watch` and `history` commands. */
 import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
-import { type Change, type KeyHistory, readHistory } from '../cluster/key-history.js';
+import { type Change, readHistory } from '../cluster/key-history.js';
 import { clientRange, rangeFrom } from '../cluster/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
@@ -67,35 +67,31 @@ function eventView(json: unknown, what: string, key: Uint8Array, value?: Uint8Ar
 export const history: Command = async ({ args, cluster }) => {
   const [key = ''] = args;
   const { admin, target, namespace } = await cluster();
-  const found = await readHistory(admin, Buffer.from(namespace + key), target.timeoutMs);
-  const begins = found.compactedRevision;
-  const note = begins === 0 ? undefined : `history begins at revision ${begins}: earlier revisions are compacted`;
-  if (found.changes.length === 0) {
-    throw new Failure(
-      'notFound',
-      `no history found for the key ${JSON.stringify(key)}`,
-      note === undefined ? {} : { hint: note },
-    );
-  }
-  return historyView(found, note);
-};
-
-function historyView({ changes, compactedRevision, revision }: KeyHistory, note: string | undefined): View {
+  const { changes, compactedRevision, revision } = await readHistory(
+    admin,
+    Buffer.from(namespace + key),
+    target.timeoutMs,
+  );
+  const note =
+    compactedRevision === 0
+      ? undefined
+      : `history begins at revision ${compactedRevision}: earlier revisions are compacted`;
+  if (changes.length === 0)
+    throw new Failure('notFound', `no history found for the key ${JSON.stringify(key)}`, { hint: note });
   return listView({
     rows: changes,
     columns: [
-      { title: 'REVISION', of: (change) => `${change.revision}` },
+      { title: 'REVISION', of: (change) => change.revision },
       { title: 'CHANGE', of: ({ kind, cause }) => changeText(kind, cause) },
-      { title: 'LEASE', of: ({ entry }) => entry?.lease ?? '' },
-      { title: 'VALUE', of: ({ entry }) => (entry === undefined ? '' : formatBytes(entry.value)) },
+      { title: 'LEASE', of: ({ entry }) => entry?.lease },
+      { title: 'VALUE', of: ({ entry }) => entry && formatBytes(entry.value) },
     ],
     raw: (change) => `${change.revision}`,
     json: changeJson,
     document: (items) => ({ changes: items, compactedRevision, revision }),
-    none: '',
     note,
   });
-}
+};
 
 function changeJson({ kind, revision, entry, cause }: Change): object {
   if (entry === undefined) return { kind, revision, cause };

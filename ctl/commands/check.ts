@@ -7,6 +7,7 @@ import { loadFindings, SYNC_MS } from '../doctor/load.js';
 import { collectClusterView } from '../doctor/collect.js';
 import type { Output } from '../output/output.js';
 import { pluralize, oneLine } from '../output/text.js';
+import type { View } from '../output/view.js';
 import { probeDisk } from '../probe/disk.js';
 import { applyLoad, type Load } from '../probe/load.js';
 import { timesText } from '../probe/times.js';
@@ -55,7 +56,7 @@ export const load: Command = async ({ opts, output, cluster, signal }) => {
   const isFastEnough = result.perSecond >= SHARE_MIN * asked.perSecond && result.maxMs <= LONGEST_MS;
   const passed = isFastEnough && result.failed === 0;
   const rate = `${asked.perSecond} writes per second`;
-  return showVerdict(output, {
+  return verdictView(output, {
     passed,
     conclusion: passed ? `the cluster keeps up with ${rate}` : `the cluster does not keep up with ${rate}`,
     details:
@@ -72,7 +73,7 @@ export const disk: Command = async ({ args: [directory = ''], opts, output, sign
     throw new Failure('failed', `cannot write a test file: ${messageOf(error)}`);
   });
   const passed = result.p99Ms <= SYNC_MS;
-  return showVerdict(output, {
+  return verdictView(output, {
     passed,
     conclusion: passed ? 'this disk is fast enough for a member' : 'this disk is too slow for a member',
     details:
@@ -82,20 +83,17 @@ export const disk: Command = async ({ args: [directory = ''], opts, output, sign
   });
 };
 
-async function showVerdict(
-  output: Output,
-  { passed, conclusion, details, measured, findings = [] }: Verdict,
-): Promise<'done' | 'failed'> {
+function verdictView(output: Output, { passed, conclusion, details, measured, findings = [] }: Verdict): View {
   const word = passed ? 'PASSED' : 'FAILED';
-  await output.show({
+  return {
     json: { passed, conclusion, ...measured, findings },
     text: () =>
       [
-        `${output.paint.with(passed ? 'green' : 'red', word)}: ${conclusion}`,
+        `${output.paint(passed ? 'green' : 'red', word)}: ${conclusion}`,
         details,
         ...findings.map(({ level, what }) => `${level}: ${oneLine(what)}`),
       ].join('\n'),
     raw: () => `${word.toLowerCase()}\n`,
-  });
-  return passed ? 'done' : 'failed';
+    exit: passed ? 'done' : 'failed',
+  };
 }

@@ -10,10 +10,7 @@ import type { Settings } from '../settings/settings.js';
 export interface Call {
   /** The positional arguments after the command's name. */
   readonly args: readonly string[];
-  /**
-   * The words after `--`. For a command that passes all its arguments to another program (`passesOn`), all words after
-   * the command's name.
-   */
+  /** The words for another program: those after `--`, or all after the command's name if its spec has `passesOn`. */
   readonly rest: readonly string[];
   readonly opts: ParsedOptions;
   readonly settings: Settings;

@@ -6,41 +6,35 @@ import {
   checkContextName,
   contextFields,
   contextsFile,
-  HIDDEN,
   maskedContext,
   maskSecrets,
   readContexts,
   writeContexts,
 } from '../settings/contexts.js';
-import { flagOf, type SettingName, type Settings } from '../settings/settings.js';
+import { flagOf } from '../settings/settings.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
 export const ls: Command = async ({ host }) => {
   const { current, byName } = await readContexts(contextsFile(host.environment));
-  const rows = [...byName].map(([name, context]) => ({
-    name,
-    context: maskedContext(context),
-    isCurrent: name === current,
-  }));
+  const rows = [...byName].map(([name, context]) => ({ name, isCurrent: name === current, ...maskedContext(context) }));
   return listView({
     rows,
     columns: [
       { title: 'NAME', of: ({ name }) => name },
       { title: 'CURRENT', of: ({ isCurrent }) => (isCurrent ? 'yes' : '') },
-      { title: 'ENDPOINTS', of: ({ context }) => context.endpoints ?? '' },
-      { title: 'USER', of: ({ context }) => context.user ?? '' },
+      { title: 'ENDPOINTS', of: ({ endpoints }) => endpoints },
+      { title: 'USER', of: ({ user }) => user },
     ],
     raw: ({ name }) => name,
-    json: ({ name, context, isCurrent }) => ({ name, isCurrent, ...context }),
     none: 'no contexts: `quoratectl context set NAME --endpoints ...` creates one',
   });
 };
 
 /** Shows the effective settings and the source of each. */
 export const show: Command = async ({ settings }) => {
-  const rows = shownSettings(settings);
+  const rows = [...settings].map(([name, { value, from }]) => ({ name, value: maskSecrets(name, value), from }));
   return listView({
     rows,
     columns: [
@@ -49,24 +43,9 @@ export const show: Command = async ({ settings }) => {
       { title: 'FROM', of: ({ from }) => from },
     ],
     raw: ({ name, value }) => `${name}=${value}`,
-    json: (setting) => setting,
     document: () => Object.fromEntries(rows.map(({ name, value, from }) => [name, { value, from }])),
-    none: '',
   });
 };
-
-interface Shown {
-  readonly name: SettingName;
-  readonly value: string;
-  readonly from: string;
-}
-
-function shownSettings(settings: Settings): readonly Shown[] {
-  return [...settings].map(([name, { value, from }]) => {
-    if (name === 'password') return { name, value: HIDDEN, from };
-    return { name, value: maskSecrets(name, value), from };
-  });
-}
 
 export const use: Command = async ({ args, host }) => {
   const [name = ''] = args;

@@ -14,9 +14,9 @@ import type { Finding, Level } from '../doctor/finding.js';
 import { collectClusterView } from '../doctor/collect.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
-import type { Paint } from '../output/output.js';
+import type { Output } from '../output/output.js';
 import { oneLine, formatSize } from '../output/text.js';
-import type { Command } from './command.js';
+import type { Call, Command } from './command.js';
 
 const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
   critical: 'red',
@@ -24,53 +24,49 @@ const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
   hint: 'faint',
 };
 
-export const status: Command = async ({ output, cluster }) => {
+export const status: Command = async (call) => {
+  const { view, findings, conclusion, headline, exit } = await diagnose(call);
+  const members = view.members.map((member) => memberJson({ ...member, events: [] }));
+  const shown = findings.filter(({ level }) => level !== 'hint');
+  return {
+    json: { conclusion, findings, members },
+    items: members,
+    text: () =>
+      [
+        headline,
+        grid(statusColumns(view), view.members),
+        ...shown.map((finding) => findingLine(finding, call.output)),
+      ].join('\n'),
+    raw: () => view.members.map((member) => `${member.name} ${roleOf(member)}\n`).join(''),
+    exit,
+  };
+};
+
+async function diagnose({ output, cluster }: Call) {
   const view = await collectClusterView(await cluster());
   const findings = findingsOf(view);
   const conclusion = conclusionOf(view, findings);
-  const shown = findings.filter(({ level }) => level !== 'hint');
-  await output.show({
-    json: { conclusion, findings, members: view.members.map((member) => memberJson({ ...member, events: [] })) },
-    items: view.members.map((member) => memberJson({ ...member, events: [] })),
-    text: () =>
-      [
-        headline(conclusion, findings, output.paint),
-        grid(statusColumns(view), view.members),
-        ...shown.map(({ level, what }) => `${output.paint.with(colors[level], level)}: ${oneLine(what)}`),
-      ].join('\n'),
-    raw: () => view.members.map((member) => `${member.name} ${roleOf(member)}\n`).join(''),
-  });
-  return isCritical(findings) ? 'failed' : 'done';
-};
-
-function headline(conclusion: string, [worst]: readonly Finding[], paint: Paint): string {
-  return paint.with(worst?.level === 'critical' ? 'red' : 'bold', oneLine(conclusion));
+  const isCritical = findings.some(({ level }) => level === 'critical');
+  const headline = output.paint(isCritical ? 'red' : 'bold', oneLine(conclusion));
+  return { view, findings, conclusion, headline, exit: isCritical ? 'failed' : 'done' } as const;
 }
 
-function isCritical(findings: readonly Finding[]): boolean {
-  return findings.some(({ level }) => level === 'critical');
+function findingLine({ level, what }: Finding, output: Output): string {
+  return `${output.paint(colors[level], level)}: ${oneLine(what)}`;
 }
 
 function statusColumns({ members }: ClusterView): readonly Column<MemberView>[] {
   const leader = leaderOf(members);
   const last = leader?.report?.lastIndex ?? leader?.status?.raftIndex;
-  const known = (member: MemberView, text: () => string): string => (isReachable(member) ? text() : '');
-  const behind = (member: MemberView): string => {
-    if (last === undefined) return '';
-    const entries = last - appliedOf(member);
-    return `${entries > 0 ? entries : 0}`;
-  };
+  const ifReachable = (of: Column<MemberView>['of']) => (member: MemberView) => (isReachable(member) ? of(member) : '');
   return [
     { title: 'MEMBER', of: ({ name }) => name },
     { title: 'ROLE', of: roleOf },
-    { title: 'TERM', of: (member) => known(member, () => `${termOf(member)}`) },
-    { title: 'APPLIED', of: (member) => known(member, () => `${appliedOf(member)}`) },
-    { title: 'BEHIND', of: (member) => known(member, () => behind(member)) },
-    {
-      title: 'DATA',
-      of: (member) => known(member, () => formatSize(member.report?.dataBytes ?? member.status?.dbSize ?? 0)),
-    },
-    { title: 'UP', of: ({ report }) => (report === undefined ? '' : formatDuration(report.upMs)) },
+    { title: 'TERM', of: ifReachable(termOf) },
+    { title: 'APPLIED', of: ifReachable(appliedOf) },
+    { title: 'BEHIND', of: ifReachable((member) => (last === undefined ? '' : Math.max(0, last - appliedOf(member)))) },
+    { title: 'DATA', of: ifReachable((member) => formatSize(member.report?.dataBytes ?? member.status?.dbSize ?? 0)) },
+    { title: 'UP', of: ({ report }) => report && formatDuration(report.upMs) },
     {
       title: 'RELEASE',
       of: ({ report, status: etcdStatus }) =>
@@ -81,31 +77,25 @@ function statusColumns({ members }: ClusterView): readonly Column<MemberView>[] 
 }
 
 /** Prints the conclusion, all findings and the evidence, in a form that can be pasted into a ticket. */
-export const doctor: Command = async ({ output, cluster }) => {
-  const view = await collectClusterView(await cluster());
-  const findings = findingsOf(view);
-  const conclusion = conclusionOf(view, findings);
-  await output.show({
+export const doctor: Command = async (call) => {
+  const { view, findings, conclusion, headline, exit } = await diagnose(call);
+  return {
     json: { conclusion, findings, members: view.members.map(memberJson) },
     items: findings,
     text: () =>
       [
-        headline(conclusion, findings, output.paint),
-        ...findings.map((finding, place) => findingText(finding, place, output.paint)),
+        headline,
+        ...findings.map((finding, place) => `${place + 1}. ${findingLine(finding, call.output)}${adviceText(finding)}`),
         evidence(view),
       ].join('\n\n'),
     raw: () => findings.map(({ level, code }) => `${level} ${code}\n`).join(''),
-  });
-  return isCritical(findings) ? 'failed' : 'done';
+    exit,
+  };
 };
 
-function findingText({ level, what, effect, advice }: Finding, place: number, paint: Paint): string {
-  const head = `${place + 1}. ${paint.with(colors[level], level)}: ${oneLine(what)}`;
-  const rest = [
-    effect === '' ? '' : `   Effect: ${oneLine(effect)}`,
-    advice === '' ? '' : `   What to do: ${oneLine(advice)}`,
-  ];
-  return [head, ...rest.filter((line) => line !== '')].join('\n');
+function adviceText({ effect, advice }: Finding): string {
+  const line = (label: string, text: string): string => (text === '' ? '' : `\n   ${label}: ${oneLine(text)}`);
+  return line('Effect', effect) + line('What to do', advice);
 }
 
 const LAST_EVENTS = 10;
@@ -129,7 +119,7 @@ function evidence(view: ClusterView): string {
 const timingColumns: readonly Column<MemberView>[] = [
   { title: 'SYNC P99', of: ({ report }) => p99Text(report?.syncs) },
   { title: 'BUSY P99', of: ({ report }) => p99Text(report?.loopDelays) },
-  { title: 'SESSIONS', of: ({ report }) => (report === undefined ? '' : `${report.sessions}`) },
+  { title: 'SESSIONS', of: ({ report }) => report?.sessions },
 ];
 
 function p99Text(timings: { readonly count: number; readonly p99Ms: number } | undefined): string {

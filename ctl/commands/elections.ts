@@ -1,36 +1,31 @@
 /** The `elections` commands. */
 import type { Observation } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
-import { ageText, findQueues, listQueues, queueJson, splitFullName, describeClient } from '../cluster/grants.js';
-import { allAddresses, localReadNote } from '../cluster/members.js';
-import { readRenewals } from '../cluster/renewals.js';
-import { Failure, ifDenied, ignoreUnimplemented } from '../core/failure.js';
+import { ageText, findQueues, queueJson, splitFullName, describeClient } from '../cluster/grants.js';
+import { localReadNote } from '../cluster/members.js';
+import { readRenewals } from '../cluster/leases.js';
+import { Failure, ignore, ignoreUnimplemented } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';
 import type { Command } from './command.js';
-import { forceRelease, queueText, showEtcdQueue } from './locks.js';
+import { forceRelease, queuesInUse, queueText, showEtcdQueue } from './locks.js';
 
-export const ls: Command = async ({ args, opts, cluster }) => {
-  const { admin } = await cluster();
-  const [prefix = ''] = args;
-  const isLocal = opts.has('local');
-  const { queues, member } = await listQueues(await cluster(), isLocal);
+export const ls: Command = async (call) => {
+  const { queues, note } = await queuesInUse(call);
   return listView({
-    rows: queues.filter(({ kind, name, granted, waitingCount }) => {
-      return kind === 'election' && name.startsWith(prefix) && granted.length + waitingCount > 0;
-    }),
+    rows: queues.filter(({ kind }) => kind === 'election'),
     columns: [
       { title: 'NAME', of: ({ name }) => name },
-      { title: 'LEADER', of: ({ granted: [leader] }) => (leader === undefined ? '' : describeClient(leader)) },
-      { title: 'VALUE', of: ({ granted: [leader] }) => (leader === undefined ? '' : formatBytes(leader.value)) },
-      { title: 'TERM', of: ({ granted: [leader] }) => `${leader?.token ?? ''}` },
-      { title: 'LEADS', of: ({ granted: [leader] }) => (leader === undefined ? '' : ageText(leader)) },
-      { title: 'CANDIDATES', of: ({ waitingCount }) => `${waitingCount}` },
+      { title: 'LEADER', of: ({ granted: [leader] }) => leader && describeClient(leader) },
+      { title: 'VALUE', of: ({ granted: [leader] }) => leader && formatBytes(leader.value) },
+      { title: 'TERM', of: ({ granted: [leader] }) => leader?.token },
+      { title: 'LEADS', of: ({ granted: [leader] }) => leader && ageText(leader) },
+      { title: 'CANDIDATES', of: ({ waitingCount }) => waitingCount },
     ],
     raw: ({ name }) => name,
     json: queueJson,
     none: 'no elections',
-    note: isLocal ? await localReadNote(admin, member) : undefined,
+    note,
   });
 };
 
@@ -42,7 +37,7 @@ export const show: Command = async (call) => {
   const [queue] = found?.queues ?? [];
   if (queue === undefined) return showEtcdQueue(call, name, 'election');
   const leases = queue.granted.map(({ lease }) => lease);
-  const renewals = await readRenewals(admin, leases, await allAddresses(admin));
+  const renewals = await readRenewals(admin, leases);
   return {
     json: { ...queueJson(queue), renewals: Object.fromEntries(renewals) },
     text: () => queueText(queue, renewals),
@@ -70,7 +65,7 @@ async function locateElection(cluster: Cluster, text: string): Promise<{ namespa
   const plain = { namespace: cluster.namespace, name: text };
   const full = splitFullName(text, ['election']);
   if (full === undefined || full.namespace === '') return plain;
-  const found = await findQueues(cluster, text, ['election']).catch(ifDenied);
+  const found = await findQueues(cluster, text, ['election']).catch(ignore('PERMISSION_DENIED'));
   const isFullName = found?.queues[0]?.fullName.toString() === cluster.namespace + text;
   return isFullName ? { namespace: cluster.namespace + full.namespace, name: full.name } : plain;
 }
@@ -81,7 +76,7 @@ function observationView(observation: Observation): View {
   return {
     json: { leader: { value: jsonBytes(leader.value), attempt: leader.attempt }, term },
     text: () => oneLine(`${formatBytes(leader.value) || `attempt ${leader.attempt}`} leads, term ${term}`),
-    raw: () => Buffer.concat([leader.value, Buffer.from('\n')]),
+    raw: () => rawLines([leader.value]),
   };
 }
 

@@ -15,7 +15,7 @@ export const ls: Command = async ({ args, opts, cluster }) => {
     rows: children,
     columns: [
       { title: 'NAME', of: ({ path }) => formatBytes(path) },
-      { title: 'KEYS', of: ({ keys }) => (keys === undefined ? '' : `${keys}`) },
+      { title: 'KEYS', of: ({ keys }) => keys },
     ],
     raw: ({ path }) => path,
     json: ({ path, keys }) => ({ name: jsonBytes(path), keys }),

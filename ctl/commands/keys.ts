@@ -1,12 +1,14 @@
 /** The `get`, `put`, `del` and `txn` commands. */
 import {
+  type Client,
   cmp,
+  type Condition,
   del as deletion,
   type DeleteResult,
   get as read,
-  type KeyValue,
   type LeaseId,
   leaseId,
+  type Op,
   put as write,
   type PutResult,
   type Revision,
@@ -14,13 +16,13 @@ import {
 import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/etcd/kv.js';
 import { type Entry, type Found, type ReadOptions, readRange } from '../cluster/keys.js';
 import { localReadNote } from '../cluster/members.js';
-import { hexId, idFrom } from '../cluster/ids.js';
-import { clientRange, isSingle, rangeFrom, type WireRange } from '../cluster/ranges.js';
+import { formatLeaseId, parseLeaseId } from '../cluster/leases.js';
+import { clientRange, isSingle, rangeFrom } from '../cluster/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { ParsedOptions } from '../core/options.js';
 import { escapeMultiline, formatBytes, jsonText, oneLine, pluralize } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
-import type { Call, Command } from './command.js';
+import type { Command } from './command.js';
 import { parseTxn } from './txn-script.js';
 
 const orders = { ascend: RangeRequest_SortOrder.ASCEND, descend: RangeRequest_SortOrder.DESCEND } as const;
@@ -81,7 +83,6 @@ function entriesView({ entries, more, count, revision }: Found, opts: ParsedOpti
     rows: entries,
     columns,
     raw: ({ key, value }) => (valuesOnly ? value : key),
-    json: (entry) => entry.toJSON(),
     document: (items) => ({ entries: items, more, count, revision }),
     none: 'no keys found',
     note: note ?? (more ? `${entries.length} of ${pluralize(count, 'key')}` : undefined),
@@ -98,41 +99,37 @@ export const put: Command = async (call) => {
   if (revision !== undefined && isAbsent) throw usageError('--if-rev and --if-absent are mutually exclusive');
   const client = await (await call.cluster()).client();
   if (revision === undefined && !isAbsent) return writtenView(await client.kv.put(key, value, options));
-  const { ok, results } = await client
-    .txn()
-    .if(revision === undefined ? cmp(key).absent() : cmp(key).modRevision.equals(revision as Revision))
-    .then(write(key, value, options))
-    .else(read(key))
-    .commit();
-  if (!ok) throw notAsExpected(key, results[0]);
-  return writtenView(results[0]);
+  const condition = revision === undefined ? cmp(key).absent() : cmp(key).modRevision.equals(revision as Revision);
+  return writtenView(await commitIf(client, key, condition, write(key, value, options)));
 };
 
 export const del: Command = async (call) => {
   const { args, opts, output } = call;
   const wire = rangeFrom(args, opts);
-  const range = clientRange(wire);
+  const [key = ''] = args;
   const expected = opts.number('if-rev', 1);
   const prevKv = opts.has('prev-kv');
   const client = await (await call.cluster()).client();
-  if (expected !== undefined) return deleteIf(call, wire, expected as Revision);
-  const result = await client.kv.delete(range, { prevKv });
+  if (expected !== undefined) {
+    if (!isSingle(wire)) throw usageError('--if-rev needs a single key, not a range');
+    const condition = cmp(key).modRevision.equals(expected as Revision);
+    return deletedView(await commitIf(client, key, condition, deletion(key, { prevKv })));
+  }
+  const result = await client.kv.delete(clientRange(wire), { prevKv });
   await output.show(deletedView(result));
   if (result.deleted > 0 || !isSingle(wire)) return 'done';
-  throw new Failure('notFound', `there was no key ${JSON.stringify(args[0])}`);
+  throw new Failure('notFound', `there was no key ${JSON.stringify(key)}`);
 };
 
-async function deleteIf({ cluster, args, opts }: Call, wire: WireRange, modRevision: Revision): Promise<View> {
-  if (!isSingle(wire)) throw usageError('--if-rev needs a single key, not a range');
-  const client = await (await cluster()).client();
-  const { ok, results } = await client
-    .txn()
-    .if(cmp(wire.key).modRevision.equals(modRevision))
-    .then(deletion(wire.key, { prevKv: opts.has('prev-kv') }))
-    .else(read(wire.key))
-    .commit();
-  if (!ok) throw notAsExpected(args[0] ?? '', results[0]);
-  return deletedView(results[0]);
+/** Applies `op` if `condition` holds. Otherwise throws a Failure that describes the current state of `key`. */
+async function commitIf<Result>(client: Client, key: string, condition: Condition, op: Op<Result>): Promise<Result> {
+  const { ok, results } = await client.txn().if(condition).then(op).else(read(key)).commit();
+  if (ok) return results[0];
+  const [current] = results;
+  const found = current === null ? 'does not exist' : `has mod revision ${current.modRevision}`;
+  throw new Failure('conditionFalse', `nothing was written: ${JSON.stringify(key)} ${found}`, {
+    outcome: 'notApplied',
+  });
 }
 
 function leaseFrom(opts: ParsedOptions): { readonly lease?: LeaseId; readonly keepLease?: boolean } {
@@ -141,7 +138,7 @@ function leaseFrom(opts: ParsedOptions): { readonly lease?: LeaseId; readonly ke
     if (lease !== undefined) throw usageError('--lease and --keep-lease are mutually exclusive');
     return { keepLease: true };
   }
-  return lease === undefined ? {} : { lease: leaseId(hexId(idFrom('--lease', lease))) };
+  return lease === undefined ? {} : { lease: leaseId(formatLeaseId(parseLeaseId('--lease', lease))) };
 }
 
 function deletedView(result: DeleteResult): View {
@@ -158,14 +155,7 @@ function writtenView({ revision, prev }: PutResult): View {
   return { json: { revision, prev }, text: () => oneLine(`revision ${revision}${before}`), raw: () => `${revision}` };
 }
 
-function notAsExpected(key: string, current: KeyValue | null): Failure {
-  const found = current === null ? 'does not exist' : `has mod revision ${current.modRevision}`;
-  return new Failure('conditionFalse', `nothing was written: ${JSON.stringify(key)} ${found}`, {
-    outcome: 'notApplied',
-  });
-}
-
-export const txn: Command = async ({ output, host, cluster }) => {
+export const txn: Command = async ({ host, cluster }) => {
   const { conditions, success, failure } = parseTxn(await host.readInput());
   const client = await (await cluster()).client();
   const { ok, revision, results } = await client
@@ -175,10 +165,10 @@ export const txn: Command = async ({ output, host, cluster }) => {
     .else(...failure)
     .commit();
   const lines = results.map((result) => jsonText(result));
-  await output.show({
+  return {
     json: { ok, revision, results },
     text: () => [ok ? 'the conditions hold' : 'a condition does not hold', ...lines].map(oneLine).join('\n'),
     raw: () => lines.map((line) => `${line}\n`).join(''),
-  });
-  return ok ? 'done' : 'conditionFalse';
+    exit: ok ? 'done' : 'conditionFalse',
+  };
 };

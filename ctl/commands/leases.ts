@@ -2,10 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Admin, Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import { type Queue, readGrants, describeClient } from '../cluster/grants.js';
-import { hexId, idFrom, signedId } from '../cluster/ids.js';
-import { allAddresses } from '../cluster/members.js';
-import { readRenewals } from '../cluster/renewals.js';
+import { readGrants, describeClient } from '../cluster/grants.js';
+import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../cluster/leases.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, failureOf, ignoreUnimplemented } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
@@ -24,6 +22,8 @@ interface LeaseInfo {
 /** Maximum number of concurrent LeaseTimeToLive calls. */
 const CONCURRENCY = 32;
 
+const ttlText = (seconds: number): string => formatDuration(seconds * 1_000);
+
 export const ls: Command = async ({ cluster }) => {
   const { admin } = await cluster();
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseLeases', {});
@@ -38,9 +38,9 @@ export const ls: Command = async ({ cluster }) => {
     rows,
     columns: [
       { title: 'LEASE', of: ({ id }) => id },
-      { title: 'LEFT', of: ({ remainingSeconds }) => formatDuration(remainingSeconds * 1_000) },
-      { title: 'OF', of: ({ grantedSeconds }) => formatDuration(grantedSeconds * 1_000) },
-      { title: 'KEYS', of: ({ keys }) => `${keys.length}` },
+      { title: 'LEFT', of: ({ remainingSeconds }) => ttlText(remainingSeconds) },
+      { title: 'OF', of: ({ grantedSeconds }) => ttlText(grantedSeconds) },
+      { title: 'KEYS', of: ({ keys }) => keys.length },
     ],
     raw: ({ id }) => id,
     json: leaseJson,
@@ -50,16 +50,14 @@ export const ls: Command = async ({ cluster }) => {
 
 export const show: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
-  const lease = await readLease(admin, signedId(idFrom('LEASE', args[0] ?? '')));
-  if (lease.remainingSeconds < 0)
-    throw new Failure('notFound', `there is no lease ${lease.id}: it has expired or was revoked`);
+  const lease = await readLease(admin, parseLeaseId('LEASE', args[0] ?? ''));
+  if (lease.remainingSeconds < 0) throw noLease(lease.id);
   const [renewals, grants] = await Promise.all([
-    allAddresses(admin).then((addresses) => readRenewals(admin, [lease.id], addresses)),
+    readRenewals(admin, [lease.id]),
     readGrants(admin).catch(ignoreUnimplemented),
   ]);
   const renewal = renewals.get(lease.id);
-  const held = (grants?.queues ?? []).filter((queue) => isHeldUnder(queue, lease.id));
-  const names = held.map(({ kind, name }) => `${kind} ${name}`);
+  const held = (grants?.queues ?? []).filter(({ granted }) => granted.some((one) => one.lease === lease.id));
   const attempt = held.flatMap(({ granted }) => granted).find((one) => one.lease === lease.id);
   return {
     json: { ...leaseJson(lease), renewal, grants: held.map(({ kind, name }) => ({ kind, name })) },
@@ -67,27 +65,23 @@ export const show: Command = async ({ args, cluster }) => {
       [
         pairs([
           ['lease', lease.id],
-          [
-            'left',
-            `${formatDuration(lease.remainingSeconds * 1_000)} of ${formatDuration(lease.grantedSeconds * 1_000)}`,
-          ],
-          ['renewed', renewal && `${formatDuration(renewal.ageMs)} ago, by ${renewal.caller}`],
+          ['left', `${ttlText(lease.remainingSeconds)} of ${ttlText(lease.grantedSeconds)}`],
+          ['renewed', renewalText(renewal)],
           ['who', attempt && describeClient(attempt)],
         ]),
-        ...names.map((name) => oneLine(`holds ${name}`)),
+        ...held.map(({ kind, name }) => oneLine(`holds ${kind} ${name}`)),
         ...lease.keys.map((key) => oneLine(`key ${formatBytes(key)}`)),
       ].join('\n'),
     raw: () => `${lease.remainingSeconds}\n`,
   };
 };
 
-const isHeldUnder = ({ granted }: Queue, id: string): boolean => granted.some(({ lease }) => lease === id);
-
 export const revoke: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
-  const id = signedId(idFrom('LEASE', args[0] ?? ''));
+  const id = parseLeaseId('LEASE', args[0] ?? '');
   await admin.rpc.write(LeaseDefinition, 'leaseRevoke', { ID: id });
-  return doneView(`revoked lease ${hexId(id)}, deleting its keys and releasing its locks`, { lease: hexId(id) });
+  const lease = formatLeaseId(id);
+  return doneView(`revoked lease ${lease}, deleting its keys and releasing its locks`, { lease });
 };
 
 export const grant: Command = async ({ args, cluster }) => {
@@ -95,8 +89,8 @@ export const grant: Command = async ({ args, cluster }) => {
   const seconds = wholeNumber('SECONDS', args[0] ?? '', 1);
   const request = { TTL: BigInt(seconds), ID: 0n };
   const { response } = await admin.rpc.write(LeaseDefinition, 'leaseGrant', request);
-  const [lease, ttl] = [hexId(response.ID), Number(response.TTL)];
-  const text = `lease ${lease}, expires in ${formatDuration(ttl * 1_000)} unless it is renewed`;
+  const [lease, ttl] = [formatLeaseId(response.ID), Number(response.TTL)];
+  const text = `lease ${lease}, expires in ${ttlText(ttl)} unless it is renewed`;
   return doneView(text, { lease, ttl }, lease);
 };
 
@@ -104,11 +98,12 @@ export const grant: Command = async ({ args, cluster }) => {
 export const keepAlive: Command = async (call) => {
   const { args, opts, output, cluster, signal } = call;
   const { admin, target } = await cluster();
-  const id = signedId(idFrom('LEASE', args[0] ?? ''));
+  const id = parseLeaseId('LEASE', args[0] ?? '');
+  const lease = formatLeaseId(id);
   const giveUpAt = opts.has('once') ? performance.now() + target.timeoutMs : Infinity;
   for (;;) {
     const ttl = await renewed(call, admin, id, giveUpAt);
-    await output.event(doneView(`lease ${hexId(id)} renewed for ${ttl}s`, { lease: hexId(id), ttl }, `${ttl}`));
+    await output.event(doneView(`lease ${lease} renewed for ${ttl}s`, { lease, ttl }, `${ttl}`));
     if (opts.has('once')) return 'done';
     await delay((ttl * 1_000) / 3, undefined, { signal });
   }
@@ -133,16 +128,19 @@ async function renewed({ output, signal }: Call, admin: Admin, ID: bigint, giveU
       if (failures === 0) output.note(failure.message);
     }
     if (answer !== undefined && answer.TTL > 0n) return Number(answer.TTL);
-    if (answer !== undefined)
-      throw new Failure('notFound', `there is no lease ${hexId(ID)}: it has expired or was revoked`);
+    if (answer !== undefined) throw noLease(formatLeaseId(ID));
     await delay(RETRY_MS, undefined, { signal });
   }
+}
+
+function noLease(id: string): Failure {
+  return new Failure('notFound', `there is no lease ${id}: it has expired or was revoked`);
 }
 
 async function readLease(admin: Admin, ID: bigint): Promise<LeaseInfo> {
   const { response } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', { ID, keys: true });
   const { TTL, grantedTTL, keys } = response;
-  return { id: hexId(response.ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };
+  return { id: formatLeaseId(response.ID), remainingSeconds: Number(TTL), grantedSeconds: Number(grantedTTL), keys };
 }
 
 function leaseJson({ id, remainingSeconds, grantedSeconds, keys }: LeaseInfo): object {

@@ -3,12 +3,10 @@ import { hostname } from 'node:os';
 import { basename } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Grant, Lease } from '@quorate/client';
-import { connectWithRetry } from '../cluster/cluster.js';
 import { failureOf } from '../core/failure.js';
 import { exitCodeOf, runExitCodes, signalCode } from '../supervisor/exit-code.js';
-import { SupervisedRun } from '../supervisor/supervised-run.js';
+import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
-import { checkPlatform } from '../supervisor/platform.js';
 import type { Call, Command } from './command.js';
 
 const TTL_MS = 15_000;
@@ -76,14 +74,10 @@ export const run: Command = async (call) => {
 
 /** Acquires the lock. Returns undefined if another client still holds it when the wait time ends. */
 async function acquired(call: Call, name: string, ttl: number, signal: AbortSignal): Promise<Held | undefined> {
-  const { opts, output, rest } = call;
+  const { opts, rest } = call;
   const waitMs = opts.has('no-wait') ? 0 : (opts.duration('wait') ?? Infinity);
   const giveUpAt = performance.now() + waitMs;
-  const client = await connectWithRetry(await call.cluster(), {
-    giveUpAt,
-    signal,
-    onWait: (reason) => output.note(`quoratectl: waiting for the cluster: ${reason}`),
-  });
+  const client = await (await call.cluster()).clientWithRetry(signal, giveUpAt);
   const lockDelay = opts.duration('lock-delay') ?? 0;
   const metadata = `${hostname()} ${process.pid}: ${basename(rest[0] ?? '')}`;
   for (;;) {
@@ -100,18 +94,17 @@ async function acquired(call: Call, name: string, ttl: number, signal: AbortSign
         : await mutex.acquire({ ...options, timeout: left });
       return grant === null ? undefined : { grant, lease };
     } catch (error) {
-      // Revoke the lease: the failed acquire request may still hold or await the lock under it, and would block a
-      // retry.
+      // The failed request may still hold or await the lock under this lease, which would block a retry.
       lease?.revoke().catch(() => undefined);
       // Retry transient errors. Each attempt gets a new lease, because an outage may have expired the previous one.
-      if (isLast || !RETRYABLE_CODES.includes(codeOf(error))) throw error;
+      if (isLast || !RETRYABLE_CODES.includes(failureOf(error).code)) throw error;
     }
     if (performance.now() < giveUpAt) await delay(RETRY_MS, undefined, { signal });
   }
 }
 
 /** Error codes after which acquiring the lock is retried. */
-const RETRYABLE_CODES: readonly unknown[] = [
+const RETRYABLE_CODES: readonly string[] = [
   'LEASE_LOST',
   'LEASE_AT_RISK',
   'GRANT_LOST',
@@ -123,7 +116,3 @@ const RETRYABLE_CODES: readonly unknown[] = [
   'TIMEOUT',
   'STOPPED',
 ];
-
-function codeOf(error: unknown): unknown {
-  return error instanceof Error && 'code' in error ? error.code : undefined;
-}

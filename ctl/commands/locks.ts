@@ -8,6 +8,7 @@ import {
   attemptJson,
   describeClient,
   findQueues,
+  isInUse,
   listQueues,
   lockKinds,
   type Queue,
@@ -16,43 +17,46 @@ import {
   readEtcdQueue,
   readGrants,
 } from '../cluster/grants.js';
-import { allAddresses, localReadNote } from '../cluster/members.js';
-import { readRenewals, type Renewal } from '../cluster/renewals.js';
-import { formatDuration } from '../core/duration.js';
+import { localReadNote } from '../cluster/members.js';
+import { readRenewals, type Renewal, renewalText } from '../cluster/leases.js';
+import { singleKey } from '../cluster/ranges.js';
 import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { pluralize, oneLine, shellWord, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';
 
-export const ls: Command = async ({ args, opts, cluster }) => {
-  const { admin } = await cluster();
-  const [prefix = ''] = args;
+/** Lists the queues that have a holder or a waiter, and whose name starts with the command's PREFIX argument. */
+export async function queuesInUse({ args: [prefix = ''], opts, cluster }: Call) {
+  const target = await cluster();
   const isLocal = opts.has('local');
-  const olderMs = opts.duration('older') ?? 0;
-  const { queues, member } = await listQueues(await cluster(), isLocal);
-  const rows = queues.filter(
-    ({ kind, name, granted, waitingCount }) =>
-      kind !== 'election' &&
-      name.startsWith(prefix) &&
-      granted.length + waitingCount > 0 &&
-      (!opts.has('waiting') || waitingCount > 0) &&
-      granted.some(({ ageMs }) => ageMs >= olderMs),
-  );
+  const { queues, member } = await listQueues(target, isLocal);
+  return {
+    queues: queues.filter((queue) => queue.name.startsWith(prefix) && isInUse(queue)),
+    note: isLocal ? await localReadNote(target.admin, member) : undefined,
+  };
+}
+
+export const ls: Command = async (call) => {
+  const olderMs = call.opts.duration('older') ?? 0;
+  const { queues, note } = await queuesInUse(call);
+  const rows = queues
+    .filter(({ kind, granted }) => kind !== 'election' && granted.some(({ ageMs }) => ageMs >= olderMs))
+    .filter(({ waitingCount }) => waitingCount > 0 || !call.opts.has('waiting'));
   return listView({
     rows,
     columns: [
       { title: 'NAME', of: ({ name }) => name },
       { title: 'KIND', of: ({ kind }) => kind },
       { title: 'HOLDER', of: ({ granted }) => holdersText(granted) },
-      { title: 'TOKEN', of: ({ granted }) => `${granted[0]?.token ?? ''}` },
-      { title: 'HELD', of: ({ granted: [first] }) => (first === undefined ? '' : ageText(first)) },
-      { title: 'WAITING', of: ({ waitingCount }) => `${waitingCount}` },
+      { title: 'TOKEN', of: ({ granted }) => granted[0]?.token },
+      { title: 'HELD', of: ({ granted: [first] }) => first && ageText(first) },
+      { title: 'WAITING', of: ({ waitingCount }) => waitingCount },
     ],
     raw: ({ name }) => name,
     json: queueJson,
     none: 'no matching locks',
-    note: isLocal ? await localReadNote(admin, member) : undefined,
+    note,
   });
 };
 
@@ -70,7 +74,7 @@ export const show: Command = async (call) => {
   if (found === undefined || found.queues.length === 0) return showEtcdQueue(call, name, 'lock');
   const { queues } = found;
   const leases = queues.flatMap(({ granted }) => granted.map(({ lease }) => lease));
-  const renewals = await readRenewals(admin, leases, await allAddresses(admin));
+  const renewals = await readRenewals(admin, leases);
   // A deadlock involves other locks too, so detecting one needs all queues.
   const isWaitedFor = queues.some(({ waitingCount }) => waitingCount > 0);
   const all = isWaitedFor ? (await listQueues(await call.cluster(), isLocal)).queues : queues;
@@ -96,51 +100,50 @@ const waiterColumns: readonly Column<QueueEntry>[] = [
   { title: 'WHO', of: describeClient },
   { title: 'LEASE', of: ({ lease }) => lease },
   { title: 'WAITS', of: ageText },
-  { title: 'PRIORITY', of: ({ priority }) => `${priority}` },
+  { title: 'PRIORITY', of: ({ priority }) => priority },
 ];
 
 export function queueText(queue: Queue, renewals: ReadonlyMap<string, Renewal>): string {
   const { kind, name, granted, waiting, waitingCount } = queue;
-  const holders = granted.map((holder) => {
-    const renewal = renewals.get(holder.lease);
-    return pairs([
+  const holders = granted.map((holder) =>
+    pairs([
       [holder.isBar ? 'lost by' : 'held by', describeClient(holder)],
       ['token', `${holder.token}`],
       ['for', ageText(holder)],
       ['value', holder.value.length === 0 ? undefined : formatBytes(holder.value)],
       ['lease', holder.lease],
-      ['renewed', renewal && `${formatDuration(renewal.ageMs)} ago, by ${renewal.caller}`],
-    ]);
-  });
+      ['renewed', renewalText(renewals.get(holder.lease))],
+    ]),
+  );
   const queued = waitingCount === 0 ? 'no waiters' : `${pluralize(waitingCount, 'waiter')}:`;
   const parts = [oneLine(`${kind} ${name}`), ...(holders.length === 0 ? ['not held'] : holders), queued];
   return [...parts, ...(waiting.length === 0 ? [] : [grid(waiterColumns, waiting)])].join('\n');
 }
 
+/** Shows a lock or election of etcd's concurrency API. Throws Failure if there is none with this name. */
 export async function showEtcdQueue(call: Call, name: string, what: 'lock' | 'election'): Promise<View> {
   const { admin, namespace } = await call.cluster();
   const queue = await readEtcdQueue(admin, namespace + name, call.opts.has('local'));
-  if (queue.length === 0) {
+  const [holder, ...waiting] = queue;
+  if (holder === undefined) {
     const hint = `\`quoratectl ${what}s ls\` lists the existing ${what}s`;
     throw new Failure('notFound', `the ${what} ${JSON.stringify(name)} has no holder and no waiters`, { hint });
   }
-  const renewals = await readRenewals(admin, [queue[0]?.lease ?? ''], await allAddresses(admin));
-  const [holder, ...waiting] = queue;
-  const renewal = renewals.get(holder?.lease ?? '');
+  const renewals = await readRenewals(admin, [holder.lease]);
   return {
     json: { kind: `etcd ${what}`, name, queue },
     text: () =>
       [
         oneLine(`${what} ${name} of etcd's API`),
         pairs([
-          ['held by', `lease ${holder?.lease}`],
-          ['value', holder?.value.length === 0 ? undefined : formatBytes(holder?.value ?? Buffer.alloc(0))],
-          ['renewed', renewal && `${formatDuration(renewal.ageMs)} ago, by ${renewal.caller}`],
+          ['held by', `lease ${holder.lease}`],
+          ['value', holder.value.length === 0 ? undefined : formatBytes(holder.value)],
+          ['renewed', renewalText(renewals.get(holder.lease))],
         ]),
         waiting.length === 0 ? 'no waiters' : `${pluralize(waiting.length, 'waiter')}:`,
         ...waiting.map(({ lease }) => `lease ${lease}`),
       ].join('\n'),
-    raw: () => `${holder?.lease}\n`,
+    raw: () => `${holder.lease}\n`,
   };
 }
 
@@ -187,9 +190,8 @@ export async function forceRelease(call: Call, name: string, queues: readonly Qu
 
 /** Reads the queue again after a forced release. Returns undefined if that read fails. */
 function queueNow({ admin, namespace }: Cluster, queue: Queue): Promise<Queue | undefined> {
-  const range = { key: queue.fullName, rangeEnd: Buffer.alloc(0) };
   const empty = { ...queue, granted: [], waiting: [], waitingCount: 0 };
-  return readGrants(admin, range, false, namespace).then(
+  return readGrants(admin, singleKey(queue.fullName), false, namespace).then(
     ({ queues: [now = empty] }) => now,
     () => undefined,
   );

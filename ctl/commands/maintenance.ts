@@ -11,7 +11,7 @@ import type { Command } from './command.js';
 const HEALTH_KEY = Buffer.from('health');
 
 /** Checks that each endpoint can serve a linearizable read, which requires a quorum. */
-export const health: Command = async ({ opts, output, cluster }) => {
+export const health: Command = async ({ opts, cluster }) => {
   const { admin } = await cluster();
   const addresses = opts.has('cluster') ? await allAddresses(admin) : admin.endpoints;
   const rows = await Promise.all(
@@ -25,21 +25,17 @@ export const health: Command = async ({ opts, output, cluster }) => {
       return { member, healthy: error === undefined, tookMs: Math.round(performance.now() - startedAt), error };
     }),
   );
-  await output.show(
-    listView({
-      rows,
-      columns: [
-        { title: 'MEMBER', of: ({ member }) => member },
-        { title: 'HEALTHY', of: ({ healthy }) => (healthy ? 'yes' : 'no') },
-        { title: 'TOOK', of: ({ tookMs }) => formatDuration(tookMs) },
-        { title: 'ERROR', of: ({ error }) => error ?? '' },
-      ],
-      raw: ({ member, healthy }) => `${member} ${healthy}`,
-      json: (row) => row,
-      none: '',
-    }),
-  );
-  return rows.every(({ healthy }) => healthy) ? 'done' : 'failed';
+  return listView({
+    rows,
+    columns: [
+      { title: 'MEMBER', of: ({ member }) => member },
+      { title: 'HEALTHY', of: ({ healthy }) => (healthy ? 'yes' : 'no') },
+      { title: 'TOOK', of: ({ tookMs }) => formatDuration(tookMs) },
+      { title: 'ERROR', of: ({ error }) => error },
+    ],
+    raw: ({ member, healthy }) => `${member} ${healthy}`,
+    exit: rows.every(({ healthy }) => healthy) ? 'done' : 'failed',
+  });
 };
 
 const alarmName = ({ type }: Alarm): string | number => (type === 'noSpace' ? 'no space' : type);
@@ -50,7 +46,7 @@ export const alarms: Command = async ({ cluster }) => {
     rows: await admin.alarms.list(),
     columns: [
       { title: 'MEMBER', of: ({ member }) => member },
-      { title: 'ALARM', of: (alarm) => `${alarmName(alarm)}` },
+      { title: 'ALARM', of: alarmName },
     ],
     raw: ({ member }) => member,
     json: (alarm) => ({ member: alarm.member, alarm: alarmName(alarm) }),
@@ -66,7 +62,7 @@ export const compact: Command = async ({ args, opts, cluster }) => {
 };
 
 /** Compares the members' history hashes at the highest revision that all of them have applied. */
-export const hashes: Command = async ({ output, cluster }) => {
+export const hashes: Command = async ({ cluster }) => {
   const { admin } = await cluster();
   const addresses = await allAddresses(admin);
   const states = await Promise.all(addresses.map((endpoint) => admin.maintenance.status({ endpoint })));
@@ -78,21 +74,15 @@ export const hashes: Command = async ({ output, cluster }) => {
     }),
   );
   const isSame = new Set(rows.map(({ hash }) => hash)).size === 1;
-  await output.show(
-    listView({
-      rows,
-      columns: [
-        { title: 'MEMBER', of: ({ member }) => member },
-        { title: 'HASH', of: ({ hash }) => hash },
-      ],
-      raw: ({ member, hash }) => `${member} ${hash}`,
-      json: (row) => row,
-      document: (members) => ({ revision, isSame, members }),
-      none: '',
-      note: isSame
-        ? `the members have the same history up to revision ${revision}`
-        : 'the hashes of the members differ',
-    }),
-  );
-  return isSame ? 'done' : 'failed';
+  return listView({
+    rows,
+    columns: [
+      { title: 'MEMBER', of: ({ member }) => member },
+      { title: 'HASH', of: ({ hash }) => hash },
+    ],
+    raw: ({ member, hash }) => `${member} ${hash}`,
+    document: (members) => ({ revision, isSame, members }),
+    note: isSame ? `the members have the same history up to revision ${revision}` : 'the hashes of the members differ',
+    exit: isSame ? 'done' : 'failed',
+  });
 };

@@ -1,20 +1,16 @@
 /** The `members` commands. */
 import { isQuorateError, type Member } from '@quorate/client';
-import { addressesOf, findMember, nonVoterIds } from '../cluster/members.js';
+import { addressesOf, findMember, memberLabel, nonVoterIds } from '../cluster/members.js';
 import { Failure, failureOf, usageError } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
-import { doneView, listView, type View } from '../output/view.js';
+import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';
 
 /** Lists the members from one member's local state, so it works without a leader. */
 export const ls: Command = async ({ cluster }) => {
   const { admin } = await cluster();
-  const members = await admin.members.list();
+  const rows = await admin.members.list();
   const nonVoters = nonVoterIds(await admin.diagnosis.inspect().catch(() => undefined));
-  return membersView(members, nonVoters);
-};
-
-function membersView(rows: readonly Member[], nonVoters: ReadonlySet<string>): View {
   return listView({
     rows,
     columns: [
@@ -28,10 +24,9 @@ function membersView(rows: readonly Member[], nonVoters: ReadonlySet<string>): V
       { title: 'CLIENTS REACH IT AT', of: ({ clientUrls }) => clientUrls.join(',') },
     ],
     raw: ({ id }) => id,
-    json: (member) => member,
     none: 'no members',
   });
-}
+};
 
 export const add: Command = async ({ args, opts, cluster }) => {
   const { admin } = await cluster();
@@ -46,10 +41,6 @@ function urlsFrom(text: string | undefined): readonly string[] {
   if (urls.length > 0 && urls.every((url) => /^https?:\/\/.+:\d+$/.test(url))) return urls;
   const shown = text === undefined ? 'nothing' : JSON.stringify(text);
   throw usageError(`expected peer URLs such as http://10.0.0.4:2380, not ${shown}`);
-}
-
-function memberLabel({ id, name }: Member): string {
-  return name === '' ? id : `${name} (${id})`;
 }
 
 function startText({ id, peerUrls, isLearner }: Member, members: readonly Member[]): string {
@@ -125,7 +116,6 @@ export const promote: Command = async ({ args, cluster }) => {
   return doneView(oneLine(text), { members }, member.id);
 };
 
-/** Transfers the leadership to a member. */
 export const lead: Command = async ({ args, cluster }) => {
   const { admin } = await cluster();
   const member = findMember(args[0] ?? '', await admin.members.list());

@@ -1,11 +1,9 @@
 /** `cron run`: runs a command on a cron schedule, each time on one of the machines that run this command. */
 import { once } from 'node:events';
 import { exitCodeOf, signalCode } from '../supervisor/exit-code.js';
-import { type SupervisedEnd, SupervisedRun } from '../supervisor/supervised-run.js';
-import { connectWithRetry } from '../cluster/cluster.js';
+import { checkPlatform, SupervisedRun } from '../supervisor/supervised-run.js';
 import { usageError } from '../core/failure.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
-import { checkPlatform } from '../supervisor/platform.js';
 import type { Command } from './command.js';
 
 /** A cron run's lease TTL, used to time SIGTERM and SIGKILL if renewals fail. Must match client/cron/perform.ts. */
@@ -34,10 +32,8 @@ export const run: Command = async (call) => {
     },
     opts.oneOf('on-hup', ['forward', 'ignore']),
   );
-  const client = await connectWithRetry(await cluster(), {
-    signal: stop.signal,
-    onWait: (reason) => output.note(`quoratectl: waiting for the cluster: ${reason}`),
-  }).catch((error: unknown) => {
+  const target = await cluster();
+  const client = await target.clientWithRetry(stop.signal).catch((error: unknown) => {
     if (!stop.signal.aborted) throw error;
   });
   if (client === undefined) return signalCode(stop.signal.reason as NodeJS.Signals);
@@ -52,12 +48,7 @@ export const run: Command = async (call) => {
       };
       const supervised = new SupervisedRun(slot, { command, args: commandArgs, environment, ttlMs: TTL_MS });
       running.add(supervised);
-      let end: SupervisedEnd;
-      try {
-        end = await supervised.end();
-      } finally {
-        running.delete(supervised);
-      }
+      const end = await supervised.end().finally(() => running.delete(supervised));
       const code = exitCodeOf(end, command, output);
       output.note(`quoratectl: the run for ${slot.scheduledAt.toISOString()} ended with exit code ${code}`);
       // Throwing records the run as failed in the schedule's history.

@@ -11,11 +11,11 @@ import type { Command } from './command.js';
 const columns: readonly Column<ScheduleInfo>[] = [
   { title: 'NAME', of: ({ name }) => name },
   { title: 'RULE', of: ({ rule }) => rule ?? '(of node-cron)' },
-  { title: 'ZONE', of: ({ timezone }) => timezone ?? '' },
+  { title: 'ZONE', of: ({ timezone }) => timezone },
   { title: 'NEXT', of: ({ next }) => nextText(next) },
   { title: 'LAST RUN', of: ({ lastRun }) => (lastRun === undefined ? 'none yet' : runText(lastRun)) },
-  { title: 'BY', of: ({ lastRun }) => lastRun?.by ?? '' },
-  { title: 'FAILURES', of: ({ failures }) => `${failures}` },
+  { title: 'BY', of: ({ lastRun }) => lastRun?.by },
+  { title: 'FAILURES', of: ({ failures }) => failures },
 ];
 
 /** Formats the time until the next run. A run is overdue while no instance is available to start it. */
@@ -32,13 +32,7 @@ function runText({ state, scheduledAt }: PastRun): string {
 export const ls: Command = async ({ output, cluster }) => {
   const { schedules, gap } = await listSchedules(await cluster());
   if (gap !== undefined) output.note(`other namespaces may have more schedules (${gap}): select one with --namespace`);
-  return listView({
-    rows: schedules,
-    columns,
-    raw: ({ name }) => name,
-    json: (schedule) => schedule,
-    none: 'no schedules',
-  });
+  return listView({ rows: schedules, columns, raw: ({ name }) => name, none: 'no schedules' });
 };
 
 export const history: Command = async ({ args, cluster }) => {
@@ -50,15 +44,13 @@ export const history: Command = async ({ args, cluster }) => {
     columns: [
       { title: 'SCHEDULED FOR', of: ({ scheduledAt }) => scheduledAt.toISOString() },
       { title: 'STATE', of: ({ state }) => state },
-      { title: 'ATTEMPT', of: ({ attempt }) => `${attempt}` },
+      { title: 'ATTEMPT', of: ({ attempt }) => attempt },
       { title: 'BY', of: ({ by }) => by },
       { title: 'LATE', of: ({ lateMs }) => (lateMs === undefined ? '' : formatDuration(lateMs)) },
       { title: 'TOOK', of: tookText },
-      { title: 'ERROR', of: ({ error }) => error ?? '' },
+      { title: 'ERROR', of: ({ error }) => error },
     ],
     raw: ({ scheduledAt }) => scheduledAt.toISOString(),
-    json: (run) => run,
-    none: '',
   });
 };
 

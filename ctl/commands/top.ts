@@ -1,5 +1,6 @@
 /** The `top` command, which shows request rates and latencies per member. */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { MemberReport } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
 import { formatDuration } from '../core/duration.js';
 import { messageOf } from '../core/failure.js';
@@ -31,7 +32,7 @@ interface Rates {
 }
 
 /** Refreshes until interrupted, or `--times` times. */
-export const top: Command = async ({ opts, output, host, cluster, signal }) => {
+export const top: Command = async ({ opts, output, cluster, signal }) => {
   const target = await cluster();
   const intervalMs = opts.duration('interval', 100) ?? INTERVAL_MS;
   const timesMax = opts.number('times', 1) ?? Infinity;
@@ -44,7 +45,7 @@ export const top: Command = async ({ opts, output, host, cluster, signal }) => {
       return undefined;
     });
     if (now !== undefined) {
-      if (host.isTerminal && output.format === 'table') await host.print('\x1b[H\x1b[2J');
+      await output.clear();
       await output.event(topView(before, now));
       before = now;
     }
@@ -83,7 +84,7 @@ function topView(before: Sample, now: Sample): View {
       entriesPerSecond: entries,
       requests: requests.map((kind) => ({
         name: kind.name,
-        perSecond: kind.count / seconds,
+        perSecond: kind.ended / seconds,
         failedPerSecond: kind.failed / seconds,
         averageMs: averageMs(kind),
       })),
@@ -107,15 +108,15 @@ const columns: readonly Column<Rates>[] = [
   { title: 'LOG ENTRIES/S', of: ({ entries }) => entries.toFixed(1) },
   { title: 'SYNC P99', of: ({ member: { report } }) => timeText(report?.syncs) },
   { title: 'BUSY P99', of: ({ member: { report } }) => timeText(report?.loopDelays) },
-  { title: 'SESSIONS', of: ({ member: { report } }) => `${report?.sessions ?? ''}` },
-  { title: 'WATCHERS BEHIND', of: ({ member: { report } }) => `${report?.watchersBehind ?? ''}` },
+  { title: 'SESSIONS', of: ({ member: { report } }) => report?.sessions },
+  { title: 'WATCHERS BEHIND', of: ({ member: { report } }) => report?.watchersBehind },
 ];
 
 function busyColumns(seconds: number): readonly Column<SharedRequests>[] {
   const rateText = (count: number): string => (count / seconds).toFixed(1);
   return [
     { title: 'REQUEST', of: ({ name }) => name },
-    { title: 'REQUESTS/S', of: ({ count }) => rateText(count) },
+    { title: 'REQUESTS/S', of: ({ ended }) => rateText(ended) },
     { title: 'FAILED/S', of: ({ failed }) => rateText(failed) },
     {
       title: 'AVERAGE',
@@ -124,7 +125,7 @@ function busyColumns(seconds: number): readonly Column<SharedRequests>[] {
         return ms === undefined ? '' : formatDuration(ms);
       },
     },
-    { title: 'BY MEMBER', of: ({ by }) => by.map(({ member, count }) => `${member} ${rateText(count)}`).join(', ') },
+    { title: 'BY MEMBER', of: ({ by }) => by.map(({ member, ended }) => `${member} ${rateText(ended)}`).join(', ') },
   ];
 }
 
@@ -139,16 +140,7 @@ function timeText(timings: { readonly count: number; readonly p99Ms: number } | 
   return timings === undefined || timings.count === 0 ? '' : formatDuration(timings.p99Ms);
 }
 
-interface Slow {
-  readonly by: string;
-  readonly method: string;
-  readonly ms: number;
-  readonly caller: string;
-  readonly reason: string;
-  readonly wallTimeMs: number;
-}
-
-const slowColumns: readonly Column<Slow>[] = [
+const slowColumns: readonly Column<MemberReport['slowRequests'][number] & { readonly by: string }>[] = [
   { title: 'TOOK', of: ({ ms }) => formatDuration(ms) },
   { title: 'REQUEST', of: ({ method }) => method },
   { title: 'MEMBER', of: ({ by }) => by },

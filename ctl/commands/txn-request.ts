@@ -1,6 +1,7 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
 import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
-import { hexId, idFrom } from '../cluster/ids.js';
+import { formatLeaseId, parseLeaseId } from '../cluster/leases.js';
+import { BOUNDLESS, keyAfter } from '../cluster/ranges.js';
 import { usageError } from '../core/failure.js';
 import { booleanFrom, ParsedOptions } from '../core/options.js';
 import { splitWords, unquote } from './txn-strings.js';
@@ -33,8 +34,6 @@ const requests = new Map<string, Request>([
   ],
   ['del', { flags: ['prefix', 'from-key', 'prev-kv'], build: buildDelete }],
 ]);
-
-const ZERO_BYTE = Buffer.from([0]);
 
 const flagsWithValue = new Set(['lease', 'rev', 'limit', 'order', 'sort-by', 'consistency']);
 
@@ -73,7 +72,7 @@ export function parseRequest(line: string): Op<unknown> {
 
 /** Parses a hexadecimal lease ID. Returns undefined for 0, which means no lease. */
 export function parseLease(text: string): LeaseId | undefined {
-  return /^0+$/.test(text) ? undefined : leaseId(hexId(idFrom('a lease', text)));
+  return /^0+$/.test(text) ? undefined : leaseId(formatLeaseId(parseLeaseId('a lease', text)));
 }
 
 function separateFlags(words: readonly Buffer[]): {
@@ -140,7 +139,7 @@ function buildGet(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
   if (!(range instanceof Uint8Array)) return get(range, options);
   if (options.revision === 0 && !options.keysOnly && !options.countOnly) return get(range);
   // The SDK's `get` takes options only with a range, so use a range that holds just this key.
-  return get({ start: range, end: Buffer.concat([range, ZERO_BYTE]) }, options);
+  return get({ start: range, end: keyAfter(range) }, options);
 }
 
 function buildDelete(args: readonly Buffer[], opts: ParsedOptions): Op<unknown> {
@@ -154,8 +153,7 @@ function parseRange([key, end]: readonly Buffer[], opts: ParsedOptions): Exclude
   }
   const start = requireKey(key);
   if (end === undefined || end.length === 0) return start;
-  // In etcd's API, a range end of one zero byte means no upper bound.
-  return end.equals(ZERO_BYTE) ? { start } : { start, end };
+  return end.equals(BOUNDLESS) ? { start } : { start, end };
 }
 
 export function requireKey(key: Buffer | undefined): Buffer {

@@ -8,7 +8,7 @@ export interface FailureOptions {
   /** For a failed write, whether it was applied. */
   readonly outcome?: string;
   /** A suggestion that is printed below the message. */
-  readonly hint?: string;
+  readonly hint?: string | undefined;
   readonly cause?: unknown;
 }
 
@@ -30,7 +30,7 @@ export class Failure extends Error {
 
 /** Creates the Failure for an invalid command line or input (exit code 2). */
 export function usageError(message: string, hint?: string): Failure {
-  return new Failure('usage', message, hint === undefined ? {} : { hint });
+  return new Failure('usage', message, { hint });
 }
 
 /** The shape of a QuorateError. Duck-typed, because importing the SDK would slow down commands that do not use it. */
@@ -101,27 +101,23 @@ export function failureOf(error: unknown): Failure {
   const { code, outcome } = error;
   const message = textOf(error);
   const isInDoubt = outcome === 'unknown' && code !== 'CANCELED';
-  const hint = hints[code];
   return new Failure(
     isInDoubt ? 'unknownOutcome' : (exits[code] ?? 'failed'),
     outcome === 'unknown' ? `${message}; the write may have happened` : message,
-    { code, outcome, cause: error, ...(hint !== undefined && { hint }) },
+    { code, outcome, cause: error, hint: hints[code] },
   );
 }
 
-/** A `catch` handler that turns a permission error into `undefined` and rethrows every other error. */
-export function ifDenied(error: unknown): undefined {
-  if (failureOf(error).code === 'PERMISSION_DENIED') return undefined;
-  throw error;
+/** Returns a `catch` handler that turns an error with this code into undefined, and rethrows every other error. */
+export function ignore(code: ErrorCode): (error: unknown) => undefined {
+  return (error) => {
+    if (failureOf(error).code !== code) throw error;
+  };
 }
 
-/** Returns the message of any thrown value. */
+/** A `catch` handler for calls to Quorate's own services, which etcd and older releases lack. */
+export const ignoreUnimplemented = ignore('UNIMPLEMENTED');
+
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
-}
-
-/** Turns UNIMPLEMENTED into undefined and rethrows other errors. etcd and older releases lack some services. */
-export function ignoreUnimplemented(error: unknown): undefined {
-  if (failureOf(error).code === 'UNIMPLEMENTED') return undefined;
-  throw error;
 }

@@ -1,7 +1,10 @@
 /** The parts of the process that commands may use. Tests substitute a fake. */
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
 export interface Host {
   readonly args: readonly string[];
-  readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly environment: Environment;
   /** Writes data to stdout. Resolves when more may be written, and rejects on errors such as a full disk. */
   print(data: string | Uint8Array): Promise<void>;
   /** Writes notes and errors to stderr. */

@@ -24,9 +24,9 @@ export class ParsedOptions {
     return typeof value === 'string' ? value : undefined;
   }
 
-  number(name: string, min = 0, max = Number.MAX_SAFE_INTEGER): number | undefined {
+  number(name: string, min = 0): number | undefined {
     const text = this.text(name);
-    return text === undefined ? undefined : wholeNumber(`--${name}`, text, min, max);
+    return text === undefined ? undefined : wholeNumber(`--${name}`, text, min);
   }
 
   /** Returns the option's value in milliseconds. */
@@ -50,18 +50,17 @@ export class ParsedOptions {
   }
 }
 
-/** Parses the value of a switch with the spellings that etcdctl accepts. Returns undefined for any other text. */
+/** Parses the value of a boolean flag with the spellings that etcdctl accepts. Returns undefined for any other text. */
 export function booleanFrom(text: string): boolean | undefined {
   if (/^(1|t|T|true|True|TRUE)$/.test(text)) return true;
   return /^(0|f|F|false|False|FALSE)$/.test(text) ? false : undefined;
 }
 
-/** Parses an integer from `min` to `max`. `what` names the value in the error message. */
-export function wholeNumber(what: string, text: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
+/** Parses an integer of at least `min`. `what` names the value in the error message. */
+export function wholeNumber(what: string, text: string, min = 0): number {
   const value = Number(text);
-  if (/^-?\d{1,16}$/.test(text) && value >= min && value <= max) return value;
-  const range = max === Number.MAX_SAFE_INTEGER ? `from ${min}` : `from ${min} to ${max}`;
-  throw usageError(`${what} must be a whole number ${range}, not ${JSON.stringify(text)}`);
+  if (/^-?\d{1,16}$/.test(text) && value >= min && value <= Number.MAX_SAFE_INTEGER) return value;
+  throw usageError(`${what} must be a whole number from ${min}, not ${JSON.stringify(text)}`);
 }
 
 export function durationOf(what: string, text: string, minMs = 1): number {

@@ -20,7 +20,7 @@ export interface MemberView {
   readonly clock: { readonly aheadMs: number; readonly errorMs: number } | undefined;
 }
 
-/** The lease of a lock holder that has waiters. */
+/** The lease of the holder of a lock that has waiters. */
 export interface HeldLease {
   readonly queue: Queue;
   readonly who: string;
@@ -36,8 +36,8 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   /** Endpoints that belong to another cluster. */
   readonly foreignEndpoints: readonly string[];
-  /** All locks and elections. Undefined if they could not be read, as with etcd. */
-  readonly queues: readonly Queue[] | undefined;
+  /** All locks and elections. Empty if they could not be read, as with etcd. */
+  readonly queues: readonly Queue[];
   readonly deadlocks: readonly Deadlock[];
   readonly leases: readonly HeldLease[];
 }
@@ -46,8 +46,7 @@ export function isReachable({ problem }: MemberView): boolean {
   return problem === undefined;
 }
 
-/** Returns the quorum size. */
-export function majorityOf(members: readonly MemberView[]): number {
+export function quorumSize(members: readonly MemberView[]): number {
   return Math.floor(votersOf(members).length / 2) + 1;
 }
 

@@ -1,11 +1,9 @@
 /** Collects the data for a diagnosis. It works without a leader. */
-import type { Admin } from '@quorate/client';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { findDeadlocks } from '../cluster/deadlocks.js';
 import { type Queue, readGrants, describeClient } from '../cluster/grants.js';
-import { signedId } from '../cluster/ids.js';
 import type { Cluster } from '../cluster/cluster.js';
-import { readRenewals } from '../cluster/renewals.js';
+import { parseLeaseId, readRenewals } from '../cluster/leases.js';
 import { queryMembers } from './query-members.js';
 import { isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
 
@@ -13,23 +11,14 @@ import { isReachable, type HeldLease, leaderOf, type MemberView, type ClusterVie
 const LEASES_MAX = 50;
 
 export async function collectClusterView(cluster: Cluster): Promise<ClusterView> {
-  const { admin } = cluster;
   const collectedAt = Date.now();
   const { members, foreignEndpoints } = await queryMembers(cluster);
-  const queues = members.some(({ report }) => report !== undefined) ? await knownQueues(admin) : undefined;
-  const leases = await heldLeases(cluster, members, queues ?? []);
-  return { collectedAt, members, foreignEndpoints, queues, deadlocks: findDeadlocks(queues ?? []), leases };
-}
-
-/**
- * Reads the holders and waiters of all locks from one member's local state. Returns undefined on failure, such as
- * missing permissions.
- */
-async function knownQueues(admin: Admin): Promise<readonly Queue[] | undefined> {
-  return readGrants(admin, undefined, true).then(
-    ({ queues }) => queues,
-    () => undefined,
-  );
+  const isQuorate = members.some(({ report }) => report !== undefined);
+  // A serializable read needs no leader. If it fails, for example for lack of permissions, the lock checks are skipped.
+  const grants = isQuorate ? await readGrants(cluster.admin, undefined, true).catch(() => undefined) : undefined;
+  const queues = grants?.queues ?? [];
+  const leases = await heldLeases(cluster, members, queues);
+  return { collectedAt, members, foreignEndpoints, queues, deadlocks: findDeadlocks(queues), leases };
 }
 
 /** Returns the leases of contended locks. It queries the leader, because only the leader knows the remaining TTLs. */
@@ -50,7 +39,7 @@ async function heldLeases(
   const found = waitedFor.map(async (queue): Promise<readonly HeldLease[]> => {
     const [holder] = queue.granted;
     if (holder === undefined || holder.isBar) return [];
-    const request = { ID: signedId(BigInt(`0x${holder.lease}`)), keys: false };
+    const request = { ID: parseLeaseId('a lease', holder.lease), keys: false };
     const options = { endpoint: leader.address, timeout: target.memberTimeoutMs };
     const { response: answer } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', request, options);
     if (answer.TTL < 0n) return [];

@@ -1,15 +1,19 @@
 /** Runs all checks, and summarizes their findings in one sentence. */
 import { formatDuration } from '../core/duration.js';
 import { pluralize } from '../output/text.js';
-import { type Finding, worstFirst } from './finding.js';
+import type { Finding, Level } from './finding.js';
 import { loadFindings } from './load.js';
 import { lockFindings } from './locks.js';
 import { isReachable, leaderOf, type ClusterView } from './cluster-view.js';
 import { resourceFindings } from './resources.js';
 import { quorumFindings } from './quorum.js';
 
+const levels: readonly Level[] = ['critical', 'warning', 'hint'];
+
+/** Returns the findings of all checks, the most severe first. */
 export function findingsOf(view: ClusterView): readonly Finding[] {
-  return worstFirst([...quorumFindings(view), ...resourceFindings(view), ...loadFindings(view), ...lockFindings(view)]);
+  const findings = [quorumFindings, resourceFindings, loadFindings, lockFindings].flatMap((check) => check(view));
+  return findings.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level));
 }
 
 export function conclusionOf(view: ClusterView, findings: readonly Finding[]): string {

@@ -16,9 +16,3 @@ export interface Finding {
 /** Advice for expiring certificates. The reported expiry may be the CA's, which a new certificate does not fix. */
 export const CERTIFICATE_ADVICE =
   'renew the certificate or its CA, whichever the log of the member names; members reload the files automatically';
-
-const levels: readonly Level[] = ['critical', 'warning', 'hint'];
-
-export function worstFirst(findings: readonly Finding[]): readonly Finding[] {
-  return findings.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level));
-}

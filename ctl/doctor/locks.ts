@@ -10,7 +10,7 @@ const HOUR_MS = 3_600_000;
 /** A lease with less than this fraction of its TTL left is overdue, because clients renew after a third of the TTL. */
 const OVERDUE_SHARE = 0.5;
 
-export function lockFindings({ queues = [], deadlocks, leases }: ClusterView): readonly Finding[] {
+export function lockFindings({ queues, deadlocks, leases }: ClusterView): readonly Finding[] {
   return [
     ...deadlocks.map(
       (deadlock): Finding => ({

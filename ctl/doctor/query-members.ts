@@ -1,39 +1,26 @@
 /** Queries all members concurrently. One endpoint is enough, because the member list provides the other addresses. */
-import {
-  type Admin,
-  type ClusterEvent,
-  isQuorateError,
-  type Member,
-  type MemberReport,
-  type MemberStatus,
-} from '@quorate/client';
+import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quorate/client';
 import type { Cluster } from '../cluster/cluster.js';
 import { addressesOf, nonVoterIds } from '../cluster/members.js';
-import { Failure, failureOf, ignoreUnimplemented } from '../core/failure.js';
+import { Failure, failureOf, ignore, ignoreUnimplemented } from '../core/failure.js';
 import { CERTIFICATE_ADVICE } from './finding.js';
-import type { MemberView } from './cluster-view.js';
+import type { ClusterView, MemberView } from './cluster-view.js';
 
 const EVENTS_MAX = 500;
 
-interface Reply {
-  readonly address: string;
-  readonly report: MemberReport | undefined;
+interface Reply extends Pick<MemberView, 'address' | 'report' | 'events' | 'clock'> {
   readonly status: MemberStatus;
-  readonly events: readonly ClusterEvent[];
   /** Empty if the reply is from a learner, which does not serve the member list. */
   readonly members: readonly Member[];
-  readonly clock: MemberView['clock'];
 }
 
 type QueryResult = Reply | { readonly address: string; readonly problem: string; readonly isDenied: boolean };
 
-export interface Members {
-  readonly members: readonly MemberView[];
-  readonly foreignEndpoints: readonly string[];
-}
-
 /** Returns the state of each member. Throws Failure if no endpoint returns the member list. */
-export async function queryMembers({ admin, target }: Cluster): Promise<Members> {
+export async function queryMembers({
+  admin,
+  target,
+}: Cluster): Promise<Pick<ClusterView, 'members' | 'foreignEndpoints'>> {
   const query = (address: string): Promise<QueryResult> => queryMember(admin, address, target.memberTimeoutMs);
   const first = await Promise.all(admin.endpoints.map(query));
   const newest = first
@@ -66,14 +53,14 @@ async function queryMember(admin: Admin, address: string, timeoutMs: number): Pr
     return { report: { ...answer, slowRequests }, clock };
   }, ignoreUnimplemented);
   try {
-    const [own, happened = [], stated, members] = await Promise.all([
+    const [own, happened = [], status, members = []] = await Promise.all([
       inspected,
       admin.diagnosis.events({ ...options, limit: EVENTS_MAX }).catch(ignoreUnimplemented),
       admin.maintenance.status(options),
-      admin.members.list(options).catch(emptyIfLearner),
+      admin.members.list(options).catch(ignore('NOT_ON_LEARNER')),
     ]);
     const events = happened.map((event) => toLocalTime(event, own?.clock));
-    return { address, report: own?.report, clock: own?.clock, status: stated, events, members };
+    return { address, report: own?.report, clock: own?.clock, status, events, members };
   } catch (error) {
     const { exit } = failureOf(error);
     return { address, problem: problemOf(error), isDenied: exit === 'denied' };
@@ -91,18 +78,13 @@ function toLocalTime<T extends { wallTimeMs: number }>(item: T, clock: MemberVie
   return { ...item, wallTimeMs: item.wallTimeMs - Math.round(surelyMs) };
 }
 
-function emptyIfLearner(error: unknown): [] {
-  if (isQuorateError(error, 'NOT_ON_LEARNER')) return [];
-  throw error;
-}
-
 function problemOf(error: unknown): string {
   if (!isQuorateError(error)) return String(error);
   return error.detail === '' ? failureOf(error).message : error.detail;
 }
 
-function isReply(results: QueryResult): results is Reply {
-  return 'members' in results;
+function isReply(result: QueryResult): result is Reply {
+  return 'members' in result;
 }
 
 const idOf = ({ status }: Reply): string => status.header.memberId;

@@ -1,18 +1,19 @@
 /** Availability checks: a missing leader, unreachable members, broken peer links and endpoints of other clusters. */
+import type { PeerReport } from '@quorate/client';
 import { formatDuration } from '../core/duration.js';
 import { pluralize } from '../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
-import { isReachable, leaderOf, majorityOf, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
+import { isReachable, leaderOf, quorumSize, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
 
 export function quorumFindings({ members, foreignEndpoints }: ClusterView): readonly Finding[] {
   const leader = leaderOf(members);
   const silent = members.filter((member) => !isReachable(member));
   return [
     ...(leader === undefined ? [leaderless(members)] : silent.map((member) => missing(member, members))),
-    ...brokenLinks(members),
-    ...(leader === undefined ? [] : members.flatMap((member) => cutOff(member))),
+    ...members.flatMap((member) => (member.report?.peers ?? []).map((peer) => brokenLink(member, peer, members))),
+    ...(leader === undefined ? [] : members.map(cutOff)),
     ...foreignEndpoints.map(foreignEndpoint),
-  ];
+  ].filter((finding) => finding !== undefined);
 }
 
 /** Matches the warning in which a member explains why it has no leader. The server must keep this wording. */
@@ -21,7 +22,7 @@ const NO_LEADER_WARNING = /^there has been no leader/;
 function leaderless(members: readonly MemberView[]): Finding {
   const voters = votersOf(members);
   const reachable = voters.filter(isReachable);
-  const needed = majorityOf(members);
+  const needed = quorumSize(members);
   const absent = members.filter((member) => !isReachable(member));
   const learning = members.filter((member) => member.isLearner && isReachable(member));
   const sinceMs = Math.max(0, ...reachable.map(({ report }) => report?.leaderSilenceMs ?? 0));
@@ -81,7 +82,7 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
       ? `, and its peers have had no message from it for ${formatDuration(silenceMs)}`
       : '';
   const peerText = connectedPeer === undefined ? since : `, although ${connectedPeer.by} is connected to it`;
-  const spare = votersOf(members).filter(isReachable).length - majorityOf(members);
+  const spare = votersOf(members).filter(isReachable).length - quorumSize(members);
   const isExpired = /expired/i.test(problem ?? '');
   return {
     level: 'warning',
@@ -103,39 +104,32 @@ function adviceFor(id: string, isExpired: boolean, hasConnectedPeer: boolean): s
     : `check its log, and start it. If its disk is lost: \`quoratectl members replace ${id}\`. To remove it permanently: \`quoratectl members remove ${id}\``;
 }
 
-/** Reports pairs of members that are both reachable from here but not connected to each other. */
-function brokenLinks(members: readonly MemberView[]): readonly Finding[] {
-  return members.flatMap((member) =>
-    (member.report?.peers ?? []).flatMap(({ id, isConnected, silenceMs, problem }): readonly Finding[] => {
-      const other = members.find((one) => one.id === id);
-      if (isConnected || other === undefined || !isReachable(other)) return [];
-      const since = silenceMs === 0 ? '' : ` for ${formatDuration(silenceMs)}`;
-      return [
-        {
-          level: 'warning',
-          code: 'link-broken',
-          what: `${member.name} has not reached ${other.name}${since}, although both are reachable from here${problem === '' ? '' : `: ${problem}`}`,
-          effect: 'a member that cannot reach the leader cannot serve writes or linearizable reads',
-          advice: 'check the network between them, their peer ports and their certificates',
-        },
-      ];
-    }),
-  );
+/** Reports a member that is not connected to its peer, although both are reachable from here. */
+function brokenLink(member: MemberView, peer: PeerReport, members: readonly MemberView[]): Finding | undefined {
+  const { id, isConnected, silenceMs, problem } = peer;
+  const other = members.find((one) => one.id === id);
+  if (isConnected || other === undefined || !isReachable(other)) return undefined;
+  const since = silenceMs === 0 ? '' : ` for ${formatDuration(silenceMs)}`;
+  return {
+    level: 'warning',
+    code: 'link-broken',
+    what: `${member.name} has not reached ${other.name}${since}, although both are reachable from here${problem === '' ? '' : `: ${problem}`}`,
+    effect: 'a member that cannot reach the leader cannot serve writes or linearizable reads',
+    advice: 'check the network between them, their peer ports and their certificates',
+  };
 }
 
 /** Reports a member that knows no leader. Called only when the cluster has a leader. */
-function cutOff({ name, report }: MemberView): readonly Finding[] {
-  if (report === undefined || report.leader !== undefined) return [];
+function cutOff({ name, report }: MemberView): Finding | undefined {
+  if (report === undefined || report.leader !== undefined) return undefined;
   const words = report.warnings.find((warning) => NO_LEADER_WARNING.test(warning));
-  return [
-    {
-      level: 'warning',
-      code: 'member-cut-off',
-      what: `${name} has no leader, although the other members have one${words === undefined ? '' : `. It reports: ${words}`}`,
-      effect: 'clients of this member wait, or fail over to another member',
-      advice: 'check the network between this member and its peers',
-    },
-  ];
+  return {
+    level: 'warning',
+    code: 'member-cut-off',
+    what: `${name} has no leader, although the other members have one${words === undefined ? '' : `. It reports: ${words}`}`,
+    effect: 'clients of this member wait, or fail over to another member',
+    advice: 'check the network between this member and its peers',
+  };
 }
 
 function foreignEndpoint(address: string): Finding {

@@ -1,29 +1,18 @@
 /** Computes request counts by type from two consecutive reports of a member. */
 import type { MemberReport } from '@quorate/client';
 
-type RequestTotals = MemberReport['requests'][number];
-
-export interface Requests {
-  /** The gRPC method path, or the type of a session request. */
-  readonly name: string;
-  /** Number of completed requests. */
-  readonly count: number;
-  /** Requests that failed because of the cluster's state. Invalid requests are not counted. */
-  readonly failed: number;
-  /** Requests whose duration was measured. This excludes streams and calls that block by design. */
-  readonly timed: number;
-  /** Total duration of the requests counted in `timed`. */
-  readonly ms: number;
-}
+/**
+ * Totals of one request type. `ended` counts completed requests, and `failed` those with a server error. `ms` is the
+ * total duration of the `timed` requests, which exclude streams and calls that block by design.
+ */
+export type Requests = MemberReport['requests'][number];
 
 /** Totals of one request type across members, with the count of each member in `by`. */
 export interface SharedRequests extends Requests {
-  readonly by: readonly { readonly member: string; readonly count: number }[];
+  readonly by: readonly { readonly member: string; readonly ended: number }[];
 }
 
-/**
- * Returns a member's request totals by type between two of its reports, most frequent first. Empty if one is missing.
- */
+/** Returns a member's requests between two of its reports, most frequent first. Empty if a report is missing. */
 export function requestsBetween(before: MemberReport | undefined, now: MemberReport | undefined): readonly Requests[] {
   if (before === undefined || now === undefined) return [];
   // The counters start at zero when the member restarts.
@@ -31,7 +20,7 @@ export function requestsBetween(before: MemberReport | undefined, now: MemberRep
   const earlier = new Map(baseline.map((totals) => [totals.name, totals]));
   return now.requests
     .map((totals) => difference(earlier.get(totals.name), totals))
-    .filter(({ count }) => count > 0)
+    .filter(({ ended }) => ended > 0)
     .toSorted(busiestFirst);
 }
 
@@ -41,15 +30,15 @@ export function sharedRequests(
 ): readonly SharedRequests[] {
   const kinds = new Map<string, SharedRequests>();
   for (const { name: member, requests } of members) {
-    for (const { name, count, failed, timed, ms } of requests) {
-      const known = kinds.get(name) ?? { name, count: 0, failed: 0, timed: 0, ms: 0, by: [] };
+    for (const { name, ended, failed, timed, ms } of requests) {
+      const known = kinds.get(name) ?? { name, ended: 0, failed: 0, timed: 0, ms: 0, by: [] };
       kinds.set(name, {
         name,
-        count: known.count + count,
+        ended: known.ended + ended,
         failed: known.failed + failed,
         timed: known.timed + timed,
         ms: known.ms + ms,
-        by: [...known.by, { member, count }].toSorted(busiestFirst),
+        by: [...known.by, { member, ended }].toSorted(busiestFirst),
       });
     }
   }
@@ -61,16 +50,16 @@ export function averageMs({ ms, timed }: Requests): number | undefined {
   return timed === 0 ? undefined : ms / timed;
 }
 
-function difference(from: RequestTotals | undefined, { name, ended, failed, timed, ms }: RequestTotals): Requests {
+function difference(from: Requests | undefined, { name, ended, failed, timed, ms }: Requests): Requests {
   return {
     name,
-    count: ended - (from?.ended ?? 0),
+    ended: ended - (from?.ended ?? 0),
     failed: failed - (from?.failed ?? 0),
     timed: timed - (from?.timed ?? 0),
     ms: ms - (from?.ms ?? 0),
   };
 }
 
-function busiestFirst(a: { readonly count: number }, b: { readonly count: number }): number {
-  return b.count - a.count;
+function busiestFirst(a: { readonly ended: number }, b: { readonly ended: number }): number {
+  return b.ended - a.ended;
 }

@@ -8,6 +8,7 @@ const FULL_SHARE = 0.75;
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS = 30;
+/** The clock offset between two members from which `doctor` warns. */
 const CLOCKS_MS = 500;
 /** How long after a member's removal `doctor` still reports it. */
 const REMOVED_MS = 3_600_000;
@@ -18,13 +19,13 @@ export function resourceFindings({ members, collectedAt }: ClusterView): readonl
     ...found.map(({ finding }) => finding),
     // Members with a NOSPACE alarm are skipped, because the alarm's finding includes their space details.
     ...members.filter(({ id }) => !found.some((alarm) => alarm.isSpace && alarm.id === id)).flatMap(space),
-    ...members.flatMap((member) => certificate(member, collectedAt)),
-    ...clocks(members),
-    ...versions(members),
-    ...votes(members),
+    ...members.map((member) => certificate(member, collectedAt)),
+    clocks(members),
+    versions(members),
+    votes(members),
     ...removals(members, collectedAt),
     ...ownWarnings(members),
-  ];
+  ].filter((finding) => finding !== undefined);
 }
 
 interface Alarm {
@@ -61,10 +62,7 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
     });
 }
 
-/**
- * Match a member's warnings about memory and disk space, whose limits only the member knows. The server must keep this
- * wording.
- */
+/** Match a member's warnings about memory and disk limits, which only it knows. The server must keep this wording. */
 const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
 const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
 
@@ -73,32 +71,28 @@ function space({ name, report }: MemberView): readonly Finding[] {
   const { diskBytes, diskFreeBytes, quotaBytes, quotaUsedBytes } = report;
   const disk = share(diskBytes - diskFreeBytes, diskBytes);
   const quota = share(quotaUsedBytes, quotaBytes);
-  const reported = report.warnings.flatMap((words) => [...memoryWarning(name, words), ...diskWarning(name, words)]);
   const hasDiskWarning = report.warnings.some((words) => DISK_WARNING.test(words));
-  return [
-    ...reported,
-    ...(disk <= FULL_SHARE || hasDiskWarning
-      ? []
-      : [full(`the disk of ${name}`, disk, `${formatSize(diskFreeBytes)} are free`)]),
-    ...(quota <= FULL_SHARE
-      ? []
-      : [full(`the quota of ${name}`, quota, `${formatSize(quotaUsedBytes)} of ${formatSize(quotaBytes)}`)]),
-  ];
+  const found = report.warnings.map((words) => memoryWarning(name, words) ?? diskWarning(name, words));
+  if (disk > FULL_SHARE && !hasDiskWarning)
+    found.push(full(`the disk of ${name}`, disk, `${formatSize(diskFreeBytes)} are free`));
+  if (quota > FULL_SHARE)
+    found.push(full(`the quota of ${name}`, quota, `${formatSize(quotaUsedBytes)} of ${formatSize(quotaBytes)}`));
+  return found.filter((finding) => finding !== undefined);
 }
 
-function memoryWarning(name: string, words: string): readonly Finding[] {
+function memoryWarning(name: string, words: string): Finding | undefined {
   const [, taken, limit] = MEMORY_WARNING.exec(words) ?? [];
-  if (taken === undefined || limit === undefined) return [];
+  if (taken === undefined || limit === undefined) return undefined;
   const detail = `${formatSize(Number(taken))} of ${formatSize(Number(limit))}, the limit set by the Node.js flag --max-old-space-size. At 80 % the cluster refuses puts`;
-  return [full(`the memory of ${name}`, share(Number(taken), Number(limit)), detail)];
+  return full(`the memory of ${name}`, share(Number(taken), Number(limit)), detail);
 }
 
-function diskWarning(name: string, words: string): readonly Finding[] {
+function diskWarning(name: string, words: string): Finding | undefined {
   const [, free, needed, files] = DISK_WARNING.exec(words) ?? [];
-  if (files !== undefined) return [lowSpace(`the disk of ${name} has only ${files} free inodes`)];
-  if (free === undefined || needed === undefined) return [];
+  if (files !== undefined) return lowSpace(`the disk of ${name} has only ${files} free inodes`);
+  if (free === undefined || needed === undefined) return undefined;
   const [left, least] = [free, needed].map((bytes) => formatSize(Number(bytes)));
-  return [lowSpace(`the disk of ${name} has ${left} left, and at ${least} the cluster refuses puts`)];
+  return lowSpace(`the disk of ${name} has ${left} left, and at ${least} the cluster refuses puts`);
 }
 
 function share(part: number, whole: number): number {
@@ -119,72 +113,61 @@ function lowSpace(what: string): Finding {
   };
 }
 
-function certificate({ name, report }: MemberView, collectedAt: number): readonly Finding[] {
-  if (report === undefined || report.certificateEndsMs === 0) return [];
+function certificate({ name, report }: MemberView, collectedAt: number): Finding | undefined {
+  if (report === undefined || report.certificateEndsMs === 0) return undefined;
   const leftMs = report.certificateEndsMs - collectedAt;
-  if (leftMs > CERTIFICATE_DAYS * DAY_MS) return [];
+  if (leftMs > CERTIFICATE_DAYS * DAY_MS) return undefined;
   const isOver = leftMs <= 0;
-  return [
-    {
-      level: isOver ? 'critical' : 'warning',
-      code: isOver ? 'certificate-expired' : 'certificate-ends',
-      what: isOver
-        ? `the certificate of ${name} expired ${formatDuration(-leftMs)} ago`
-        : `the certificate of ${name} expires in ${formatDuration(leftMs)}`,
-      effect: `clients or peers ${isOver ? '' : 'will then '}refuse to connect to this member`,
-      advice: CERTIFICATE_ADVICE,
-    },
-  ];
+  return {
+    level: isOver ? 'critical' : 'warning',
+    code: isOver ? 'certificate-expired' : 'certificate-ends',
+    what: isOver
+      ? `the certificate of ${name} expired ${formatDuration(-leftMs)} ago`
+      : `the certificate of ${name} expires in ${formatDuration(leftMs)}`,
+    effect: `clients or peers ${isOver ? '' : 'will then '}refuse to connect to this member`,
+    advice: CERTIFICATE_ADVICE,
+  };
 }
 
-function clocks(members: readonly MemberView[]): readonly Finding[] {
+function clocks(members: readonly MemberView[]): Finding | undefined {
   const known = members.flatMap(({ name, clock }) => (clock === undefined ? [] : [{ name, ...clock }]));
   const sorted = known.toSorted((a, b) => a.aheadMs - b.aheadMs);
   const [first, last] = [sorted[0], sorted.at(-1)];
-  if (first === undefined || last === undefined) return [];
+  if (first === undefined || last === undefined) return undefined;
   const apartMs = last.aheadMs - first.aheadMs - last.errorMs - first.errorMs;
-  if (apartMs < CLOCKS_MS) return [];
-  return [
-    {
-      level: 'warning',
-      code: 'clocks-apart',
-      what: `the clock of ${last.name} is at least ${formatDuration(apartMs)} ahead of the clock of ${first.name}`,
-      effect: 'schedules may run late; locks and leases are not affected',
-      advice: 'synchronize both clocks with NTP',
-    },
-  ];
+  if (apartMs < CLOCKS_MS) return undefined;
+  return {
+    level: 'warning',
+    code: 'clocks-apart',
+    what: `the clock of ${last.name} is at least ${formatDuration(apartMs)} ahead of the clock of ${first.name}`,
+    effect: 'schedules may run late; locks and leases are not affected',
+    advice: 'synchronize both clocks with NTP',
+  };
 }
 
-function versions(members: readonly MemberView[]): readonly Finding[] {
-  const found = new Map<string, string[]>();
-  for (const { name, report } of members) {
-    if (report !== undefined) found.set(report.version, [...(found.get(report.version) ?? []), name]);
-  }
-  if (found.size < 2) return [];
+function versions(members: readonly MemberView[]): Finding | undefined {
+  const found = namesBy(members, ({ report }) => (report === undefined ? [] : [report.version]));
+  if (found.size < 2) return undefined;
   const shown = [...found].map(([version, names]) => `${version} (${names.join(', ')})`);
-  return [
-    {
-      level: 'hint',
-      code: 'mixed-releases',
-      what: `the members run different versions: ${shown.join(', ')}`,
-      effect: 'new features stay disabled until all members are upgraded',
-      advice: 'finish the upgrade',
-    },
-  ];
+  return {
+    level: 'hint',
+    code: 'mixed-releases',
+    what: `the members run different versions: ${shown.join(', ')}`,
+    effect: 'new features stay disabled until all members are upgraded',
+    advice: 'finish the upgrade',
+  };
 }
 
-function votes(members: readonly MemberView[]): readonly Finding[] {
+function votes(members: readonly MemberView[]): Finding | undefined {
   const count = votersOf(members).length;
-  if (count % 2 === 1 || !members.every(isReachable)) return [];
-  return [
-    {
-      level: 'hint',
-      code: 'even-voters',
-      what: `the cluster has ${count} voters`,
-      effect: `it tolerates no more failures (${count / 2 - 1}) than a cluster of ${count - 1}, and every write needs a larger quorum`,
-      advice: `add a member, or remove one`,
-    },
-  ];
+  if (count % 2 === 1 || !members.every(isReachable)) return undefined;
+  return {
+    level: 'hint',
+    code: 'even-voters',
+    what: `the cluster has ${count} voters`,
+    effect: `it tolerates no more failures (${count / 2 - 1}) than a cluster of ${count - 1}, and every write needs a larger quorum`,
+    advice: `add a member, or remove one`,
+  };
 }
 
 /** Reports recently removed members. The operator may not know of the removal, or that no replacement was added. */
@@ -216,12 +199,7 @@ function agoText(ms: number): string {
 const COVERED = [/^there has been no leader|certificate|^keys and history take/, MEMORY_WARNING, DISK_WARNING];
 
 function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
-  const byText = new Map<string, string[]>();
-  for (const { name, report, status } of members) {
-    for (const text of report?.warnings ?? status?.warnings ?? [])
-      byText.set(text, [...(byText.get(text) ?? []), name]);
-  }
-  return [...byText]
+  return [...namesBy(members, ({ report, status }) => report?.warnings ?? status?.warnings ?? [])]
     .filter(([text]) => !COVERED.some((words) => words.test(text)))
     .map(([text, names]) => ({
       level: 'warning',
@@ -230,4 +208,13 @@ function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
       effect: '',
       advice: '',
     }));
+}
+
+/** Groups the names of the members by each text that `textsOf` returns for them. */
+function namesBy(members: readonly MemberView[], textsOf: (member: MemberView) => readonly string[]) {
+  const names = new Map<string, string[]>();
+  for (const member of members) {
+    for (const text of textsOf(member)) names.set(text, [...(names.get(text) ?? []), member.name]);
+  }
+  return names;
 }

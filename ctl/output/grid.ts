@@ -3,13 +3,15 @@ import { oneLine } from './text.js';
 
 export interface Column<Row> {
   readonly title: string;
-  readonly of: (row: Row) => string;
+  /** Returns the row's cell in this column. Undefined leaves the cell empty. */
+  readonly of: (row: Row) => string | number | undefined;
 }
 
 const GAP = '  ';
 
 export function grid<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
-  const lines = [columns.map(({ title }) => title), ...rows.map((row) => columns.map(({ of }) => oneLine(of(row))))];
+  const cellsOf = (row: Row): string[] => columns.map(({ of }) => oneLine(`${of(row) ?? ''}`));
+  const lines = [columns.map(({ title }) => title), ...rows.map(cellsOf)];
   const widths = columns.map((_, place) => Math.max(...lines.map((cells) => widthOf(cells[place] ?? ''))));
   return lines.map((cells) => lineOf(cells, widths)).join('\n');
 }

@@ -6,29 +6,31 @@ import type { View } from './view.js';
 export const formats = ['table', 'json', 'jsonl', 'raw'] as const;
 export type Format = (typeof formats)[number];
 
+/** ANSI codes that turn a color on and off. Color only emphasizes what the text already states. */
+const codes = { bold: [1, 22], red: [31, 39], yellow: [33, 39], green: [32, 39], faint: [2, 22] } as const;
+
 export class Output {
-  readonly format: Format;
-  readonly paint: Paint;
+  readonly #format: Format;
+  readonly #hasColors: boolean;
   readonly #host: Host;
 
   constructor(host: Host, format: Format, hasColors: boolean) {
     this.#host = host;
-    this.format = format;
-    this.paint = new Paint(hasColors && format === 'table');
+    this.#format = format;
+    this.#hasColors = hasColors && format === 'table';
   }
 
   /** Prints a command's complete result. */
   async show(view: View): Promise<void> {
-    if (view.note !== undefined && this.format !== 'json' && this.format !== 'jsonl') this.note(view.note);
-    const items = this.format === 'jsonl' ? (view.items ?? [view.json]) : undefined;
-    if (items !== undefined) return this.#host.print(items.map(line).join(''));
-    if (this.format === 'json') return this.#host.print(`${jsonText(view.json, 2)}\n`);
+    if (this.#format === 'jsonl') return this.#host.print((view.items ?? [view.json]).map(line).join(''));
+    if (this.#format === 'json') return this.#host.print(`${jsonText(view.json, 2)}\n`);
+    if (view.note !== undefined) this.note(view.note);
     await this.#showPlain(view);
   }
 
   /** Prints one result of a stream. In both JSON formats it takes one line. */
   async event(view: View): Promise<void> {
-    if (this.format === 'json' || this.format === 'jsonl') return this.#host.print(line(view.json));
+    if (this.#format === 'json' || this.#format === 'jsonl') return this.#host.print(line(view.json));
     await this.#showPlain(view);
   }
 
@@ -37,8 +39,18 @@ export class Output {
     this.#host.printError(`${text}\n`);
   }
 
+  /** Clears a terminal that shows tables, so that the next result replaces the previous one. */
+  async clear(): Promise<void> {
+    if (this.#host.isTerminal && this.#format === 'table') await this.#host.print('\x1b[H\x1b[2J');
+  }
+
+  paint(color: keyof typeof codes, text: string): string {
+    const [on, off] = codes[color];
+    return this.#hasColors ? `\x1b[${on}m${text}\x1b[${off}m` : text;
+  }
+
   async #showPlain(view: View): Promise<void> {
-    if (this.format === 'raw') return this.#host.print(view.raw());
+    if (this.#format === 'raw') return this.#host.print(view.raw());
     const text = view.text();
     if (text !== '') await this.#host.print(text.endsWith('\n') ? text : `${text}\n`);
   }
@@ -46,20 +58,4 @@ export class Output {
 
 function line(value: unknown): string {
   return `${jsonText(value)}\n`;
-}
-
-/** ANSI colors for terminals. Color only emphasizes what the text already states. */
-const codes = { bold: [1, 22], red: [31, 39], yellow: [33, 39], green: [32, 39], faint: [2, 22] } as const;
-
-export class Paint {
-  readonly #isOn: boolean;
-
-  constructor(isOn: boolean) {
-    this.#isOn = isOn;
-  }
-
-  with(color: keyof typeof codes, text: string): string {
-    const [on, off] = codes[color];
-    return this.#isOn ? `\x1b[${on}m${text}\x1b[${off}m` : text;
-  }
 }

@@ -1,4 +1,5 @@
 /** A command's result in each output format. */
+import type { Exit } from '../core/exit.js';
 import { type Column, grid } from './grid.js';
 
 export interface View {
@@ -12,29 +13,32 @@ export interface View {
   readonly items?: readonly unknown[];
   /** A remark for stderr. The JSON formats omit it. */
   readonly note?: string | undefined;
+  /** The exit status after the result is printed. Default: `done`. */
+  readonly exit?: Exit;
 }
 
-export interface ListParts<Row> {
+export interface ListParts<Row> extends Pick<View, 'note' | 'exit'> {
   readonly rows: readonly Row[];
   readonly columns: readonly Column<Row>[];
   /** Returns a row's line for `-o raw`. */
   readonly raw: (row: Row) => string | Uint8Array;
-  readonly json: (row: Row) => unknown;
+  /** Converts a row for the JSON formats. Default: the row itself. */
+  readonly json?: (row: Row) => unknown;
   /** The note to print if there are no rows. */
-  readonly none: string;
+  readonly none?: string;
   /** Wraps the rows in the JSON document. Default: a bare array. */
   readonly document?: (items: readonly unknown[]) => unknown;
-  readonly note?: string | undefined;
 }
 
-export function listView<Row>({ rows, columns, raw, json, none, document, note }: ListParts<Row>): View {
-  const items = rows.map(json);
+export function listView<Row>({ rows, columns, raw, json, none, document, note, exit = 'done' }: ListParts<Row>): View {
+  const items = json === undefined ? rows : rows.map(json);
   return {
     json: document?.(items) ?? items,
     text: () => (rows.length === 0 ? '' : grid(columns, rows)),
     raw: () => rawLines(rows.map(raw)),
     items,
     note: rows.length === 0 ? none : note,
+    exit,
   };
 }
 

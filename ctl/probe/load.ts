@@ -16,9 +16,7 @@ export interface LoadResult extends Times {
   readonly perSecond: number;
 }
 
-/**
- * Sends `perSecond` writes per second. Latency counts from each write's scheduled time, to avoid coordinated omission.
- */
+/** Latency counts from each write's scheduled time, to avoid coordinated omission. */
 export async function applyLoad(
   { perSecond, writers, ms }: Load,
   write: (number: number) => Promise<unknown>,

@@ -6,6 +6,7 @@ import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Failure, messageOf, usageError } from '../core/failure.js';
+import type { Environment } from '../core/host.js';
 
 /** The settings that a context can hold, by their names in the file. */
 export const contextFields = ['endpoints', 'user', 'passwordFile', 'caFile', 'certFile', 'keyFile', 'timeout'] as const;
@@ -21,11 +22,8 @@ export interface Contexts {
 const VERSION = 1;
 const NAME = /^[\w.@-]{1,64}$/;
 
-type Environment = Readonly<Record<string, string | undefined>>;
-
 export function contextsFile(environment: Environment): string {
-  const folder = environment['XDG_CONFIG_HOME'];
-  return join(folder === undefined || folder === '' ? join(homedir(), '.config') : folder, 'quorate', 'contexts.json');
+  return join(environment['XDG_CONFIG_HOME'] || join(homedir(), '.config'), 'quorate', 'contexts.json');
 }
 
 export function checkContextName(name: string): void {
@@ -43,7 +41,7 @@ export async function readContexts(file: string): Promise<Contexts> {
     const { decodeSavedText } = await import('@quorate/client/internal/saved-text');
     text = decodeSavedText(bytes);
   } catch (error) {
-    if (isCode(error, 'ENOENT')) return { current: undefined, byName: new Map() };
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { current: undefined, byName: new Map() };
     throw new Failure('failed', `cannot read the contexts: ${String(error)}`, { cause: error });
   }
   try {
@@ -96,14 +94,11 @@ function recordFrom(value: unknown, what: string): Readonly<Record<string, unkno
   throw new Error(`${what} must be an object`);
 }
 
-function isCode(error: unknown, code: string): boolean {
-  return error instanceof Error && 'code' in error && error.code === code;
-}
+const HIDDEN = '(hidden)';
 
-export const HIDDEN = '(hidden)';
-
-/** Masks the password in `user:password` and the credentials in endpoint URLs. */
+/** Masks the secrets in a setting: a password, alone or in `user:password`, and the credentials in endpoint URLs. */
 export function maskSecrets(name: string, value: string): string {
+  if (name === 'password') return HIDDEN;
   if (name === 'user') return value.replace(/:.*/s, `:${HIDDEN}`);
   // Mask everything up to the last @, because a password may contain commas and @.
   return name === 'endpoints' ? value.replace(/^(\w+:\/\/)?.*@/s, `$1${HIDDEN}@`) : value;

@@ -5,7 +5,8 @@
  */
 import { durationOf, type ParsedOptions } from '../core/options.js';
 import { Failure, usageError } from '../core/failure.js';
-import { type Context, type ContextField, type Contexts, contextFields } from './contexts.js';
+import type { Environment } from '../core/host.js';
+import { type ContextField, type Contexts, contextFields } from './contexts.js';
 
 export interface Setting {
   readonly value: string;
@@ -16,8 +17,6 @@ export interface Setting {
 /** All settings. `password` and `output` cannot be stored in a context. */
 export type SettingName = ContextField | 'password' | 'output';
 export type Settings = ReadonlyMap<SettingName, Setting>;
-
-type Environment = Readonly<Record<string, string | undefined>>;
 
 export const flagOf: Readonly<Record<ContextField, string>> = {
   endpoints: 'endpoints',
@@ -77,30 +76,24 @@ export function settingsFrom({ opts, environment, contexts, makesContexts = fals
   const add = (key: SettingName, value: string | undefined, from: string): void => {
     if (value !== undefined && value !== '' && !settings.has(key)) settings.set(key, { value, from });
   };
+  /** Adds the context's settings. Its credentials are left out if a flag or variable overrides its endpoints. */
+  const addContext = (): void => {
+    const isElsewhere = settings.has('endpoints') && context?.endpoints !== undefined;
+    const hasLogin = settings.has('user');
+    for (const field of contextFields) {
+      if (credentialSettings.includes(field) && (isElsewhere || (hasLogin && field === 'passwordFile'))) continue;
+      add(field, context?.[field], `context ${name}`);
+    }
+  };
   for (const field of contextFields) add(field, opts.text(flagOf[field]), `--${flagOf[field]}`);
   add('output', opts.text('output'), '--output');
-  if (named !== undefined && context !== undefined) addContext(settings, add, named, context);
+  if (named !== undefined) addContext();
   for (const [key, variable, value] of fromEnvironment(environment)) {
     if (named === undefined || !connectionSettings.includes(key)) add(key, value, variable);
   }
-  if (named === undefined && name !== undefined && context !== undefined) addContext(settings, add, name, context);
+  if (named === undefined) addContext();
   for (const [key, value] of Object.entries(defaults)) add(key as SettingName, value, 'default');
   return settings;
-}
-
-type Add = (key: SettingName, value: string | undefined, from: string) => void;
-
-/**
- * Adds a named connection profile's settings, without its credentials if a flag or variable overrides its endpoints.
- */
-function addContext(settings: Settings, add: Add, name: string, context: Context): void {
-  const isElsewhere = settings.has('endpoints') && context.endpoints !== undefined;
-  const hasLogin = settings.has('user');
-  for (const field of contextFields) {
-    const isLogin = credentialSettings.includes(field);
-    if (isLogin && (isElsewhere || (hasLogin && field === 'passwordFile'))) continue;
-    add(field, context[field], `context ${name}`);
-  }
 }
 
 /**
@@ -122,29 +115,14 @@ function isSet(value: string | undefined): string | undefined {
   return value === '' ? undefined : value;
 }
 
-/** Returns the timeout in milliseconds. */
+/** Returns the request timeout in milliseconds. */
 export function timeoutOf(settings: Settings): number {
   const { value = '5s', from = '' } = settings.get('timeout') ?? {};
   return durationOf(from === '--timeout' ? from : `the timeout (${from})`, value);
 }
 
-export interface Login {
-  readonly user: string;
-  /** Undefined if the password must be read from `passwordFile` or prompted for. */
-  readonly password: string | undefined;
-  readonly passwordFile: string | undefined;
-}
-
-/** Returns the login, or undefined if no user is set. As in etcdctl, the user may be `name:password`. */
-export function loginOf(settings: Settings): Login | undefined {
-  const text = settings.get('user')?.value;
-  const passwordFile = settings.get('passwordFile')?.value;
-  if (text === undefined) {
-    const source = settings.get('passwordFile') ?? settings.get('password');
-    if (source === undefined) return undefined;
-    throw usageError(`${source.from} sets a password, but no user is set`, 'add --user NAME');
-  }
+/** Splits etcdctl's `NAME:PASSWORD` form. The password is undefined if the text has no colon. */
+export function splitLogin(text: string): readonly [user: string, password: string | undefined] {
   const colon = text.indexOf(':');
-  if (colon !== -1) return { user: text.slice(0, colon), password: text.slice(colon + 1), passwordFile: undefined };
-  return { user: text, password: settings.get('password')?.value, passwordFile };
+  return colon === -1 ? [text, undefined] : [text.slice(0, colon), text.slice(colon + 1)];
 }

@@ -1,8 +1,7 @@
 /** The specs of the `auth`, `user` and `role` commands, which have the same names as in etcdctl. */
-import type { CommandSpec, OptionSpec } from './spec.js';
+import { rangeOptions } from './shared-options.js';
+import type { CommandSpec } from './spec.js';
 
-const prefix: OptionSpec = { name: 'prefix', summary: 'select all keys that start with KEY' };
-const fromKey: OptionSpec = { name: 'from-key', summary: 'select all keys greater than or equal to KEY' };
 const PASSWORD = 'The password is read from the terminal, or from stdin.';
 
 export const accessCommands: readonly CommandSpec[] = [
@@ -99,7 +98,7 @@ export const accessCommands: readonly CommandSpec[] = [
     name: 'role grant-permission',
     args: 'ROLE read|write|readwrite KEY [END]',
     summary: 'grant a role access to a key or range',
-    options: [prefix, fromKey],
+    options: rangeOptions,
     isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleGrantPermission,
   },
@@ -107,7 +106,7 @@ export const accessCommands: readonly CommandSpec[] = [
     name: 'role revoke-permission',
     args: 'ROLE KEY [END]',
     summary: 'revoke the permission for exactly this key or range',
-    options: [prefix, fromKey],
+    options: rangeOptions,
     isNamespaced: true,
     load: async () => (await import('../commands/access.js')).roleRevokePermission,
   },

@@ -1,5 +1,5 @@
 /** The specs of the commands for members, health, backups and schedules. */
-import { hangupOption, SIGNAL_DETAILS } from './run-signals.js';
+import { hangupOption, SIGNAL_DETAILS } from './shared-options.js';
 import type { CommandSpec, OptionSpec } from './spec.js';
 
 const peerUrls: OptionSpec = {

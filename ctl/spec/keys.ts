@@ -1,8 +1,7 @@
 /** The specs of the key commands. */
-import { type CommandSpec, localOption, type OptionSpec } from './spec.js';
+import { eventsOption, localOption, rangeOptions } from './shared-options.js';
+import type { CommandSpec, OptionSpec } from './spec.js';
 
-const prefix: OptionSpec = { name: 'prefix', summary: 'select all keys that start with KEY' };
-const fromKey: OptionSpec = { name: 'from-key', summary: 'select all keys greater than or equal to KEY' };
 const prevKv: OptionSpec = { name: 'prev-kv', summary: 'also show the previous value' };
 const ifRev: OptionSpec = {
   name: 'if-rev',
@@ -23,8 +22,7 @@ export const keyCommands: readonly CommandSpec[] = [
     details: `The value is printed as text. Control characters are escaped. -o raw prints the exact
 bytes, without a trailing newline.`,
     options: [
-      prefix,
-      fromKey,
+      ...rangeOptions,
       { name: 'rev', value: 'REVISION', summary: 'read at this revision' },
       { name: 'limit', value: 'COUNT', summary: 'maximum number of keys' },
       { name: 'keys-only', summary: 'omit the values' },
@@ -56,7 +54,7 @@ bytes, without a trailing newline.`,
     name: 'del',
     args: 'KEY [END]',
     summary: 'delete a key, or the keys of a range',
-    options: [prefix, fromKey, ifRev, prevKv],
+    options: [...rangeOptions, ifRev, prevKv],
     load: async () => (await import('../commands/keys.js')).del,
   },
   {
@@ -81,12 +79,11 @@ bytes, without a trailing newline.`,
     summary: 'print the changes of a key or range as they happen',
     details: 'The watch resumes after outages. JSON output has one line per event.',
     options: [
-      prefix,
-      fromKey,
+      ...rangeOptions,
       { name: 'rev', value: 'REVISION', summary: 'start at this revision' },
       { name: 'allow-future', summary: 'wait for a --rev that the cluster has not reached yet' },
       { name: 'initial', summary: 'print the current keys first' },
-      { name: 'events', value: 'COUNT', summary: 'exit after this many events' },
+      eventsOption,
       prevKv,
     ],
     refusesProgram: true,

@@ -1,8 +1,7 @@
 /** The specs of the `locks`, `elections` and `leases` commands. */
-import { hangupOption, SIGNAL_DETAILS } from './run-signals.js';
-import { type CommandSpec, localOption, type OptionSpec } from './spec.js';
+import { eventsOption, hangupOption, localOption, SIGNAL_DETAILS } from './shared-options.js';
+import type { CommandSpec, OptionSpec } from './spec.js';
 
-const events: OptionSpec = { name: 'events', value: 'COUNT', summary: 'exit after this many events' };
 const reason: OptionSpec = { name: 'reason', value: 'TEXT', summary: 'reason to record in the log of the members' };
 
 const RUN_DETAILS = `The command starts once the lock is held, with QUORATE_LOCK, QUORATE_TOKEN and QUORATE_LEASE in its
@@ -99,7 +98,7 @@ may keep running until it is notified, so check first what it is doing.`,
     name: 'elections observe',
     args: 'ELECTION',
     summary: 'print the leader of an election, and every change',
-    options: [events],
+    options: [eventsOption],
     load: async () => (await import('../commands/elections.js')).observe,
   },
   {

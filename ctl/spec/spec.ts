@@ -36,8 +36,3 @@ export interface CommandSpec {
   readonly takesSignals?: boolean;
   readonly load: () => Promise<Command>;
 }
-
-export const localOption: OptionSpec = {
-  name: 'local',
-  summary: 'read the local state of one member; works without a leader but may be stale',
-};

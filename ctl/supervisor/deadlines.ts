@@ -4,7 +4,6 @@
  * running.
  */
 import { uptime } from 'node:os';
-import { uptimeStepMs } from './platform.js';
 
 export interface Instant {
   readonly awakeMs: number;
@@ -26,9 +25,15 @@ export function later({ awakeMs, bootMs }: Instant, ms: number): Instant {
   return { awakeMs: awakeMs + ms, bootMs: bootMs + ms };
 }
 
+export function earliest(a: Instant, b: Instant): Instant {
+  return a.awakeMs < b.awakeMs ? a : b;
+}
+
 /** Whether `then` has passed on the monotonic clock, or on the uptime clock, which also runs during a suspend. */
 export function isPast(then: Instant, now = instant()): boolean {
-  return now.awakeMs >= then.awakeMs || now.bootMs >= then.bootMs + uptimeStepMs();
+  // Outside Linux, `os.uptime()` may count whole seconds, and so can jump by one second at once.
+  const stepMs = process.platform === 'linux' ? 0 : 1_000;
+  return now.awakeMs >= then.awakeMs || now.bootMs >= then.bootMs + stepMs;
 }
 
 /** The fraction of the lock's TTL left when the command gets SIGKILL. It covers scheduling delays of hundreds of ms. */

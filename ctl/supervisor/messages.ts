@@ -6,9 +6,7 @@ export type ToWatchdog =
       readonly kind: 'start';
       readonly command: string;
       readonly args: readonly string[];
-      /**
-       * Environment variables for the command, in addition to those that it inherits. They override inherited values.
-       */
+      /** Variables that are added to the command's inherited environment, and override it. */
       readonly environment: Readonly<Record<string, string>>;
       readonly deadlines: Deadlines;
     }
@@ -25,12 +23,12 @@ export interface Ended {
   readonly signal: NodeJS.Signals | null;
   /** The time by which all processes in the command's POSIX session had exited. */
   readonly at: Instant;
-  /** True if the supervising process terminated the user's command because its lock was lost or about to expire. */
+  /** True if the watchdog process terminated the command because its lock was lost or about to expire. */
   readonly wasTerminated: boolean;
 }
 
 export type FromWatchdog =
-  /** The process that supervises the command is waiting for `start`. Its startup can be slow on a busy machine. */
+  /** The watchdog process is waiting for `start`. Its startup can be slow on a busy machine. */
   | { readonly kind: 'ready' }
   /** The command has started. Its `pid` is also its process group ID and session ID. */
   | { readonly kind: 'started'; readonly pid: number }

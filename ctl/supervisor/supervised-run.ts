@@ -2,9 +2,10 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
+import { Failure } from '../core/failure.js';
 import type { Ended, FromWatchdog, ToWatchdog } from './messages.js';
 import { endSession, sessionsWith, signalSession } from './process-session.js';
-import { type Instant, instant, isPast, later, type Deadlines, deadlinesOf } from './deadlines.js';
+import { earliest, type Instant, instant, isPast, later, type Deadlines, deadlinesOf } from './deadlines.js';
 
 /** The state of a held lock, as provided by the SDK's `Grant` and `CronRun`. */
 export interface HeldLock {
@@ -25,24 +26,28 @@ export type SupervisedEnd =
   | { readonly kind: 'lost' }
   /** The watchdog process died, so this process, which holds the lock, terminated the command itself. */
   | { readonly kind: 'watchdogDied' }
-  | { readonly kind: 'notStarted'; readonly code: string; readonly message: string };
+  | Extract<FromWatchdog, { readonly kind: 'notStarted' }>;
 
 type FinalMessage = Extract<FromWatchdog, { readonly kind: 'ended' | 'notStarted' }>;
 
 const POLL_MS = 100;
-/**
- * If the command still runs this long after its SIGKILL deadline, this process kills it instead of the watchdog
- * process.
- */
+/** If the watchdog process has not killed the command this long after the SIGKILL deadline, this process does. */
 const LATE_MS = 100;
-/** Grace period between SIGTERM and SIGKILL for the user's command, if the process that supervises it has died. */
+/** Grace period between SIGTERM and SIGKILL for the user's command, if the watchdog process has died. */
 const NO_WATCHDOG_GRACE_MS = 2_000;
+
+/** Throws on Windows, which has no process groups or signals to stop a command and its children. */
+export function checkPlatform(command: string): void {
+  if (process.platform !== 'win32') return;
+  const reason = 'it could not stop the command when the lock is lost';
+  throw new Failure('failed', `${command} is not supported on Windows: ${reason}. Use WSL or a Linux container`);
+}
 
 export class SupervisedRun {
   readonly #holding: HeldLock;
   readonly #command: SupervisedCommand;
   readonly #watchdog: ChildProcess;
-  /** The value of `_QUORATE_RUN` in the supervising child process and its command, to find them without a PID. */
+  /** The value of `_QUORATE_RUN` in the environment of the watchdog and the command, to find them without a PID. */
   readonly #id = randomUUID();
   #deadlines: Deadlines;
   #pid: number | undefined;
@@ -57,7 +62,7 @@ export class SupervisedRun {
     this.#holding = holding;
     this.#command = command;
     this.#deadlines = this.#currentDeadlines();
-    // `detached` gives the supervising child process its own POSIX session, so that Ctrl-C does not reach it.
+    // `detached` gives the watchdog its own POSIX session, so that Ctrl-C does not reach it.
     this.#watchdog = fork(join(import.meta.dirname, 'watchdog.js'), {
       detached: true,
       stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
@@ -71,7 +76,7 @@ export class SupervisedRun {
     else this.#canceledBy ??= name;
   }
 
-  /** Resolves when all the command's processes have exited. Rejects if its supervising process cannot be spawned. */
+  /** Resolves when all the command's processes have exited. Rejects if the watchdog process cannot be spawned. */
   async end(): Promise<SupervisedEnd> {
     const poller = setInterval(() => this.#poll(), POLL_MS);
     const onLost = (): void => {
@@ -92,7 +97,7 @@ export class SupervisedRun {
     }
   }
 
-  /** Resolves with the last IPC message of the child process that runs the command, or undefined if it died first. */
+  /** Resolves with the last IPC message of the watchdog process, or undefined if it died first. */
   #finalMessage(): Promise<FinalMessage | undefined> {
     return new Promise((resolve, reject) => {
       this.#watchdog.on('message', (message: FromWatchdog) => {
@@ -106,7 +111,7 @@ export class SupervisedRun {
     });
   }
 
-  /** Has the watchdog process start the command. Recomputes when to kill it, since the watchdog may start slowly. */
+  /** Sends `start` to the watchdog process, with new deadlines because that process may have been slow to start. */
   #begin(resolve: (end: FinalMessage) => void): void {
     const signal = this.#canceledBy ?? null;
     this.#deadlines = this.#currentDeadlines();
@@ -130,10 +135,10 @@ export class SupervisedRun {
 
   async #endWithoutWatchdog(): Promise<SupervisedEnd> {
     const soon = later(instant(), NO_WATCHDOG_GRACE_MS);
-    const killAt = (): Instant => (this.#deadlines.kill.awakeMs < soon.awakeMs ? this.#deadlines.kill : soon);
+    const killAt = (): Instant => earliest(this.#deadlines.kill, soon);
     if (this.#pid !== undefined) await endSession(this.#pid, killAt);
     else {
-      // The supervising child process may have started the user's command and died before reporting its PID.
+      // The watchdog may have started the command and died before reporting its PID.
       const left = (): readonly number[] => sessionsWith(`_QUORATE_RUN=${this.#id}`);
       for (let ids = left(); ids.length > 0; ids = left()) await Promise.all(ids.map((id) => endSession(id, killAt)));
     }
@@ -146,7 +151,6 @@ export class SupervisedRun {
     return deadlinesOf(now, this.#holding.remainingMs, this.#command.ttlMs);
   }
 
-  /** Sends a message to the child process that supervises the user's command, unless that process has exited. */
   #send(message: ToWatchdog): void {
     if (this.#watchdog.connected) this.#watchdog.send(message, () => undefined);
   }

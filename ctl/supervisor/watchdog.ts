@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import type { FromWatchdog, ToWatchdog } from './messages.js';
 import { awaitSession, endSession, isAlive, signalSession } from './process-session.js';
 import { DUPLICATE_WAIT_MS, SignalRelay } from './signal-relay.js';
-import { type Instant, instant, isPast, later, type Deadlines } from './deadlines.js';
+import { earliest, type Instant, instant, isPast, later, type Deadlines } from './deadlines.js';
 
 /** The deadlines for terminating the command are polled at this interval, because a timer ignores system suspend. */
 const POLL_MS = 50;
@@ -21,8 +21,8 @@ class Watchdog {
   #child: ChildProcess | undefined;
   #wasTerminated = false;
   /**
-   * Set shortly into the future whenever a SIGTERM arrives. If the command exits before this instant, the watchdog
-   * sends no second SIGTERM to the processes that the command leaves behind.
+   * LEFT_BEHIND_MS after the last SIGTERM arrived. If the command exits before this instant, the watchdog sends no
+   * second SIGTERM to the processes that the command leaves behind.
    */
   #termCountsUntil = instant();
   readonly #relay = new SignalRelay((name) => {
@@ -92,8 +92,7 @@ class Watchdog {
   }
 
   terminate(killAt: Instant): void {
-    const { kill } = this.#deadlines;
-    const soonest = killAt.awakeMs < kill.awakeMs ? killAt : kill;
+    const soonest = earliest(killAt, this.#deadlines.kill);
     if (this.#killAt !== undefined && this.#killAt.awakeMs <= soonest.awakeMs) return;
     const isFirst = this.#killAt === undefined;
     this.#killAt = soonest;
@@ -111,10 +110,7 @@ class Watchdog {
         if (!this.#wasTerminated && isPast(this.#termCountsUntil)) signalSession(pid, 'SIGTERM');
         signalSession(pid, 'SIGCONT');
       }, DUPLICATE_WAIT_MS.holder);
-      await awaitSession(pid, () => {
-        const killAt = this.#killAt ?? this.#deadlines.kill;
-        return killAt.awakeMs < leftBehindUntil.awakeMs ? killAt : leftBehindUntil;
-      });
+      await awaitSession(pid, () => earliest(this.#killAt ?? this.#deadlines.kill, leftBehindUntil));
       clearTimeout(term);
     }
     this.#finish({ kind: 'ended', code, signal, at: instant(), wasTerminated: this.#wasTerminated });

@@ -1,5 +1,17 @@
-/** The option and the help text about signals that `locks run` and `cron run` share. */
+/** Options and help texts that several groups of commands share. */
 import type { OptionSpec } from './spec.js';
+
+export const rangeOptions: readonly OptionSpec[] = [
+  { name: 'prefix', summary: 'select all keys that start with KEY' },
+  { name: 'from-key', summary: 'select all keys greater than or equal to KEY' },
+];
+
+export const localOption: OptionSpec = {
+  name: 'local',
+  summary: 'read the local state of one member; works without a leader but may be stale',
+};
+
+export const eventsOption: OptionSpec = { name: 'events', value: 'COUNT', summary: 'exit after this many events' };
 
 export const hangupOption: OptionSpec = {
   name: 'on-hup',

@@ -1,0 +1,50 @@
+/** Parses and formats lease IDs, and finds the clients that keep leases alive. */
+import type { Admin } from '@quorate/client';
+import { formatDuration } from '../core/duration.js';
+import { usageError } from '../core/failure.js';
+import { allAddresses } from './members.js';
+
+export function formatLeaseId(id: bigint): string {
+  return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
+}
+
+/** Parses a non-zero hexadecimal lease ID as the protocol's signed integer. Leading zeros are optional. */
+export function parseLeaseId(what: string, text: string): bigint {
+  const digits = text.replace(/^0x/i, '');
+  const id = /^[0-9a-f]{1,16}$/i.test(digits) ? BigInt(`0x${digits}`) : 0n;
+  if (id !== 0n) return BigInt.asIntN(64, id);
+  throw usageError(`${what} must be a hexadecimal ID, not ${JSON.stringify(text)}`);
+}
+
+export interface Renewal {
+  readonly ageMs: number;
+  /** The address of the client that sent the keepalive, as seen by the member that received it. */
+  readonly caller: string;
+}
+
+const TIMEOUT_MS = 1_000;
+const LEASES_MAX = 1_000;
+
+/**
+ * Returns the last keepalive by lease ID, for the first 1,000 leases. Only Quorate's leader tracks keepalives, so all
+ * members (or all `addresses`) are queried. Empty if no such leader responds.
+ */
+export async function readRenewals(
+  admin: Admin,
+  leases: readonly string[],
+  addresses?: readonly string[],
+): Promise<ReadonlyMap<string, Renewal>> {
+  if (leases.length === 0) return new Map();
+  const ids = leases.slice(0, LEASES_MAX);
+  const results = await Promise.all(
+    (addresses ?? (await allAddresses(admin))).map((endpoint) =>
+      admin.diagnosis.renewals(ids, { endpoint, timeout: TIMEOUT_MS }).catch(() => undefined),
+    ),
+  );
+  const renewals = results.find((result) => result !== undefined) ?? [];
+  return new Map(renewals.map(({ lease, ageMs, caller }) => [lease, { ageMs, caller }]));
+}
+
+export function renewalText(renewal: Renewal | undefined): string | undefined {
+  return renewal && `${formatDuration(renewal.ageMs)} ago, by ${renewal.caller}`;
+}
