@@ -66,35 +66,24 @@ const REASONS: Readonly<Record<string, string>> = {
 };
 
 export function addCallMetrics(metrics: MetricSet, calls: CallStats, traffic: Traffic): void {
-  const methods = (read: (stats: MethodStats) => number) => () =>
+  const byMethod = <T>(read: (stats: MethodStats) => T) =>
     [...calls.methods].map((stats) => [labelsOf(stats), read(stats)] as const);
-  metrics.counters(
-    'grpc_server_started_total',
-    'gRPC calls started.',
-    methods(({ started: begun }) => begun),
-  );
+  metrics.counters('grpc_server_started_total', 'gRPC calls started.', () => byMethod(({ started }) => started));
   metrics.counters('grpc_server_handled_total', 'gRPC calls completed, by status code.', () =>
     [...calls.methods].flatMap((stats) =>
       codesOf(stats).map(([code, count]) => [{ ...labelsOf(stats), grpc_code: code }, count] as const),
     ),
   );
-  metrics.counters(
-    'grpc_server_msg_received_total',
-    'gRPC messages received from clients.',
-    methods((stats) => (stats.type === 'unary' ? stats.started : stats.received)),
+  metrics.counters('grpc_server_msg_received_total', 'gRPC messages received from clients.', () =>
+    byMethod((stats) => (stats.type === 'unary' ? stats.started : stats.received)),
   );
-  metrics.counters(
-    'grpc_server_msg_sent_total',
-    'gRPC messages sent to clients.',
-    methods((stats) => (stats.type === 'unary' ? (stats.ended[0] ?? 0) : stats.sent)),
+  metrics.counters('grpc_server_msg_sent_total', 'gRPC messages sent to clients.', () =>
+    byMethod((stats) => (stats.type === 'unary' ? (stats.ended[0] ?? 0) : stats.sent)),
   );
   metrics.histograms(
     'grpc_server_handling_seconds',
     'Latency of unary calls, excluding calls that block by design, such as Lock.',
-    () =>
-      [...calls.methods]
-        .map((stats) => [labelsOf(stats), stats.durations] as const)
-        .filter(([, { count }]) => count > 0),
+    () => byMethod(({ durations }) => durations).filter(([, { count }]) => count > 0),
   );
   metrics.counter(
     'etcd_network_client_grpc_received_bytes_total',
@@ -103,9 +92,8 @@ export function addCallMetrics(metrics: MetricSet, calls: CallStats, traffic: Tr
   );
   metrics.counter('etcd_network_client_grpc_sent_bytes_total', 'Bytes sent to clients.', () => traffic.sent);
   metrics.counters('etcd_server_client_requests_total', 'Client calls, by type: unary or stream.', () => {
-    const all = [...calls.methods];
     const count = (isUnary: boolean): number =>
-      all.reduce((sum, { type, started: begun }) => sum + ((type === 'unary') === isUnary ? begun : 0), 0);
+      [...calls.methods].reduce((sum, { type, started }) => sum + ((type === 'unary') === isUnary ? started : 0), 0);
     return [
       [{ type: 'unary', client_api_version: 'unknown' }, count(true)],
       [{ type: 'stream', client_api_version: 'unknown' }, count(false)],
@@ -117,7 +105,7 @@ export function addCallMetrics(metrics: MetricSet, calls: CallStats, traffic: Tr
     'Watch and keepalive streams that ended with a server error.',
     () =>
       [...STREAMS].map(
-        ([path, api]) => [{ Type: 'send', API: api }, calls.method(path, 'bidi_stream').failed] as const,
+        ([path, api]) => [{ Type: 'send', API: api }, calls.method(path, 'bidi_stream').totals.failed] as const,
       ),
   );
   metrics.counters('quorate_requests_refused_total', 'Requests that this member rejected, by reason.', () => {

@@ -12,6 +12,7 @@ import type { GrantStats } from './grant-stats.js';
 
 /** etcd's threshold for a slow apply. */
 const SLOW_MS = 100;
+/** Bucket bounds for values from 0 to 1. */
 const SHARES = [0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95];
 
 /** etcd's operation names for the commands that it also has. */
@@ -31,16 +32,13 @@ export interface AppliedOp {
 }
 
 export class ClusterStats implements NodeObserver {
-  /** Applied commands by operation. Every member counts these and the next three fields, except lease renewals. */
+  /** Applied commands by operation. Every member updates this field and the next three, except `leases.renewed`. */
   readonly ops = new Map<string, AppliedOp>();
   slowApplies = 0;
   events = 0;
   readonly leases = { granted: 0, revoked: 0, expired: 0, renewed: 0 };
 
-  /**
-   * Ended leases by cause. Only the leader updates this field and the five below it, so that a sum over all members
-   * counts each event once.
-   */
+  /** Ended leases by cause. Only the leader updates this field and the next five. */
   readonly leaseEnds = { expired: 0, revoked: 0 };
   readonly leaseMargins = new Histogram(SHARES);
   readonly fenceRefusals = { guard: 0, proclaim: 0, write: 0 };
@@ -110,7 +108,7 @@ export class ClusterStats implements NodeObserver {
     this.leaseEnds.expired += expired;
   }
 
-  /** Counts operations that fencing rejected, because their sender no longer held its lock or leadership. */
+  /** Counts operations that fencing rejected, because their client no longer held its lock or leadership. */
   #countRefusal(command: Command, { outcome }: Applied): void {
     if (command.kind === 'txn') {
       if (!outcome.ok) {

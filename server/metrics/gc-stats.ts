@@ -16,7 +16,7 @@ const KINDS: ReadonlyMap<unknown, string> = new Map([
  * minimum, because --max-semi-space-size can raise it.
  */
 const YOUNG_BYTES_MIN = 48 * 1024 * 1024;
-/** Converts V8's `new_space` size to that of the young generation, of whose three equal parts it covers only two. */
+/** The young generation has three equal parts, and V8's `new_space` statistic covers only two of them. */
 const YOUNG_PARTS = 3 / 2;
 
 export class GcStats {

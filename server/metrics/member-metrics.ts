@@ -1,33 +1,21 @@
 /** Leadership, proposal and apply metrics, under etcd's names. */
-import type { CallStats } from '../stats/call-stats.js';
-import type { LoopDelays } from '../stats/loop-delays.js';
+import type { CallStats, MethodStats } from '../stats/call-stats.js';
 import { etcdApiVersion } from '../member/etcd-version.js';
-import type { RaftNode } from '../node/raft-node.js';
 import { isLearner } from '../raft/membership.js';
-import type { ClusterStats } from './cluster-stats.js';
 import type { MetricSet } from './metric-set.js';
+import type { Sources } from './sources.js';
 
-export interface MemberMetricsParts {
-  readonly node: Pick<RaftNode, 'core' | 'id' | 'isServing' | 'leader' | 'onLeadershipChange' | 'queues'>;
-  readonly calls: CallStats;
-  readonly cluster: ClusterStats;
-  readonly loopDelays: LoopDelays;
-  readonly heartbeatMs: number;
-}
-
-/** The gRPC methods and session requests that count as writes and as reads. */
-const WRITES = ['/etcdserverpb.KV/Put', '/etcdserverpb.KV/DeleteRange', '/etcdserverpb.KV/Txn'];
-const LEASE_WRITES = ['/etcdserverpb.Lease/LeaseGrant', '/etcdserverpb.Lease/LeaseRevoke'];
+/** The gRPC methods and session requests that count as writes. */
+const WRITES = ['KV/Put', 'KV/DeleteRange', 'KV/Txn', 'Lease/LeaseGrant', 'Lease/LeaseRevoke'];
 const SESSION_WRITES = ['put', 'delete_range', 'txn', 'lease_grant', 'lease_revoke', 'grant_acquire', 'grant_release'];
-const READS = ['/etcdserverpb.KV/Range'];
-const SESSION_READS = ['read'];
 /** DeadlineExceeded and Unavailable: the outcome is unknown, or the cluster could not serve the request. */
 const NOT_DECIDED = [4, 14];
 const SLOW_READ_SECONDS = 0.5;
 
-export function addMemberMetrics(metrics: MetricSet, parts: MemberMetricsParts): void {
-  const { node, calls, cluster } = parts;
-  addLeadership(metrics, parts);
+export function addMemberMetrics(metrics: MetricSet, sources: Sources): void {
+  const { node, stats, cluster } = sources;
+  const { calls } = stats;
+  addLeadership(metrics, sources);
   const labelled = (name: string, help: string, label: string, value: string): void =>
     metrics.gauges(name, help, () => [[{ [label]: value }, 1]]);
   const minor = etcdApiVersion.split('.').slice(0, 2).join('.');
@@ -35,26 +23,19 @@ export function addMemberMetrics(metrics: MetricSet, parts: MemberMetricsParts):
   labelled('etcd_server_version', 'etcd API version of this member.', 'server_version', etcdApiVersion);
   labelled('etcd_cluster_version', 'etcd API version of the cluster.', 'cluster_version', minor);
 
-  const failed = (methods: readonly string[], requests: readonly string[]): number =>
-    [...methods.map((path) => calls.method(path, 'unary')), ...requests.map((kind) => calls.request(kind))]
-      .flatMap(({ ended }) => NOT_DECIDED.map((code) => ended[code] ?? 0))
-      .reduce((sum, count) => sum + count, 0);
   metrics.gauge('etcd_server_proposals_committed_total', 'Raft commit index.', () => node.core.commitIndex);
   metrics.gauge('etcd_server_proposals_applied_total', 'Raft applied index.', () => node.core.appliedIndex);
   metrics.gauge('etcd_server_proposals_pending', 'Proposals awaiting commit.', () => node.queues().proposals);
   metrics.counter('etcd_server_proposals_failed_total', 'Writes that timed out or found the cluster unavailable.', () =>
-    failed([...WRITES, ...LEASE_WRITES], SESSION_WRITES),
+    undecided(writesOf(calls)),
   );
   metrics.counter(
     'etcd_server_read_indexes_failed_total',
     'Reads that timed out or found the cluster unavailable.',
-    () => failed(READS, SESSION_READS),
+    () => undecided(readsOf(calls)),
   );
   metrics.counter('etcd_server_slow_read_indexes_total', 'Reads that took longer than 0.5 s.', () =>
-    [...READS.map((path) => calls.method(path, 'unary')), ...SESSION_READS.map((kind) => calls.request(kind))].reduce(
-      (sum, { durations }) => sum + durations.above(SLOW_READ_SECONDS),
-      0,
-    ),
+    readsOf(calls).reduce((sum, { durations }) => sum + durations.above(SLOW_READ_SECONDS), 0),
   );
   metrics.counter('etcd_server_slow_apply_total', 'Applies that took 100 ms or more.', () => cluster.slowApplies);
   metrics.histograms('etcd_server_apply_duration_seconds', 'Time to apply a command, by operation.', () =>
@@ -76,11 +57,24 @@ export function addMemberMetrics(metrics: MetricSet, parts: MemberMetricsParts):
   ]);
 }
 
+export function readsOf(calls: CallStats): readonly MethodStats[] {
+  return [calls.method('/etcdserverpb.KV/Range', 'unary'), calls.request('read')];
+}
+
+function writesOf(calls: CallStats): readonly MethodStats[] {
+  const methods = WRITES.map((name) => calls.method(`/etcdserverpb.${name}`, 'unary'));
+  return [...methods, ...SESSION_WRITES.map((kind) => calls.request(kind))];
+}
+
+function undecided(methods: readonly MethodStats[]): number {
+  return methods.reduce((sum, stats) => sum + stats.endedWith(NOT_DECIDED), 0);
+}
+
 export function addHasLeader(metrics: MetricSet, read: () => boolean): void {
   metrics.gauge('etcd_server_has_leader', '1 if this member knows a leader.', () => Number(read()));
 }
 
-function addLeadership(metrics: MetricSet, { node, loopDelays, heartbeatMs }: MemberMetricsParts): void {
+function addLeadership(metrics: MetricSet, { node, stats, heartbeatMs }: Sources): void {
   let changes = 0;
   let lastLeader = 0n;
   node.onLeadershipChange(({ leader }) => {
@@ -89,7 +83,7 @@ function addLeadership(metrics: MetricSet, { node, loopDelays, heartbeatMs }: Me
     changes += 1;
   });
   let lateHeartbeats = 0;
-  loopDelays.onDelay((ms) => {
+  stats.loopDelays.onDelay((ms) => {
     if (ms > heartbeatMs && node.core.role === 'leader') lateHeartbeats += 1;
   });
   addHasLeader(metrics, () => node.leader !== 0n);

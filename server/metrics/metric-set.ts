@@ -16,7 +16,7 @@ interface Sample {
   readonly value: number;
 }
 
-/** A metric's value. If undefined, it is omitted from the /metrics output, not exported as 0. */
+/** A metric's value. If it is undefined, /metrics has no sample for the metric, instead of 0. */
 type Value = number | undefined;
 
 const NO_LABELS: Labels = {};
@@ -77,6 +77,11 @@ export class MetricSet {
     const metric = { name, help, type, get: async () => ({ name, help, type, values: await read() }) };
     this.#registry.registerMetric(metric as unknown as Metric);
   }
+}
+
+/** Returns one series for each property of `values`, with the property's name as the value of `label`. */
+export function byLabel<T>(label: string, values: Readonly<Record<string, T>>): readonly (readonly [Labels, T])[] {
+  return Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
 }
 
 function samplesOf(value: Value): readonly Sample[] {

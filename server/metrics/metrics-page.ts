@@ -1,15 +1,9 @@
 /** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
-import type { Clock } from '../lib/clock.js';
 import type { HeapUsage } from '../lib/heap-usage.js';
 import type { Logger } from '../lib/logger.js';
-import type { Stats } from '../stats/stats.js';
 import type { Health } from '../member/health.js';
-import type { KvMember } from '../member/kv-member.js';
-import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
-import type { PeerTransport } from '../node/ports.js';
 import type { NodeObserver } from '../node/node-parts.js';
 import type { RaftNode } from '../node/raft-node.js';
-import type { MemberStore } from '../storage/member-store.js';
 import { addCallMetrics } from './call-metrics.js';
 import { GcStats } from './gc-stats.js';
 import { ClusterStats } from './cluster-stats.js';
@@ -21,25 +15,11 @@ import { MetricSet } from './metric-set.js';
 import { addOwnMetrics } from './own-metrics.js';
 import { addPeerMetrics } from './peer-metrics.js';
 import { addProcessMetrics } from './process-metrics.js';
+import type { MemberSources, ProcessSources } from './sources.js';
 import { addStoreMetrics } from './store-metrics.js';
 
-export interface MetricsSources {
-  readonly node: RaftNode;
-  readonly member: KvMember;
-  readonly space: SpaceAlarm;
-  readonly store: MemberStore;
-  readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly heartbeatMs: number;
-  readonly quotaBytes: number;
-  readonly build: Readonly<Record<'version' | 'node' | 'store', string>>;
-}
-
-export interface MetricsPageParts {
-  readonly stats: Stats;
-  /** Returns the total bytes written to the storage engine. */
-  readonly writtenBytes: () => number;
+export interface MetricsPageParts extends ProcessSources {
   readonly certificates: CertificateExpiries;
-  readonly clock: Clock;
   readonly logger: Logger;
 }
 
@@ -51,9 +31,7 @@ interface HttpResponse {
 
 export class MetricsPage {
   readonly #ofProcess = new MetricSet();
-  /**
-   * The metrics that need a running member, unlike the process metrics. Replaced on each attempt to start the member.
-   */
+  /** The metrics that need a running member. Replaced on each attempt to start the member. */
   #ofMember = new MetricSet();
   readonly #gc = new GcStats();
   readonly #parts: MetricsPageParts;
@@ -86,21 +64,22 @@ export class MetricsPage {
   }
 
   /** Registers the metrics of a member. Call it before the node starts. */
-  attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build }: MetricsSources): void {
-    const { stats, writtenBytes, clock } = this.#parts;
-    const [metrics, cluster, grants] = [new MetricSet(), this.#cluster, this.#grants];
+  attach(member: MemberSources): void {
+    const { node } = member;
+    const { calls, traffic } = this.#parts.stats;
+    const sources = { ...this.#parts, ...member, cluster: this.#cluster, grants: this.#grants };
+    const metrics = new MetricSet();
     this.#ofMember = metrics;
-    const { calls, loopDelays, peers, traffic } = stats;
     this.#node = node;
-    const begin = (): void => grants.begin(node.machine);
+    const begin = (): void => this.#grants.begin(node.machine);
     begin();
     node.onEvents(() => undefined, begin);
-    addMemberMetrics(metrics, { node, calls, cluster, loopDelays, heartbeatMs });
+    addMemberMetrics(metrics, sources);
     addCallMetrics(metrics, calls, traffic);
     addEtcdRequests(metrics, calls);
-    addPeerMetrics(metrics, { node, transport, peers, clock });
-    addStoreMetrics(metrics, { node, member, space, store, stats, writtenBytes, cluster, quotaBytes });
-    addOwnMetrics(metrics, { node, cluster, grants, build });
+    addPeerMetrics(metrics, sources);
+    addStoreMetrics(metrics, sources);
+    addOwnMetrics(metrics, sources);
   }
 
   /** Wraps `health` so that every probe result is counted. */

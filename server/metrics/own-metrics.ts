@@ -2,27 +2,19 @@
  * Metrics that etcd lacks: locks, fencing and client sessions. Lock, key, lease and user names are never labels,
  * because their number is unbounded and they may be confidential. Only the leader reports cluster-wide values.
  */
-import type { RaftNode } from '../node/raft-node.js';
-import type { ClusterStats } from './cluster-stats.js';
-import type { GrantLoad, GrantStats } from './grant-stats.js';
-import type { MetricSet } from './metric-set.js';
 import { cachedBriefly } from './cached-value.js';
+import type { GrantLoad } from './grant-stats.js';
+import { byLabel, type MetricSet } from './metric-set.js';
+import type { Sources } from './sources.js';
 
-export interface OwnMetricsParts {
-  readonly node: Pick<RaftNode, 'core' | 'machine'>;
-  readonly cluster: ClusterStats;
-  readonly grants: GrantStats;
-  readonly build: Readonly<Record<'version' | 'node' | 'store', string>>;
-}
-
-export function addOwnMetrics(metrics: MetricSet, parts: OwnMetricsParts): void {
-  const { node, cluster, build } = parts;
+export function addOwnMetrics(metrics: MetricSet, sources: Sources): void {
+  const { node, cluster, build } = sources;
   metrics.gauges('quorate_build_info', 'Quorate version, Node.js version and storage engine.', () => [[build, 1]]);
-  addGrants(metrics, parts);
+  addGrants(metrics, sources);
   metrics.counters(
     'quorate_fence_refusals_total',
     'Operations rejected because their grant had ended or their fencing token was stale.',
-    () => Object.entries(cluster.fenceRefusals).map(([by, count]) => [{ by }, count] as const),
+    () => byLabel('by', cluster.fenceRefusals),
   );
   const leaderOnly = (read: () => number) => (): number | undefined =>
     node.core.role === 'leader' ? read() : undefined;
@@ -32,7 +24,7 @@ export function addOwnMetrics(metrics: MetricSet, parts: OwnMetricsParts): void 
     leaderOnly(() => node.machine.leases.size),
   );
   metrics.counters('quorate_leases_ended_total', 'Leases that ended, by cause.', () =>
-    Object.entries(cluster.leaseEnds).map(([cause, count]) => [{ cause }, count] as const),
+    byLabel('cause', cluster.leaseEnds),
   );
   metrics.histogram(
     'quorate_lease_margin_ratio',
@@ -61,7 +53,7 @@ export function addOwnMetrics(metrics: MetricSet, parts: OwnMetricsParts): void 
   );
 }
 
-function addGrants(metrics: MetricSet, { node, grants }: OwnMetricsParts): void {
+function addGrants(metrics: MetricSet, { node, grants }: Sources): void {
   const loads = cachedBriefly(() => Object.entries(grants.load()));
   const add = (name: string, help: string, read: (load: GrantLoad) => number): void =>
     metrics.gauges(name, help, () =>
@@ -71,11 +63,13 @@ function addGrants(metrics: MetricSet, { node, grants }: OwnMetricsParts): void 
   add('quorate_grants_waiting', 'Acquire requests waiting for a grant.', ({ waiting }) => waiting);
   add('quorate_grant_oldest_hold_seconds', 'Age of the oldest held grant.', ({ oldestHoldMs: ms }) => ms / 1000);
   add('quorate_grant_oldest_wait_seconds', 'Age of the oldest waiting request.', ({ oldestWaitMs: ms }) => ms / 1000);
-  const times = (name: string, help: string, byKind: GrantStats['waits']): void =>
-    metrics.histograms(name, help, () => Object.entries(byKind).map(([kind, values]) => [{ kind }, values] as const));
-  times('quorate_grant_wait_seconds', 'Time that successful acquire requests waited.', grants.waits);
-  times('quorate_grant_hold_seconds', 'Time for which grants were held.', grants.holds);
+  metrics.histograms('quorate_grant_wait_seconds', 'Time that successful acquire requests waited.', () =>
+    byLabel('kind', grants.waits),
+  );
+  metrics.histograms('quorate_grant_hold_seconds', 'Time for which grants were held.', () =>
+    byLabel('kind', grants.holds),
+  );
   metrics.counters('quorate_grants_ended_total', 'Grants that ended and waits that were abandoned, by cause.', () =>
-    Object.entries(grants.ended).map(([cause, count]) => [{ cause }, count] as const),
+    byLabel('cause', grants.ended),
   );
 }

@@ -37,18 +37,12 @@ export function addProcessMetrics(metrics: MetricSet, loopDelays: LoopDelays, co
 
 /** Returns the number of open file descriptors, or undefined on a system without /proc. */
 async function openFiles(): Promise<number | undefined> {
-  try {
-    return (await readdir('/proc/self/fd')).length;
-  } catch {
-    return undefined;
-  }
+  const files = await readdir('/proc/self/fd').catch(() => undefined);
+  return files?.length;
 }
 
 async function openFilesMax(): Promise<number | undefined> {
-  try {
-    const [, soft] = /^Max open files\s+(\d+)/m.exec(await readFile('/proc/self/limits', 'utf8')) ?? [];
-    return soft === undefined ? undefined : Number(soft);
-  } catch {
-    return undefined;
-  }
+  const limits = await readFile('/proc/self/limits', 'utf8').catch(() => '');
+  const [, soft] = /^Max open files\s+(\d+)/m.exec(limits) ?? [];
+  return soft === undefined ? undefined : Number(soft);
 }

@@ -1,31 +1,14 @@
 /** Metrics for the disk, keys, watchers and leases. */
-import type { CallStats } from '../stats/call-stats.js';
-import type { Stats } from '../stats/stats.js';
-import type { KvMember } from '../member/kv-member.js';
-import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
-import type { RaftNode } from '../node/raft-node.js';
-import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
-import type { ClusterStats } from './cluster-stats.js';
 import { cachedBriefly, CachedValue } from './cached-value.js';
-import type { MetricSet } from './metric-set.js';
-
-export interface StoreMetricsParts {
-  readonly node: Pick<RaftNode, 'machine'>;
-  readonly store: Pick<MemberStore, 'allocatedBytes'>;
-  readonly member: Pick<KvMember, 'openReads' | 'watchLoad'>;
-  readonly space: Pick<SpaceAlarm, 'shares'>;
-  readonly stats: Stats;
-  readonly writtenBytes: () => number;
-  readonly cluster: ClusterStats;
-  /** 0 means no quota. */
-  readonly quotaBytes: number;
-}
+import { readsOf } from './member-metrics.js';
+import { byLabel, type MetricSet } from './metric-set.js';
+import type { Sources } from './sources.js';
 
 const DEFRAGMENT = '/etcdserverpb.Maintenance/Defragment';
 
-export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): void {
-  const { node, store, stats, writtenBytes, quotaBytes } = parts;
+export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
+  const { node, store, stats, writtenBytes, quotaBytes } = sources;
   metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of disk writes with fsync.', stats.syncs.lifetime);
   metrics.histogram(
     'etcd_disk_backend_commit_duration_seconds',
@@ -39,8 +22,8 @@ export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): v
   );
   metrics.gauge('etcd_disk_wal_write_bytes_total', 'Bytes written to the storage engine.', writtenBytes);
   metrics.gauge('etcd_disk_defrag_inflight', '1 while a Defragment call is running.', () => {
-    const { started: begun, ended } = stats.calls.method(DEFRAGMENT, 'unary');
-    return Number(begun > ended.reduce((sum, count) => sum + count, 0));
+    const { started, totals } = stats.calls.method(DEFRAGMENT, 'unary');
+    return Number(started > totals.ended);
   });
   const files = new CachedValue(() => store.allocatedBytes());
   metrics.gauge('quorate_data_files_bytes', 'Disk space used by the data files.', () => files.value());
@@ -57,26 +40,28 @@ export function addStoreMetrics(metrics: MetricSet, parts: StoreMetricsParts): v
   if (quotaBytes > 0) {
     metrics.gauge('etcd_server_quota_backend_bytes', 'Quota for keys, values and history.', () => quotaBytes);
   }
-  addSpace(metrics, parts);
-  addKeys(metrics, parts);
-  addWatches(metrics, parts);
-  addLeases(metrics, parts);
+  addSpace(metrics, sources);
+  addKeys(metrics, sources);
+  addWatches(metrics, sources);
+  addLeases(metrics, sources);
 }
 
-function addSpace(metrics: MetricSet, { node, space }: StoreMetricsParts): void {
+function addSpace(metrics: MetricSet, { node, space }: Sources): void {
   metrics.gauges(
     'quorate_space_used_ratio',
     'Used fraction of the quota, the disk and the heap. At 1 the cluster rejects puts.',
-    () => Object.entries(space.shares).map(([kind, share]) => [{ kind }, share] as const),
+    () => byLabel('kind', space.shares),
   );
   metrics.gauge('quorate_members_without_space', 'Members with a NOSPACE alarm, which blocks all puts.', () => {
     return node.machine.alarms.all().filter(({ type }) => type === 'noSpace').length;
   });
 }
 
-function addKeys(metrics: MetricSet, { node, member, cluster, stats }: StoreMetricsParts): void {
+function addKeys(metrics: MetricSet, { node, member, cluster, stats }: Sources): void {
   const applied = (kind: string): number => cluster.ops.get(kind)?.durations.count ?? 0;
-  metrics.counter('etcd_mvcc_range_total', 'Reads served by this member.', () => rangesOf(stats.calls));
+  metrics.counter('etcd_mvcc_range_total', 'Reads served by this member.', () =>
+    readsOf(stats.calls).reduce((sum, reads) => sum + reads.endedWith([0]), 0),
+  );
   metrics.counter('etcd_mvcc_put_total', 'Puts applied, excluding those in transactions.', () => applied('put'));
   metrics.counter('etcd_mvcc_delete_total', 'Deletes applied, excluding those in transactions.', () =>
     applied('deleteRange'),
@@ -97,11 +82,7 @@ function addKeys(metrics: MetricSet, { node, member, cluster, stats }: StoreMetr
   metrics.counter('etcd_debugging_mvcc_events_total', 'Put and delete events.', () => cluster.events);
 }
 
-function rangesOf(calls: CallStats): number {
-  return (calls.method('/etcdserverpb.KV/Range', 'unary').ended[0] ?? 0) + (calls.request('read').ended[0] ?? 0);
-}
-
-function addWatches(metrics: MetricSet, { member }: StoreMetricsParts): void {
+function addWatches(metrics: MetricSet, { member }: Sources): void {
   const load = cachedBriefly(() => member.watchLoad());
   const add = (names: readonly string[], help: string, read: (load: WatchLoad) => number): void => {
     for (const name of names) metrics.gauge(name, help, () => read(load()));
@@ -118,7 +99,7 @@ function addWatches(metrics: MetricSet, { member }: StoreMetricsParts): void {
   add(['quorate_watch_buffer_bytes'], 'Bytes queued for slow watchers.', ({ bytes }) => bytes);
 }
 
-function addLeases(metrics: MetricSet, { cluster: { leases } }: StoreMetricsParts): void {
+function addLeases(metrics: MetricSet, { cluster: { leases } }: Sources): void {
   metrics.counter('etcd_debugging_lease_granted_total', 'Leases granted.', () => leases.granted);
   metrics.counter('etcd_debugging_lease_revoked_total', 'Leases revoked by clients.', () => leases.revoked);
   metrics.counter('etcd_debugging_lease_renewed_total', 'Leases renewed by this leader.', () => leases.renewed);

@@ -71,7 +71,7 @@ export class MethodStats {
 
   /**
    * Records a completed unary call with its gRPC status code. `isBlocking` marks a call that waits for another client
-   * by design, such as Lock. Its latency says nothing about this member and is not recorded.
+   * by design, such as Lock. Its latency does not reflect this member's speed, so it is not recorded.
    */
   end(status: number, ms: number, isBlocking: boolean, answerBytes: number, origin: Origin): void {
     this.#ended[status] = (this.#ended[status] ?? 0) + 1;
@@ -85,9 +85,7 @@ export class MethodStats {
     this.#ended[status] = (this.#ended[status] ?? 0) + 1;
   }
 
-  /**
-   * Latency in seconds, in the buckets of the gRPC metrics. Excludes streams and calls that wait for another client.
-   */
+  /** Latency in seconds of the calls that `end` has timed, in the buckets of the gRPC metrics. */
   get durations(): Histogram {
     return Histogram.merge([this.#answered, this.#refused], GRPC_SECONDS);
   }
@@ -97,16 +95,16 @@ export class MethodStats {
     return isAnswered ? this.#answered : this.#refused;
   }
 
-  /** Number of calls that ended with a server error. */
-  get failed(): number {
-    return FAILED.reduce((sum, status) => sum + (this.#ended[status] ?? 0), 0);
+  /** Returns the number of calls that ended with one of these gRPC status codes. */
+  endedWith(statuses: readonly number[]): number {
+    return statuses.reduce((sum, status) => sum + (this.#ended[status] ?? 0), 0);
   }
 
   get totals(): CallTotals {
     return {
       name: this.name,
       ended: this.#ended.reduce((sum, count) => sum + count, 0),
-      failed: this.failed,
+      failed: this.endedWith(FAILED),
       timed: this.#answered.count + this.#refused.count,
       ms: (this.#answered.sum + this.#refused.sum) * 1000,
     };
@@ -160,10 +158,7 @@ export class CallStats {
     this.refusals.set(code, (this.refusals.get(code) ?? 0) + 1);
   }
 
-  /**
-   * Calls `listener` for each call that took at least `fromMs`, except streams and calls that wait for another client
-   * by design, such as Lock.
-   */
+  /** Calls `listener` for each call that took at least `fromMs`. Streams and blocking calls are not timed. */
   onSlow(fromMs: number, listener: SlowListener): void {
     this.#slow.add(fromMs, listener);
   }

@@ -31,10 +31,7 @@ export class RecentSlots<Content> {
     return content;
   }
 
-  /**
-   * The contents of the time slots in the sliding window, oldest first. Slots in which nothing was recorded are
-   * omitted.
-   */
+  /** The contents of the slots in the window, oldest first. Slots that were never used are omitted. */
   get all(): readonly Content[] {
     return this.#recent(this.#number).map(({ content }) => content);
   }

@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../lib/clock.js';
 import { Histogram } from './histogram.js';
+import { RecentSlots } from './recent-slots.js';
 
 /** A summary of the last minute's durations. All fields are 0 if there were none. */
 export interface LastMinute {
@@ -23,21 +24,19 @@ const BUCKETS = 190;
 export class Timings {
   /** All durations since the process started, in seconds. */
   readonly lifetime: Histogram;
-  readonly #clock: Pick<Clock, 'now'>;
-  readonly #slots: readonly Slot[] = Array.from({ length: SLOTS }, () => new Slot());
+  readonly #slots: RecentSlots<Slot>;
   #longMs = Infinity;
   #onLong: (ms: number) => void = () => undefined;
 
   /** `bounds` are the histogram's bucket bounds, in seconds. */
   constructor(clock: Pick<Clock, 'now'>, bounds: readonly number[]) {
-    this.#clock = clock;
+    this.#slots = new RecentSlots({ clock, slotMs: SLOT_MS, slots: SLOTS, make: () => new Slot() });
     this.lifetime = new Histogram(bounds);
   }
 
   add(ms: number): void {
     this.lifetime.add(ms / 1000);
-    const number = this.#slotNumber;
-    this.#slots[number % SLOTS]?.add(ms, number);
+    this.#slots.current.add(ms);
     if (ms >= this.#longMs) this.#onLong(ms);
   }
 
@@ -48,8 +47,7 @@ export class Timings {
   }
 
   lastMinute(): LastMinute {
-    const oldest = this.#slotNumber - SLOTS;
-    const slots = this.#slots.filter(({ number }) => number > oldest);
+    const slots = this.#slots.all;
     const count = slots.reduce((sum, slot) => sum + slot.count, 0);
     const maxMs = slots.reduce((max, slot) => Math.max(max, slot.maxMs), 0);
     const atMost = (share: number): number => {
@@ -62,26 +60,15 @@ export class Timings {
     };
     return { count, p50Ms: atMost(0.5), p99Ms: atMost(0.99), maxMs };
   }
-
-  get #slotNumber(): number {
-    return Math.floor(this.#clock.now() / SLOT_MS);
-  }
 }
 
-/** A histogram of the durations recorded in one 5-second interval. The object is reused a minute later. */
+/** A histogram of the durations recorded in one 5-second interval. */
 class Slot {
-  number = -Infinity;
   count = 0;
   maxMs = 0;
   readonly buckets = new Uint32Array(BUCKETS);
 
-  add(ms: number, number: number): void {
-    if (number !== this.number) {
-      this.number = number;
-      this.count = 0;
-      this.maxMs = 0;
-      this.buckets.fill(0);
-    }
+  add(ms: number): void {
     this.count += 1;
     this.maxMs = Math.max(this.maxMs, ms);
     const place = ms <= SHORTEST_MS ? 0 : Math.ceil(Math.log(ms / SHORTEST_MS) / Math.log(GROWTH));

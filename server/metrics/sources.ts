@@ -1,0 +1,36 @@
+/** The parts of a running member from which its metrics are read. */
+import type { Clock } from '../lib/clock.js';
+import type { KvMember } from '../member/kv-member.js';
+import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
+import type { PeerTransport } from '../node/ports.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { Stats } from '../stats/stats.js';
+import type { MemberStore } from '../storage/member-store.js';
+import type { ClusterStats } from './cluster-stats.js';
+import type { GrantStats } from './grant-stats.js';
+
+/** The sources that each attempt to start the member creates anew. */
+export interface MemberSources {
+  readonly node: RaftNode;
+  readonly member: KvMember;
+  readonly space: SpaceAlarm;
+  readonly store: MemberStore;
+  readonly transport: Pick<PeerTransport, 'levelOf'>;
+  readonly heartbeatMs: number;
+  /** 0 means no quota. */
+  readonly quotaBytes: number;
+  readonly build: Readonly<Record<'version' | 'node' | 'store', string>>;
+}
+
+/** The sources that exist before the member starts. */
+export interface ProcessSources {
+  readonly stats: Stats;
+  /** Returns the total bytes written to the storage engine. */
+  readonly writtenBytes: () => number;
+  readonly clock: Clock;
+}
+
+export interface Sources extends MemberSources, ProcessSources {
+  readonly cluster: ClusterStats;
+  readonly grants: GrantStats;
+}
