@@ -1,9 +1,5 @@
 import type { Clock, Timer } from '../lib/clock.js';
-
-interface PendingTimer {
-  readonly at: number;
-  readonly callback: () => void;
-}
+import { TimerQueue } from './timer-queue.js';
 
 /** Captured at load, because a test may install fake timers. */
 const { setImmediate } = globalThis;
@@ -21,8 +17,7 @@ const IDLE_ITERATIONS = 3;
 export class TestClock implements Clock {
   readonly #startedAt: number;
   #now = 0;
-  /** Sorted by due time, then by creation order. */
-  readonly #timers: PendingTimer[] = [];
+  readonly #timers = new TimerQueue();
   #deferred = 0;
   /** Settles when the latest `advance` call has finished. */
   #lastAdvance: Promise<void> = Promise.resolve();
@@ -42,15 +37,7 @@ export class TestClock implements Clock {
 
   setTimer(callback: () => void, ms: number): Timer {
     if (ms <= 0) return this.#atOnce(callback);
-    const timer = { at: this.#now + ms, callback };
-    const place = this.#timers.findLastIndex(({ at }) => at <= timer.at) + 1;
-    this.#timers.splice(place, 0, timer);
-    return {
-      cancel: () => {
-        const found = this.#timers.indexOf(timer);
-        if (found !== -1) this.#timers.splice(found, 1);
-      },
-    };
+    return this.#timers.add(callback, this.#now + ms);
   }
 
   defer(callback: () => void): void {
@@ -93,8 +80,7 @@ export class TestClock implements Clock {
       throw new RangeError(`cannot advance by ${ms}: it must be a finite, non-negative number of milliseconds`);
     const end = this.#now + ms;
     await this.#settled(IDLE_ITERATIONS);
-    for (let next = this.#timers[0]; next !== undefined && next.at <= end; next = this.#timers[0]) {
-      this.#timers.shift();
+    for (let next = this.#timers.takeDue(end); next !== undefined; next = this.#timers.takeDue(end)) {
       this.#now = Math.max(this.#now, next.at);
       next.callback();
       await this.#settled(1);

@@ -3,17 +3,12 @@
  * settle between them. A simulated process on this clock can be paused, as by SIGSTOP, or killed.
  */
 import type { Clock, Timer } from '../../../server/lib/clock.js';
-
-interface PendingTimer {
-  readonly at: number;
-  readonly callback: () => void;
-}
+import { TimerQueue } from '../../../server/testing/timer-queue.js';
 
 export class VirtualClock implements Clock {
   #now = 0;
   readonly #deferred: (() => void)[] = [];
-  /** Sorted by due time, then by creation order. */
-  readonly #timers: PendingTimer[] = [];
+  readonly #timers = new TimerQueue();
 
   now(): number {
     return this.#now;
@@ -23,19 +18,11 @@ export class VirtualClock implements Clock {
   }
 
   get pendingTimers(): number {
-    return this.#timers.length;
+    return this.#timers.size;
   }
 
   setTimer(callback: () => void, ms: number): Timer {
-    const timer = { at: this.#now + ms, callback };
-    const place = this.#timers.findIndex((other) => other.at > timer.at);
-    this.#timers.splice(place === -1 ? this.#timers.length : place, 0, timer);
-    return {
-      cancel: () => {
-        const found = this.#timers.indexOf(timer);
-        if (found !== -1) this.#timers.splice(found, 1);
-      },
-    };
+    return this.#timers.add(callback, this.#now + ms);
   }
 
   defer(callback: () => void): void {
@@ -65,8 +52,7 @@ export class VirtualClock implements Clock {
   async advance(ms: number): Promise<void> {
     const end = this.#now + ms;
     await this.settle();
-    for (let next = this.#timers[0]; next !== undefined && next.at <= end; next = this.#timers[0]) {
-      this.#timers.shift();
+    for (let next = this.#timers.takeDue(end); next !== undefined; next = this.#timers.takeDue(end)) {
       this.#now = Math.max(this.#now, next.at);
       next.callback();
       await this.settle();
