@@ -52,12 +52,7 @@ export function handleVoteResponse(core: Core, message: VoteResponse): void {
   if (isMine || isRefusal) countVote(core, message.from, message.granted);
 }
 
-/** Counts the candidate's vote for itself. Like any other vote, it counts only once it is durable. */
-export function handleOwnVoteSaved(core: Core): void {
-  if (core.role === 'candidate') countVote(core, core.id, true);
-}
-
-function countVote(core: Core, from: NodeId, granted: boolean): void {
+export function countVote(core: Core, from: NodeId, granted: boolean): void {
   if (!core.votes.has(from)) core.votes.set(from, granted);
   switch (voteResult(core.conf.voters, core.votes)) {
     case 'won':

@@ -43,7 +43,7 @@ export function handleAppendRequest(core: Core, message: AppendRequest): void {
     reject(core, message);
     return;
   }
-  // Committed entries always match the leader's, including those that this member has already compacted.
+  // Committed entries always match the leader's, including those that this member has already trimmed.
   const entries = message.entries.filter((entry) => entry.index > commitIndex);
   const fresh = log.findNew(entries);
   if (fresh !== undefined) {

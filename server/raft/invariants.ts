@@ -53,22 +53,12 @@ function checkLeader(now: RaftStatus): void {
 /** Checks a transition. `before` and `after` must come from the same member, with no restart between them. */
 export function checkStep(before: RaftStatus, after: RaftStatus): void {
   const { id } = after;
-  assert(after.term >= before.term, 'terms never fall', { id, from: before.term, to: after.term });
-  assert(after.commitIndex >= before.commitIndex, 'commit never falls', {
-    id,
-    from: before.commitIndex,
-    to: after.commitIndex,
-  });
-  assert(after.appliedIndex >= before.appliedIndex, 'applied never falls', {
-    id,
-    from: before.appliedIndex,
-    to: after.appliedIndex,
-  });
-  assert(after.startIndex >= before.startIndex, 'start never falls', {
-    id,
-    from: before.startIndex,
-    to: after.startIndex,
-  });
+  const assertNoDecrease = (field: 'term' | Extract<keyof RaftStatus, `${string}Index`>, message: string): void =>
+    assert(after[field] >= before[field], message, { id, from: before[field], to: after[field] });
+  assertNoDecrease('term', 'terms never fall');
+  assertNoDecrease('commitIndex', 'commit never falls');
+  assertNoDecrease('appliedIndex', 'applied never falls');
+  assertNoDecrease('startIndex', 'start never falls');
   if (after.term !== before.term) return;
   assert(before.vote === 0n || after.vote === before.vote, 'one vote in a term', {
     id,
@@ -82,11 +72,7 @@ export function checkStep(before: RaftStatus, after: RaftStatus): void {
     { id, role: after.role },
   );
   if (after.role === 'leader') {
-    assert(after.lastIndex >= before.lastIndex, 'a leader never truncates', {
-      id,
-      from: before.lastIndex,
-      to: after.lastIndex,
-    });
+    assertNoDecrease('lastIndex', 'a leader never truncates');
     for (const peer of before.peers) {
       const match = after.peers.find((candidate) => candidate.id === peer.id)?.match;
       assert(match === undefined || match >= peer.match, 'match never falls', { id, from: peer.match, to: match ?? 0 });

@@ -5,16 +5,7 @@ import { entryBytes } from './log.js';
 import { isVoter, membersOf } from './membership.js';
 import { Progress } from './progress.js';
 import { isQuorum, quorumIndex } from './quorum.js';
-import type {
-  AppendResponse,
-  ConfState,
-  Entry,
-  EntryId,
-  HeartbeatResponse,
-  LogIndex,
-  NodeId,
-  ReadIndexRequest,
-} from './types.js';
+import type { AppendResponse, Entry, EntryId, EntryPayload, HeartbeatResponse, LogIndex, NodeId } from './types.js';
 
 const NO_DATA = new Uint8Array(0);
 
@@ -30,11 +21,7 @@ export function startLeading(core: Core): void {
   appendOwn(core, isFirst ? { kind: 'conf', data: NO_DATA, conf: core.conf } : { kind: 'noop', data: NO_DATA });
 }
 
-type Payload =
-  | { readonly kind: 'normal' | 'noop'; readonly data: Uint8Array }
-  | { readonly kind: 'conf'; readonly data: Uint8Array; readonly conf: ConfState };
-
-export function appendOwn(core: Core, payload: Payload): EntryId {
+export function appendOwn(core: Core, payload: EntryPayload): EntryId {
   const { term } = core;
   const index = core.log.lastIndex + 1;
   const { data } = payload;
@@ -95,7 +82,7 @@ function hasActiveQuorum(core: Core): boolean {
   return active;
 }
 
-export function broadcastHeartbeat(core: Core): void {
+function broadcastHeartbeat(core: Core): void {
   core.heartbeatElapsed = 0;
   forEachPeer(core, (to, progress) => {
     core.send({
@@ -126,7 +113,7 @@ export function replicate(core: Core, deferCommitUpdates = false): void {
   });
 }
 
-/** Sends one append request. If the entries have been compacted, requests a snapshot and returns false. */
+/** Sends one append request. If the entries have been trimmed from the log, requests a snapshot and returns false. */
 function sendAppend(core: Core, to: NodeId, progress: Progress, isEmpty = false): boolean {
   const prevIndex = progress.next - 1;
   const prevTerm = core.log.termAt(prevIndex);
@@ -177,7 +164,7 @@ export function handleOwnSave(core: Core): void {
   if (progress?.acknowledged(core.log.stableIndex) === true) maybeCommit(core);
 }
 
-export function maybeCommit(core: Core): void {
+function maybeCommit(core: Core): void {
   const index = quorumIndex(core.conf.voters, (id) => core.progress.get(id)?.match ?? 0);
   // Raft §5.4.2: entries of earlier terms are committed only indirectly, by committing an entry of the current term.
   if (index <= core.log.commitIndex || core.log.termAt(index) !== core.term) return;
@@ -239,10 +226,6 @@ export function handleReadRequest(core: Core, from: NodeId, token: number): void
   confirmReads(core);
 }
 
-export function handleReadIndexRequest(core: Core, message: ReadIndexRequest): void {
-  handleReadRequest(core, message.from, message.token);
-}
-
 /** Records that the peer `from` must be notified as soon as `index` is committed. */
 export function awaitCommit(core: Core, from: NodeId, index: LogIndex): void {
   const progress = core.progress.get(from);
@@ -276,14 +259,4 @@ export function startTransfer(core: Core, to: NodeId): boolean {
 function maybeSendTimeoutNow(core: Core, to: NodeId): void {
   if (core.transferee !== to || core.progress.get(to)?.match !== core.log.lastIndex) return;
   core.send({ type: 'timeoutNow', from: core.id, to, term: core.term });
-}
-
-/** Falls back to probing after the stream to a peer broke, because the inflight appends are probably lost. */
-export function handleUnreachable(core: Core, from: NodeId): void {
-  const progress = core.progress.get(from);
-  if (progress?.mode === 'replicate') progress.becomeProbe();
-}
-
-export function handleSnapshotEnded(core: Core, to: NodeId, index: number | undefined): void {
-  core.progress.get(to)?.snapshotEnded(index);
 }

@@ -4,7 +4,7 @@
  *     startIndex <= appliedIndex <= commitIndex <= lastIndex
  *     appliedIndex <= stableIndex <= handedIndex <= lastIndex
  *
- * start: compacted, and covered by durable state.  applied: applied to the state machine.
+ * start: trimmed, and covered by durable state.  applied: applied to the state machine.
  * stable: durable on this member's own disk.  handed: passed to the node to be written, durable or not.
  * Only entries that are committed and stable are applied, so the state on disk never runs ahead of the log on disk.
  */
@@ -87,12 +87,12 @@ export class RaftLog {
   get handedIndex(): LogIndex {
     return this.#handedIndex;
   }
-  /** Total size of the entries in memory. The node uses it to decide when to compact the log. */
+  /** Total size of the entries in memory. The node uses it to decide when to trim the log. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Returns the term of an entry, or undefined if the entry has been compacted or does not exist yet. */
+  /** Returns the term of an entry, or undefined if the entry has been trimmed or does not exist yet. */
   termAt(index: LogIndex): Term | undefined {
     if (index === this.#start.index) return this.#start.term;
     return this.#entries[index - this.#start.index - 1]?.term;
@@ -210,7 +210,7 @@ export class RaftLog {
     this.#appliedIndex = index;
   }
 
-  /** Compacts the log: drops the entries up to `index`, which the durable state must cover. */
+  /** Drops the entries up to `index`, which the durable state must cover. */
   trimTo(index: LogIndex): EntryId {
     assert(index <= this.#appliedIndex, 'trimming entries not applied', { index, applied: this.#appliedIndex });
     const term = this.termAt(index);

@@ -46,7 +46,7 @@ export class Membership {
     this.#points = this.#points.filter((point, place) => place === 0 || point.index <= index);
   }
 
-  /** Discards the configuration history before `index`, after the log was compacted up to there. */
+  /** Discards the configuration history before `index`, after the log was trimmed up to there. */
   trimTo(index: LogIndex): void {
     const base = { index, conf: this.at(index) };
     this.#points = [base, ...this.#points.filter((point) => point.index > index)];
@@ -77,10 +77,7 @@ export function membersOf(conf: ConfState): readonly NodeId[] {
 }
 
 export type ConfChange =
-  | { readonly kind: 'addVoter'; readonly id: NodeId }
-  | { readonly kind: 'addLearner'; readonly id: NodeId }
-  | { readonly kind: 'promote'; readonly id: NodeId }
-  | { readonly kind: 'remove'; readonly id: NodeId }
+  | { readonly kind: 'addVoter' | 'addLearner' | 'promote' | 'remove'; readonly id: NodeId }
   /** Removes the member `replaces` and adds a learner, which still changes at most one voter. */
   | { readonly kind: 'replace'; readonly id: NodeId; readonly replaces: NodeId };
 

@@ -5,7 +5,7 @@
  */
 import { assert, assertNever } from '../lib/assert.js';
 import type { Random } from '../lib/random.js';
-import { campaign, handleOwnVoteSaved, handleVoteResponse, tickElection } from './candidate.js';
+import { campaign, countVote, handleVoteResponse, tickElection } from './candidate.js';
 import { type RaftConfig, assertConfig } from './config.js';
 import { Core, NO_NODE, type RaftInit } from './core.js';
 import {
@@ -21,10 +21,7 @@ import {
   handleAppendResponse,
   handleHeartbeatResponse,
   handleOwnSave,
-  handleReadIndexRequest,
   handleReadRequest,
-  handleSnapshotEnded,
-  handleUnreachable,
   replicate,
   startTransfer,
   tickLeader,
@@ -230,14 +227,15 @@ export class Raft {
     if (this.#core.role === 'leader') this.#core.becomeFollower(this.#core.term, NO_NODE);
   }
 
-  /** Reports that the node lost its stream to `peer`. */
+  /** Reports that the stream to `peer` broke. A leader then probes the peer, as inflight appends are probably lost. */
   reportUnreachable(peer: NodeId): void {
-    if (this.#core.role === 'leader') handleUnreachable(this.#core, peer);
+    const progress = this.#core.progress.get(peer);
+    if (progress?.mode === 'replicate') progress.becomeProbe();
   }
 
   /** Reports the end of a snapshot transfer. `index` is that of the installed snapshot, or undefined on failure. */
   reportSnapshot(peer: NodeId, index: LogIndex | undefined): void {
-    if (this.#core.role === 'leader') handleSnapshotEnded(this.#core, peer, index);
+    this.#core.progress.get(peer)?.snapshotEnded(index);
   }
 
   step(message: Message): void {
@@ -321,7 +319,8 @@ export class Raft {
     }
     if (core.role === 'leader') handleOwnSave(core);
     const { term, vote } = this.#durableHardState;
-    if (core.role === 'candidate' && term === core.term && vote === core.id) handleOwnVoteSaved(core);
+    // Like any other vote, a candidate's vote for itself counts only once it is durable.
+    if (core.role === 'candidate' && term === core.term && vote === core.id) countVote(core, core.id, true);
   }
 
   /** Reports that the state machine has applied every entry up to `index`. */
@@ -329,7 +328,7 @@ export class Raft {
     this.#core.log.appliedTo(index);
   }
 
-  /** Compacts the log up to `index`, which must be applied and durable. Returns the new start of the log. */
+  /** Trims the log up to `index`, which must be applied and durable. Returns the new start of the log. */
   trimLog(index: LogIndex): SnapshotMeta {
     const { log, membership } = this.#core;
     const id = log.trimTo(index);
@@ -442,7 +441,7 @@ export class Raft {
       case 'heartbeatResponse':
         return isLeader ? handleHeartbeatResponse(core, message) : undefined;
       case 'readIndexRequest':
-        return isLeader ? handleReadIndexRequest(core, message) : undefined;
+        return isLeader ? handleReadRequest(core, message.from, message.token) : undefined;
       case 'timeoutNow':
         return isLeader ? undefined : campaign(core, true);
       case 'readIndexResponse':

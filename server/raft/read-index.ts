@@ -42,7 +42,8 @@ export class ReadRounds {
 
   /** Holds a read until the leader has committed an entry of its term. A duplicate of a held read is ignored. */
   hold(request: ReadRequest): void {
-    if (!this.#held.some((held) => isSame(held, request))) this.#held.push(request);
+    if (!this.#held.some(({ from, token }) => from === request.from && token === request.token))
+      this.#held.push(request);
   }
 
   start(request: ReadRequest, index: LogIndex): void {
@@ -83,8 +84,4 @@ export class ReadRounds {
     this.#answered.clear();
     return requests.filter((request) => request.from === self).map((request) => request.token);
   }
-}
-
-function isSame(a: ReadRequest, b: ReadRequest): boolean {
-  return a.from === b.from && a.token === b.token;
 }

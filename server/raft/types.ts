@@ -16,12 +16,12 @@ export interface EntryId {
  * §6.4). `conf` carries the complete new configuration, which takes effect as soon as it is appended (Thesis §4.1); its
  * `data` describes the change for the state machine.
  */
-export type Entry = EntryId &
-  (
-    | { readonly kind: 'normal'; readonly data: Uint8Array }
-    | { readonly kind: 'noop'; readonly data: Uint8Array }
-    | { readonly kind: 'conf'; readonly data: Uint8Array; readonly conf: ConfState }
-  );
+export type Entry = EntryId & EntryPayload;
+
+export type EntryPayload =
+  | { readonly kind: 'normal'; readonly data: Uint8Array }
+  | { readonly kind: 'noop'; readonly data: Uint8Array }
+  | { readonly kind: 'conf'; readonly data: Uint8Array; readonly conf: ConfState };
 
 /** The state besides the log that must survive a crash. `vote` is 0n if this member has not voted in `term`. */
 export interface HardState {
