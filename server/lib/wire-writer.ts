@@ -13,11 +13,10 @@ const SHARED_PIECE_BYTES_MAX = 4 * 1024;
 /** After `beginPieces`, byte arrays of at least this size are referenced instead of copied. */
 const ZERO_COPY_BYTES_MIN = 64 * 1024;
 
+/** Scratch space that splits a 64-bit number into bytes or 32-bit halves, because bigint arithmetic is slow. */
 const eight = new DataView(new ArrayBuffer(8));
 
 export class WireWriter {
-  /** Scratch space that splits a 64-bit number into two 32-bit halves, because bigint arithmetic is slow. */
-  readonly #halves = new DataView(new ArrayBuffer(8));
   #shared = Buffer.alloc(0);
   /** Offset of the first free byte in the shared buffer. */
   #sharedStart = 0;
@@ -96,9 +95,9 @@ export class WireWriter {
 
   /** Writes a signed 64-bit varint (two's complement). */
   varint64(value: bigint): void {
-    this.#halves.setBigInt64(0, value);
-    let high = this.#halves.getUint32(0);
-    let low = this.#halves.getUint32(4);
+    eight.setBigInt64(0, value);
+    let high = eight.getUint32(0);
+    let low = eight.getUint32(4);
     for (; high > 0; high >>>= 7) {
       this.byte((low & 0x7f) | 0x80);
       low = ((low >>> 7) | (high << 25)) >>> 0;

@@ -92,9 +92,7 @@ function needsSpace(action: Action | TxnOp): boolean {
   return action.kind === 'txn' && [...action.success, ...action.failure].some(needsSpace);
 }
 
-/**
- * Whether a CORRUPT alarm blocks the action, as in etcd. Leases still expire, so that a dead holder's lock is freed.
- */
+/** Whether CORRUPT blocks the action, as in etcd. Leases still expire, so that the lock of a dead holder is freed. */
 function changesData(action: Action): boolean {
   switch (action.kind) {
     case 'put':

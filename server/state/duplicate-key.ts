@@ -7,12 +7,12 @@
  * - Deletes never conflict with each other, and a fence counts as a put.
  * - An open-ended delete (rangeEnd '\0') never conflicts, so "delete all, then put" is valid.
  */
+import { countLeading } from '../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import type { DeleteRangeCommand, TxnCommand, TxnOp } from './model/command.js';
 
 export function duplicateKey(ops: readonly TxnOp[]): ByteString | undefined {
-  const written = new WrittenKeys();
-  return written.addAll(ops);
+  return new WrittenKeys().addAll(ops);
 }
 
 class WrittenKeys {
@@ -84,14 +84,8 @@ class DeletedSpans {
 
   #push(run: readonly Span[]): void {
     let merged = run;
-    for (
-      let last = this.#runs.at(-1);
-      last !== undefined && last.length < 2 * merged.length;
-      last = this.#runs.at(-1)
-    ) {
-      merged = mergeRuns(last, merged);
-      this.#runs.pop();
-    }
+    while ((this.#runs.at(-1)?.length ?? Infinity) < 2 * merged.length)
+      merged = mergeRuns(this.#runs.pop() ?? [], merged);
     this.#runs.push(merged);
   }
 }
@@ -107,13 +101,6 @@ function mergeRuns(a: readonly Span[], b: readonly Span[]): readonly Span[] {
 }
 
 function covers(run: readonly Span[], key: ByteString): boolean {
-  let low = 0;
-  let high = run.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((run[middle]?.from ?? '') <= key) low = middle + 1;
-    else high = middle;
-  }
-  const span = run[low - 1];
+  const span = run[countLeading(run.length, (at) => (run[at]?.from ?? '') <= key) - 1];
   return span !== undefined && key < span.end;
 }

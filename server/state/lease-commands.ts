@@ -3,7 +3,6 @@
  * leader's clock, so they carry its term and have no effect in a log entry of another term. They identify a lease by ID
  * and by the log index that granted it, because a client may revoke and reuse the ID while the proposal is in flight.
  */
-import type { ByteString } from '../lib/bytes.js';
 import type {
   Command,
   LeaseCheckpointCommand,
@@ -15,7 +14,7 @@ import type {
 import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import type { Store } from './mvcc/store.js';
 import { type Refusal, refuse } from './model/refusal.js';
-import type { CommandResult, Event, LeaseInfo, StateWrite } from './model/result.js';
+import type { Effects, Event, LeaseInfo, StateWrite } from './model/result.js';
 
 /** etcd's maximum TTL, 9,000,000,000 seconds. */
 export const LEASE_TTL_MS_MAX = 9_000_000_000_000;
@@ -25,30 +24,18 @@ export const LEASE_TTL_MS_MAX = 9_000_000_000_000;
  */
 export const EXPIRE_KEYS_TARGET = 2_000;
 
-export interface LeaseOutcome {
-  readonly result: CommandResult;
-  readonly events: readonly Event[];
-  readonly writes: readonly StateWrite[];
-  readonly grantNames: readonly ByteString[];
-}
-
 export function grantLease(
   store: Store,
   { id, ttlMs }: LeaseGrantCommand,
   grantedIndex: number,
   owner = 0,
-): LeaseOutcome | Refusal {
+): Effects | Refusal {
   if (ttlMs > LEASE_TTL_MS_MAX) return refuse('LEASE_TTL_TOO_LARGE', `${ttlMs} ms, at most ${LEASE_TTL_MS_MAX}`);
   if (id === 0n || !Number.isSafeInteger(ttlMs) || ttlMs < 1) return refuse('INVALID_LEASE', `${id} for ${ttlMs} ms`);
   if (store.leases.get(id) !== undefined) return refuse('LEASE_EXISTS', `lease ${id}`);
   const lease: LeaseInfo = { id, ttlMs, remainingMs: 0, grantedIndex, ...(owner !== 0 && { owner }) };
   store.leases.set(lease);
-  return {
-    result: { kind: 'leaseGrant', id, ttlMs },
-    events: [],
-    writes: [{ kind: 'putLease', lease }],
-    grantNames: [],
-  };
+  return { result: { kind: 'leaseGrant', id, ttlMs }, events: [], writes: [{ kind: 'putLease', lease }] };
 }
 
 export function revokeLease(
@@ -56,7 +43,7 @@ export function revokeLease(
   { id }: LeaseRevokeCommand,
   timeMs: number,
   prepared?: PreparedKeys,
-): LeaseOutcome | Refusal {
+): Effects | Refusal {
   if (store.leases.get(id) === undefined) return refuse('LEASE_NOT_FOUND', `lease ${id}`);
   const { events, writes } = endKeys(store, id, 'leaseRevoked', prepared);
   const grants = store.grants.endLeases([id], 'leaseRevoked', timeMs);
@@ -94,7 +81,7 @@ export function expireLeases(
   entryTerm: number,
   timeMs: number,
   prepared?: PreparedKeys,
-): LeaseOutcome {
+): Effects {
   const expired = command.term === entryTerm ? leasesEndedBy(store, command) : [];
   const events: Event[] = [];
   const writes: StateWrite[] = [];
@@ -111,11 +98,7 @@ export function expireLeases(
 }
 
 /** Stores the remaining TTLs for the next leader. A value that is not below the full TTL clears the checkpoint. */
-export function checkpointLeases(
-  store: Store,
-  { term, leases }: LeaseCheckpointCommand,
-  entryTerm: number,
-): LeaseOutcome {
+export function checkpointLeases(store: Store, { term, leases }: LeaseCheckpointCommand, entryTerm: number): Effects {
   const writes: StateWrite[] = [];
   for (const named of term === entryTerm ? leases : []) {
     const { remainingMs } = named;
@@ -127,7 +110,7 @@ export function checkpointLeases(
     store.leases.set(lease);
     writes.push({ kind: 'putLease', lease });
   }
-  return { result: { kind: 'leaseCheckpoint' }, events: [], writes, grantNames: [] };
+  return { result: { kind: 'leaseCheckpoint' }, events: [], writes };
 }
 
 function find(store: Store, { id, grantedIndex }: LeaseGranted): LeaseInfo | undefined {

@@ -5,14 +5,14 @@
  */
 import { type ByteString, compareByteStrings } from '../lib/bytes.js';
 import { checkTxn } from './check-request.js';
-import type { Command, TxnCommand, TxnOp } from './model/command.js';
+import type { Command, TxnOp } from './model/command.js';
 import { leasesEndedBy } from './lease-commands.js';
 import type { DeleteCause } from './model/result.js';
 import { endOf, isSingleKey, type KeyRange } from './model/key-range.js';
 import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './mvcc/revision-writer.js';
 import { SlicedSort } from './mvcc/sliced-sort.js';
 import type { Store } from './mvcc/store.js';
-import { decidePath, type TakenPath } from './mvcc/txn.js';
+import { decidePath, plainOpsOf } from './mvcc/txn.js';
 import { WriteSize } from './mvcc/write-size.js';
 
 /** Incremental work: the generator yields whenever it has visited its budget of keys. */
@@ -31,10 +31,7 @@ export class PreparedDeletion {
   readonly #sliceKeys: number;
   /** How many more keys may be visited before the scan for the keys to delete yields. */
   #budget = 0;
-  /**
-   * True once the delete exceeds the write size limits. It will be rejected, so collecting more keys would waste
-   * memory.
-   */
+  /** The delete exceeds the write size limits and will be rejected, so collecting more keys would waste memory. */
   #isTooLarge = false;
 
   private constructor(store: Store, command: Command, sliceKeys: number) {
@@ -55,16 +52,12 @@ export class PreparedDeletion {
     return new PreparedDeletion(store, command, sliceKeys);
   }
 
-  /**
-   * Whether the keys collected in advance for this deletion are still valid. Any later write of a key makes it false.
-   */
+  /** Whether `keys` is still valid. Any write of a key after the preparation began makes it false. */
   get isCurrent(): boolean {
     return this.#revision === this.#store.revision;
   }
 
-  /**
-   * Collects a bounded number of the keys to delete, with their events and disk writes. Returns whether work remains.
-   */
+  /** Visits about `sliceKeys` more keys. Returns whether work remains. */
   step(): boolean {
     this.#budget = this.#sliceKeys;
     return this.#slices.next().done !== true;
@@ -72,17 +65,13 @@ export class PreparedDeletion {
 
   *#prepare(command: Command): Slices {
     if (command.kind === 'deleteRange') yield* this.#prepareRange(command, 'delete');
-    else if (command.kind === 'txn') yield* this.#preparePath(decidePath(this.#store, command));
-    else {
+    else if (command.kind === 'txn') {
+      for (const op of plainOpsOf(decidePath(this.#store, command))) {
+        if (op.kind === 'deleteRange' && !isSingleKey(op)) yield* this.#prepareRange(op, 'txn');
+      }
+    } else {
       const cause = command.kind === 'leaseRevoke' ? 'leaseRevoked' : 'leaseExpired';
       for (const id of leasesEndedBy(this.#store, command)) yield* this.#prepareLease(id, cause);
-    }
-  }
-
-  *#preparePath({ ops }: TakenPath): Slices {
-    for (const op of ops) {
-      if (op.kind === 'txn') yield* this.#preparePath(op.path);
-      else if (op.kind === 'deleteRange' && !isSingleKey(op)) yield* this.#prepareRange(op, 'txn');
     }
   }
 
@@ -124,18 +113,13 @@ export class PreparedDeletion {
  */
 function countKeys(store: Store, op: Command | TxnOp, max: number): number {
   let count = 0;
-  if (op.kind === 'txn') count = countBranchKeys(store, op, max);
-  else if (op.kind === 'leaseRevoke' || op.kind === 'leaseExpire') {
+  if (op.kind === 'txn') {
+    for (const inner of op.success) count += countKeys(store, inner, max - count);
+    for (const inner of op.failure) count += countKeys(store, inner, max - count);
+  } else if (op.kind === 'leaseRevoke' || op.kind === 'leaseExpire') {
     for (const id of leasesEndedBy(store, op)) count += store.leases.keyCount(id);
   } else if (op.kind === 'deleteRange' && !isSingleKey(op)) {
     store.keys.scan(op.key, endOf(op), max, () => (count += 1) > 0);
   }
-  return count;
-}
-
-function countBranchKeys(store: Store, { success, failure }: TxnCommand, max: number): number {
-  let count = 0;
-  for (const op of success) count += countKeys(store, op, max - count);
-  for (const op of failure) count += countKeys(store, op, max - count);
   return count;
 }

@@ -4,7 +4,7 @@
  * a refusal, never an exception.
  */
 import { assert } from '../lib/assert.js';
-import { type ByteString, compareBigints } from '../lib/bytes.js';
+import { compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
 import { AlarmTable, type AlarmView } from './alarms.js';
 import { type Action, authorize } from './auth/authorize.js';
@@ -27,26 +27,27 @@ import type {
   Stamp,
   TxnCommand,
 } from './model/command.js';
-import { applyGrant, type GrantCommand } from './grant-commands.js';
+import { applyGrant } from './grant-commands.js';
 import type { GrantView } from './grant/grant-table.js';
-import { checkpointLeases, expireLeases, grantLease, type LeaseOutcome, revokeLease } from './lease-commands.js';
+import { checkpointLeases, expireLeases, grantLease, revokeLease } from './lease-commands.js';
 import type { LeaseView } from './lease/lease-table.js';
 import { MemberTable } from './members.js';
 import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
 import { HashCursor } from './mvcc/hash-cursor.js';
 import type { Pin } from './mvcc/pins.js';
+import { WriteSize } from './mvcc/write-size.js';
 import { PreparedDeletion } from './prepared-deletion.js';
 import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
 import { afterAllOf } from './mvcc/revision.js';
 import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import { Store } from './mvcc/store.js';
-import { comparedKeys, decidePath, executePath, validateDeleteRange, validatePath, validatePut } from './mvcc/txn.js';
+import { comparedKeys, decidePath, executePath, validatePath, validatePut } from './mvcc/txn.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import {
   type Applied,
   type CommandResult,
-  type Event,
+  type Effects,
   isSessionOutcome,
   type MemberInfo,
   type MemberRecord,
@@ -216,17 +217,15 @@ export class StateMachine {
       case 'changeAlarm':
         return this.#applyAlarmChange(command);
       case 'leaseGrant':
-        return this.#fromLeaseOutcome(grantLease(this.#store, command, entryIndex, this.#userIdOf(caller)));
+        return this.#fromEffects(grantLease(this.#store, command, entryIndex, this.#userIdOf(caller)));
       case 'leaseRevoke':
-        return this.#fromLeaseOutcome(
-          revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)),
-        );
+        return this.#fromEffects(revokeLease(this.#store, command, this.#sessions.timeMs, this.#prepared(command)));
       case 'leaseExpire':
-        return this.#fromLeaseOutcome(
+        return this.#fromEffects(
           expireLeases(this.#store, command, entryTerm, this.#sessions.timeMs, this.#prepared(command)),
         );
       case 'leaseCheckpoint':
-        return this.#fromLeaseOutcome(checkpointLeases(this.#store, command, entryTerm));
+        return this.#fromEffects(checkpointLeases(this.#store, command, entryTerm));
       case 'sessionOpen':
         return this.#applySessionOpen(command, caller);
       case 'clusterTime':
@@ -235,7 +234,7 @@ export class StateMachine {
       case 'grantRelease':
       case 'grantForce':
       case 'grantProclaim':
-        return this.#applyGrant(command);
+        return this.#fromEffects(applyGrant(this.#store, command, this.#sessions.timeMs));
       case 'void':
         return this.#refused(refuse('UNKNOWN_COMMAND', 'a void write of no session'));
       case 'raiseLevel':
@@ -331,7 +330,7 @@ export class StateMachine {
 
   #applyDeleteRange(command: DeleteRangeCommand): Applied {
     const prepared = this.#prepared(command);
-    const refusal = checkDeleteRange(command) ?? validateDeleteRange(this.#store, command, prepared);
+    const refusal = checkDeleteRange(command) ?? new WriteSize(this.#store, prepared).addDelete(command);
     if (refusal !== undefined) return this.#refused(refusal);
     const writer = new RevisionWriter(this.#store, 'delete', prepared);
     const deleted = writer.deleteRange(command);
@@ -400,16 +399,13 @@ export class StateMachine {
     return this.#applied({ kind: 'clusterTime', expired }, changes);
   }
 
-  #applyGrant(command: GrantCommand): Applied {
-    const applied = applyGrant(this.#store, command, this.#sessions.timeMs);
-    if ('ok' in applied) return this.#refused(applied);
-    const { names, writes } = applied.changes;
-    return this.#applied(applied.result, { events: [], writes, grantNames: names });
-  }
-
   /** Applies a session write. A write that fails also uses up its sequence number, so a retry gets the same error. */
   #applyStamped(command: Command, entryIndex: number, stamp: Stamp, caller: Caller): Applied {
-    if (!this.ownsSession(caller, stamp.session)) return this.#refused(this.#foreignSessionError(caller, stamp));
+    if (!this.ownsSession(caller, stamp.session)) {
+      // Another user's session is reported as expired, so that the error does not disclose that the session exists.
+      const unauthenticated = this.authorize(caller, { kind: 'anyUser' });
+      return this.#refused(unauthenticated ?? refuse('SESSION_EXPIRED', `session ${stamp.session}`));
+    }
     const admission = this.#sessions.admit(stamp, this.#userIdOf(caller));
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
@@ -422,11 +418,6 @@ export class StateMachine {
   /** Returns the caller's user ID, or 0 if the caller is not a user or authentication is disabled. */
   #userIdOf(caller: Caller): number {
     return this.#auth.isEnabled ? (this.#auth.userOf(caller)?.id ?? 0) : 0;
-  }
-
-  /** Returns the error for a write to another user's session. It mimics an expired session, to disclose nothing. */
-  #foreignSessionError(caller: Caller, { session }: Stamp): Refusal {
-    return this.authorize(caller, { kind: 'anyUser' }) ?? refuse('SESSION_EXPIRED', `session ${session}`);
   }
 
   #applyOfSession(command: Command, entryIndex: number, caller: Caller): Applied {
@@ -442,12 +433,11 @@ export class StateMachine {
     return { outcome, revision: reply.revision, events: [], writes, isReplay: true };
   }
 
-  #fromLeaseOutcome(outcome: LeaseOutcome | Refusal): Applied {
-    return 'ok' in outcome ? this.#refused(outcome) : this.#applied(outcome.result, outcome);
+  #fromEffects(effects: Effects | Refusal): Applied {
+    return 'ok' in effects ? this.#refused(effects) : this.#applied(effects.result, effects);
   }
 
-  #applied(result: CommandResult, changes: Changes): Applied {
-    const { events, writes, grantNames = [] } = changes;
+  #applied(result: CommandResult, { events, writes, grantNames = [] }: Omit<Effects, 'result'>): Applied {
     const changedNames = grantNames.length === 0 ? undefined : grantNames;
     return { outcome: { ok: true, result }, revision: this.revision, events, writes, grantNames: changedNames };
   }
@@ -455,10 +445,4 @@ export class StateMachine {
   #refused(refusal: Refusal): Applied {
     return { outcome: refusal, revision: this.revision, events: [], writes: [] };
   }
-}
-
-interface Changes {
-  readonly events: readonly Event[];
-  readonly writes: readonly StateWrite[];
-  readonly grantNames?: readonly ByteString[];
 }

@@ -6,10 +6,10 @@ import { AuthTable } from './auth/auth-table.js';
 import type { Alarm } from './model/command.js';
 import type { GrantRecord } from './grant/grant-table.js';
 import { KeyHistory } from './mvcc/key-history.js';
-import type { RevisionRecord } from './mvcc/revision.js';
+import { isVisibleAt, type RevisionRecord } from './mvcc/revision.js';
 import { tombstone } from './mvcc/revision-writer.js';
 import { Store, type StorePoint } from './mvcc/store.js';
-import type { LeaseInfo, MemberRecord } from './model/result.js';
+import type { LeaseInfo, MemberRecord, Revision } from './model/result.js';
 import { type SessionRecord, SessionTable } from './session/session-table.js';
 import { StateMachine } from './state-machine.js';
 
@@ -20,8 +20,7 @@ export class StateRebuild {
   readonly #sessions = new SessionTable();
   readonly #auth = new AuthTable();
   readonly #alarms: Alarm[] = [];
-  #lastMain = 0;
-  #lastSub = -1;
+  #last: Revision = { main: 0, sub: -1 };
 
   constructor(point: StorePoint & { readonly members: readonly MemberRecord[]; readonly level: number }) {
     this.#store = new Store(point);
@@ -77,15 +76,14 @@ export class StateRebuild {
     });
   }
 
-  #addOne({ revision: { main, sub }, tombstone: isTombstone, kv }: RevisionRecord): void {
-    const isNext = main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub);
-    assert(isNext, 'records out of order', { main, sub });
+  #addOne({ revision, tombstone: isTombstone, kv }: RevisionRecord): void {
+    const { main, sub } = revision;
+    assert(!isVisibleAt(this.#last, main, sub), 'records out of order', { main, sub });
     assert(main <= this.#store.revision, 'a record beyond the store revision', {
       main,
       revision: this.#store.revision,
     });
-    this.#lastMain = main;
-    this.#lastSub = sub;
+    this.#last = revision;
     const version = isTombstone ? tombstone(kv.key, main) : kv;
     const history = this.#store.keys.get(kv.key);
     this.#store.countWrite(version, history?.live);

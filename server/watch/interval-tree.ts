@@ -32,7 +32,10 @@ export class IntervalTree<T> {
   }
 
   remove(start: ByteString, end: string, item: T): void {
-    const node = this.#find(start, end);
+    let node = this.#root;
+    while (node !== undefined && (node.start !== start || node.end !== end)) {
+      node = compare(start, end, node) < 0 ? node.left : node.right;
+    }
     node?.items.delete(item);
     if (node === undefined || node.items.size > 0) return;
     this.#root = remove(this.#root, start, end);
@@ -47,16 +50,6 @@ export class IntervalTree<T> {
   /** The height of the tree, with which tests check its balance. */
   get height(): number {
     return this.#root?.height ?? 0;
-  }
-
-  #find(start: ByteString, end: string): Node<T> | undefined {
-    let node = this.#root;
-    while (node !== undefined) {
-      const order = compare(start, end, node);
-      if (order === 0) return node;
-      node = order < 0 ? node.left : node.right;
-    }
-    return undefined;
   }
 
   #insert(node: Node<T> | undefined, start: ByteString, end: string, item: T): Node<T> {

@@ -183,7 +183,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
   {
     name: 'first key of a permission left out',
     hazard: 'The first key of a permitted range is denied.',
-    replacements: [{ file: RIGHTS, find: "?? '') <= key)", replace: "?? '') < key)" }],
+    replacements: [{ file: RIGHTS, find: "?? '') <= from)", replace: "?? '') < from)" }],
   },
   {
     name: 'permission includes one key too many',

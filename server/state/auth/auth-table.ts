@@ -9,7 +9,6 @@ import type { AuthChange } from '../model/command.js';
 import { NAME_LENGTH_MAX, PERMISSION_KEY_BYTES_MAX, PERMISSIONS_PER_ROLE_MAX } from './auth-limits.js';
 import { ROLES_MAX, ROLES_PER_USER_MAX, USERS_MAX } from './auth-limits.js';
 import {
-  type AuthRecord,
   type AuthSettings,
   type AuthWrite,
   type Permission,
@@ -88,14 +87,9 @@ export class AuthTable {
   /** Applies a change and returns the records to store. An empty list means that the change was already in effect. */
   apply(change: AuthChange): Refusal | readonly AuthWrite[] {
     const writes = this.#changed(change);
-    if ('ok' in writes || writes.length === 0) return writes;
-    for (const write of writes) this.#write(write);
+    if ('ok' in writes) return writes;
+    for (const write of writes) this.restore(write);
     return writes;
-  }
-
-  /** Loads one record from disk. */
-  restore(record: AuthRecord): void {
-    this.#write(record);
   }
 
   #changed(change: AuthChange): Refusal | readonly AuthWrite[] {
@@ -103,8 +97,7 @@ export class AuthTable {
       case 'enable':
         return this.#enable(change.tokenKey);
       case 'disable':
-        // Tokens need not be revoked here: enabling authentication again sets a new signing key, which invalidates
-        // them.
+        // Tokens need not be revoked: enabling authentication again sets a new signing key, which invalidates them.
         return this.isEnabled ? [this.#next({ isEnabled: false })] : [];
       case 'addUser':
         return this.#addUser(change.name, change.password);
@@ -214,7 +207,8 @@ export class AuthTable {
     return { kind: 'authSettings', settings: { ...this.#settings, revision: revision + 1, ...changed } };
   }
 
-  #write(write: AuthWrite): void {
+  /** Applies one write without validating it: a record loaded from disk, or a write that `apply` has computed. */
+  restore(write: AuthWrite): void {
     this.#version = {};
     this.#rights.clear();
     switch (write.kind) {

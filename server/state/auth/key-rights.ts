@@ -2,6 +2,7 @@
  * The keys that a user may read and write. The permissions of all its roles are merged, so one request may span
  * adjacent ranges of two roles. Instances are immutable.
  */
+import { countLeading } from '../../lib/binary-search.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { FROM_KEY_ON, type KeyRange } from '../model/key-range.js';
 import type { Permission, Right } from '../model/auth-records.js';
@@ -59,20 +60,9 @@ function merged(permissions: readonly Permission[], wanted: Exclude<Right, 'read
 
 function covers(intervals: readonly Interval[], range: KeyRange): boolean {
   const { from, to } = intervalOf(range);
-  const interval = lastFrom(intervals, from);
+  const interval = intervals[countLeading(intervals.length, (at) => (intervals[at]?.from ?? '') <= from) - 1];
   if (interval === undefined) return false;
   return interval.to === undefined || (to !== undefined && to <= interval.to);
-}
-
-/** Returns the last interval that starts at or before `key` (binary search). */
-function lastFrom(intervals: readonly Interval[], key: ByteString): Interval | undefined {
-  let [low, high] = [0, intervals.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((intervals[middle]?.from ?? '') <= key) low = middle + 1;
-    else high = middle;
-  }
-  return intervals[low - 1];
 }
 
 /** Converts a range to an interval. An inverted range counts as its first key, so it still needs a permission. */

@@ -5,6 +5,7 @@
  * granted strictly in queue order.
  */
 import { assert } from '../../lib/assert.js';
+import { countLeading } from '../../lib/binary-search.js';
 import { compareWaiters, type GrantEntry, type AcquireRequest, hasToken, isHeld } from '../model/grant-entry.js';
 
 export class GrantQueue {
@@ -27,9 +28,7 @@ export class GrantQueue {
   get waiting(): readonly GrantEntry[] {
     return this.#waiting;
   }
-  /**
-   * When the oldest holder, even one in its lock-delay, got the lock (replicated clock). Undefined if there is none.
-   */
+  /** The cluster time at which the oldest holder, even one in its lock-delay, got the lock, if there is a holder. */
   get heldSinceMs(): number | undefined {
     let since = Infinity;
     for (const { grantedMs } of this.#granted.values()) since = Math.min(since, grantedMs);
@@ -105,16 +104,7 @@ export class GrantQueue {
 
   /** Returns the index that the entry has, or would have, among the waiters (binary search). */
   #indexOf(entry: GrantEntry): number {
-    let low = 0;
-    let high = this.#waiting.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const other = this.#waiting[middle];
-      assert(other !== undefined, 'waiter index out of range', { middle });
-      if (compareWaiters(other, entry) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return countLeading(this.#waiting.length, (at) => compareWaiters(this.#waiting[at] as GrantEntry, entry) < 0);
   }
 
   #count({ owner, mode, capacity, barsUntilMs }: GrantEntry, by: 1 | -1): void {

@@ -199,9 +199,7 @@ export type AlarmType = 'noSpace' | 'corrupt';
 export interface Alarm {
   readonly member: bigint;
   readonly type: AlarmType;
-  /**
-   * True if the member raised the alarm itself, so that it is cleared automatically. False if an operator raised it.
-   */
+  /** True if the member raised the alarm and will clear it itself. False if an operator raised it. */
   readonly isOwn: boolean;
 }
 

@@ -111,10 +111,7 @@ export type CommandResult =
   | { readonly kind: 'leaseExpire'; readonly expired: readonly bigint[] }
   | { readonly kind: 'leaseCheckpoint' }
   | { readonly kind: 'sessionOpen'; readonly id: number; readonly ttlMs: number }
-  /**
-   * The result of advancing the replicated clock. `expired` lists the client sessions that this ended. If too many have
-   * expired, the next `clusterTime` command ends the rest.
-   */
+  /** `expired` lists the client sessions that ended. If too many are due, the next `clusterTime` ends the rest. */
   | { readonly kind: 'clusterTime'; readonly expired: readonly number[] }
   | { readonly kind: 'void' }
   /**
@@ -176,6 +173,11 @@ export interface Applied<Result extends CommandResult = CommandResult> {
   readonly grantNames?: readonly ByteString[] | undefined;
   /** Records that must be stored in one atomic batch together with the applied index. */
   readonly writes: readonly StateWrite[];
+}
+
+/** The result and the changes of a command that succeeded. */
+export interface Effects extends Pick<Applied, 'events' | 'writes' | 'grantNames'> {
+  readonly result: CommandResult;
 }
 
 /** A logical change to the stored state. The storage layer owns the encoding, the CRC and the key layout. */

@@ -19,6 +19,13 @@ export interface CompactionSlice {
   readonly done: boolean;
 }
 
+/** One pass over all keys, which removes the versions that a compaction at `bound` made unreachable. */
+interface Pass {
+  readonly bound: number;
+  /** The key at which the next step resumes. */
+  readonly nextKey: ByteString;
+}
+
 export class Compaction {
   readonly #store: Store;
   /** The revision up to which old versions are removed. It is not stored, so a restart or snapshot rescans all keys. */
@@ -44,51 +51,30 @@ export class Compaction {
     return this.#pass !== undefined || this.#store.removableTo > this.#removedTo;
   }
 
-  /** Visits up to `max` keys and removes up to `max` versions. */
+  /** Visits up to `max` keys and removes up to `max` versions. A long history takes several steps. */
   step(max: number): CompactionSlice {
     assert(max >= 1, 'max must be at least 1', { max });
-    if (this.#pass === undefined && this.hasWork) this.#pass = new Pass(this.#store, this.#store.removableTo);
-    const writes = this.#pass?.step(max) ?? [];
-    if (this.#pass?.isDone === true) {
-      this.#removedTo = this.#pass.bound;
-      this.#pass = undefined;
-    }
+    if (this.#pass === undefined && this.hasWork) this.#pass = { bound: this.#store.removableTo, nextKey: '' };
+    const writes = this.#pass === undefined ? [] : this.#resume(this.#pass, max);
     return { writes, done: this.#pass === undefined && this.#removedTo >= this.#store.compactedRevision };
   }
-}
 
-/** One pass over all keys, which removes the versions that a compaction at `bound` made unreachable. */
-class Pass {
-  readonly bound: number;
-  readonly #store: Store;
-  /** The key at which the next step resumes, or undefined when the pass is complete. */
-  #nextKey: ByteString | undefined = '';
-
-  constructor(store: Store, bound: number) {
-    this.#store = store;
-    this.bound = bound;
-  }
-
-  get isDone(): boolean {
-    return this.#nextKey === undefined;
-  }
-
-  /** Visits up to `max` keys and removes up to `max` versions. A long history takes several steps. */
-  step(max: number): readonly StateWrite[] {
-    if (this.#nextKey === undefined) return [];
+  #resume({ bound, nextKey }: Pass, max: number): readonly StateWrite[] {
     const writes: StateWrite[] = [];
     const dead: ByteString[] = [];
     let unfinished: ByteString | undefined;
-    const next = this.#store.keys.scan(this.#nextKey, undefined, max, (history, key) => {
-      const removable = history.removableVersions(this.bound);
+    const next = this.#store.keys.scan(nextKey, undefined, max, (history, key) => {
+      const removable = history.removableVersions(bound);
       if (removable === 0) return true;
       const room = max - writes.length;
-      this.#recordRemovals(history.compact(this.bound, room), writes);
+      this.#recordRemovals(history.compact(bound, room), writes);
       if (removable > room) unfinished = key;
-      else if (history.isGone(this.bound)) dead.push(key);
+      else if (history.isGone(bound)) dead.push(key);
       return unfinished === undefined;
     });
-    this.#nextKey = unfinished ?? next;
+    const resumeAt = unfinished ?? next;
+    this.#pass = resumeAt === undefined ? undefined : { bound, nextKey: resumeAt };
+    if (resumeAt === undefined) this.#removedTo = bound;
     for (const key of dead) this.#store.keys.delete(key);
     return writes;
   }

@@ -6,8 +6,9 @@
 import { assert } from '../../lib/assert.js';
 import type { ByteString } from '../../lib/bytes.js';
 import { CRC32, CRC_START, crcWith } from '../../lib/crc.js';
+import type { Revision } from '../model/result.js';
 import type { Pin } from './pins.js';
-import type { RevisionRecord } from './revision.js';
+import { isVisibleAt, type RevisionRecord } from './revision.js';
 import type { Store } from './store.js';
 
 export class HashCursor {
@@ -22,8 +23,7 @@ export class HashCursor {
    * histories to skip the disk records that are already compacted.
    */
   readonly #pin: Pin;
-  #lastMain = 0;
-  #lastSub = -1;
+  #last: Revision = { main: 0, sub: -1 };
 
   constructor(store: Store, revision: number) {
     this.revision = revision;
@@ -35,11 +35,9 @@ export class HashCursor {
   /** Hashes one record. Pass all records up to `revision` in order, from a scan begun after the hash was opened. */
   add({ revision, tombstone, kv }: RevisionRecord): void {
     const { main, sub } = revision;
-    const isNext = main > this.#lastMain || (main === this.#lastMain && sub > this.#lastSub);
-    assert(isNext, 'records out of order', { main, sub });
+    assert(!isVisibleAt(this.#last, main, sub), 'records out of order', { main, sub });
     assert(main <= this.revision, 'a record beyond the hashed revision', { main, revision: this.revision });
-    this.#lastMain = main;
-    this.#lastSub = sub;
+    this.#last = revision;
     if (this.#store.keys.get(kv.key)?.keeps(revision, this.compactedRevision) !== true) return;
     this.#addInteger(main);
     this.#addInteger(sub);

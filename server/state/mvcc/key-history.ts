@@ -7,6 +7,7 @@
  * Each older version is four numbers: main, sub, version (0 for a tombstone) and stored bytes. The put that created the
  * key is (version - 1) entries earlier. If compaction has removed that put, #firstCreated holds its revision.
  */
+import { countLeading } from '../../lib/binary-search.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { KeyValue, Revision } from '../model/result.js';
 import { ChunkedNumbers } from './chunked-numbers.js';
@@ -33,7 +34,7 @@ export const STRIDE = 4;
  * A history with more older versions than this is stored in chunks of this many versions. The list of chunks would reach
  * V8's array limit at 7 billion versions of one key, which need more than 200 GiB of heap.
  */
-export const HISTORY_CHUNK_VERSIONS = 64;
+const HISTORY_CHUNK_VERSIONS = 64;
 
 export class KeyHistory {
   #latest: KeyValue;
@@ -79,7 +80,8 @@ export class KeyHistory {
   /** Returns the version that a read at position `at` sees, or undefined if the key does not exist there. */
   at(at: Revision): SelectedVersion | undefined {
     if (isVisibleAt(at, this.#latest.modRevision, this.#sub)) return this.live;
-    const entry = this.#countUntil((main, sub) => isVisibleAt(at, main, sub)) - 1;
+    const isVisible = (older: number): boolean => isVisibleAt(at, this.#number(older, 0), this.#number(older, 1));
+    const entry = countLeading(this.#olderCount, isVisible) - 1;
     const version = this.#number(entry, 2);
     if (entry < 0 || version === 0) return undefined;
     return {
@@ -140,23 +142,11 @@ export class KeyHistory {
    */
   #firstKept(bound: number): number {
     const isLatestBefore = this.#latest.modRevision < bound;
-    const before = this.#countUntil((main) => main < bound) + (isLatestBefore ? 1 : 0);
+    const before = countLeading(this.#olderCount, (entry) => this.#number(entry, 0) < bound) + (isLatestBefore ? 1 : 0);
     if (before === 0 || (before <= this.#olderCount && this.#mainOf(before) === bound)) return before;
     const newest = before - 1;
     const isTombstone = isLatestBefore ? this.#latest.version === 0 : this.#number(newest, 2) === 0;
     return isTombstone ? before : newest;
-  }
-
-  /** Counts the key's older versions that satisfy `holds`, by binary search. Those must precede all that do not. */
-  #countUntil(holds: (main: number, sub: number) => boolean): number {
-    let low = 0;
-    let high = this.#olderCount;
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      if (holds(this.#number(middle, 0), this.#number(middle, 1))) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 
   #createdAt(entry: number): number {

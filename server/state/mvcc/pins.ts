@@ -17,7 +17,9 @@ export class Pins {
       release: () => {
         if (!isHeld) return;
         isHeld = false;
-        this.#unpin(main);
+        const count = this.#counts.get(main) ?? 0;
+        if (count > 1) this.#counts.set(main, count - 1);
+        else this.#counts.delete(main);
       },
     };
   }
@@ -27,11 +29,5 @@ export class Pins {
     let lowest = Infinity;
     for (const main of this.#counts.keys()) lowest = Math.min(lowest, main);
     return lowest;
-  }
-
-  #unpin(main: number): void {
-    const count = this.#counts.get(main) ?? 0;
-    if (count > 1) this.#counts.set(main, count - 1);
-    else this.#counts.delete(main);
   }
 }

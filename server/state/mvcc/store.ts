@@ -116,9 +116,9 @@ export class Store {
   /** Sets the compacted revision, which affects reads at once. Compaction removes the old versions later. */
   compact(revision: number): Refusal | undefined {
     if (revision <= this.#compactedRevision) return this.#compacted(revision);
-    if (revision > this.#revision) return refuse('FUTURE_REVISION', `${revision}, the store is at ${this.#revision}`);
-    this.#compactedRevision = revision;
-    return undefined;
+    const refusal = this.checkReadable(revision);
+    if (refusal === undefined) this.#compactedRevision = revision;
+    return refusal;
   }
 
   /**

@@ -5,18 +5,10 @@
  */
 import { assertNever } from '../../lib/assert.js';
 import { type ByteString, compareBigints, compareByteStrings } from '../../lib/bytes.js';
-import type {
-  Compare,
-  CompareResult,
-  DeleteRangeCommand,
-  PutCommand,
-  RangeQuery,
-  TxnCommand,
-  TxnOp,
-} from '../model/command.js';
+import type { Compare, CompareResult, PutCommand, TxnCommand, TxnOp } from '../model/command.js';
 import { validateFence } from './fence-mark.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { KeyValue, PendingRange, TxnOpResult } from '../model/result.js';
+import type { KeyValue, TxnOpResult } from '../model/result.js';
 import { endOf, FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
 import type { PreparedKeys, RevisionWriter } from './revision-writer.js';
@@ -29,7 +21,8 @@ export interface TakenPath {
   readonly ops: readonly TakenOp[];
 }
 
-type TakenOp = Exclude<TxnOp, TxnCommand> | { readonly kind: 'txn'; readonly path: TakenPath };
+type PlainOp = Exclude<TxnOp, TxnCommand>;
+type TakenOp = PlainOp | { readonly kind: 'txn'; readonly path: TakenPath };
 
 export function decidePath(store: Store, txn: TxnCommand): TakenPath {
   const succeeded = txn.compares.every((compare) => compareHolds(store, compare));
@@ -103,79 +96,51 @@ function isSatisfied(result: CompareResult, order: number): boolean {
   }
 }
 
+/** Returns the operations that a transaction executes, in order, including those of its nested transactions. */
+export function plainOpsOf(path: TakenPath, ops: PlainOp[] = []): readonly PlainOp[] {
+  for (const op of path.ops) {
+    if (op.kind === 'txn') plainOpsOf(op.path, ops);
+    else ops.push(op);
+  }
+  return ops;
+}
+
 /** Validates the chosen branches: puts, ranges, then write size. This is etcd's order, so the same error wins. */
 export function validatePath(store: Store, path: TakenPath, prepared?: PreparedKeys): Refusal | undefined {
-  return (
-    new PutValidation(store).validate(path) ??
-    validateRanges(store, path) ??
-    validateSize({ size: new WriteSize(store, prepared), room: new LeaseRoom(store) }, path)
-  );
+  const ops = plainOpsOf(path);
+  return validatePuts(store, ops) ?? validateRanges(store, ops) ?? validateSize(store, ops, prepared);
 }
 
-interface Sizes {
-  readonly size: WriteSize;
-  readonly room: LeaseRoom;
-}
-
-function validateSize(sizes: Sizes, path: TakenPath): Refusal | undefined {
-  const { size, room } = sizes;
-  for (const op of path.ops) {
+function validatePuts(store: Store, ops: readonly PlainOp[]): Refusal | undefined {
+  // The lowest start key of the earlier deletes that have no upper bound. Only such a delete may cover the key of a put
+  // in the same transaction: duplicate-key.ts rejects every other overlap.
+  let deletedFrom: ByteString | undefined;
+  for (const op of ops) {
     let refusal: Refusal | undefined;
-    if (op.kind === 'txn') refusal = validateSize(sizes, op.path);
-    else if (op.kind === 'put') refusal = size.addPut(op) ?? room.add(op);
-    else if (op.kind === 'deleteRange') refusal = size.addDelete(op);
-    else if (op.kind === 'fence') refusal = size.addMark(op);
+    if (op.kind === 'put') {
+      // etcd panics on a put with ignoreValue or ignoreLease whose key the same transaction has deleted.
+      if (needsKey(op) && deletedFrom !== undefined && op.key >= deletedFrom) return keyNotFound(op);
+      refusal = checkKeyExists(store, op) ?? checkLease(store, op);
+    } else if (op.kind === 'fence') refusal = validateFence(store, op);
+    else if (op.kind === 'deleteRange' && op.rangeEnd === FROM_KEY_ON) {
+      if (deletedFrom === undefined || op.key < deletedFrom) deletedFrom = op.key;
+    }
     if (refusal !== undefined) return refusal;
   }
   return undefined;
 }
 
-export function validateDeleteRange(
-  store: Store,
-  command: DeleteRangeCommand,
-  prepared?: PreparedKeys,
-): Refusal | undefined {
-  return new WriteSize(store, prepared).addDelete(command);
-}
-
-class PutValidation {
-  readonly #store: Store;
-  /**
-   * The lowest start key of this transaction's earlier deletes that have no upper bound. Only such a delete may cover
-   * the key of a put in the same transaction: duplicate-key.ts rejects every other overlap.
-   */
-  #deletedFrom: ByteString | undefined;
-
-  constructor(store: Store) {
-    this.#store = store;
+function validateSize(store: Store, ops: readonly PlainOp[], prepared?: PreparedKeys): Refusal | undefined {
+  const size = new WriteSize(store, prepared);
+  const room = new LeaseRoom(store);
+  for (const op of ops) {
+    let refusal: Refusal | undefined;
+    if (op.kind === 'put') refusal = size.addPut(op) ?? room.add(op);
+    else if (op.kind === 'deleteRange') refusal = size.addDelete(op);
+    else if (op.kind === 'fence') refusal = size.addMark(op);
+    if (refusal !== undefined) return refusal;
   }
-
-  validate(path: TakenPath): Refusal | undefined {
-    for (const op of path.ops) {
-      const refusal = this.#validateOp(op);
-      if (refusal !== undefined) return refusal;
-    }
-    return undefined;
-  }
-
-  #validateOp(op: TakenOp): Refusal | undefined {
-    if (op.kind === 'txn') return this.validate(op.path);
-    if (op.kind === 'put') return this.#checkKey(op) ?? checkLease(this.#store, op);
-    if (op.kind === 'fence') return validateFence(this.#store, op);
-    if (op.kind === 'deleteRange' && op.rangeEnd === FROM_KEY_ON) {
-      if (this.#deletedFrom === undefined || op.key < this.#deletedFrom) this.#deletedFrom = op.key;
-    }
-    return undefined;
-  }
-
-  /**
-   * Rejects a put with ignoreValue or ignoreLease if its key does not exist, or if this transaction has deleted the
-   * key. etcd panics in the second case.
-   */
-  #checkKey(put: PutCommand): Refusal | undefined {
-    const isDeleted = this.#deletedFrom !== undefined && put.key >= this.#deletedFrom;
-    return needsKey(put) && isDeleted ? keyNotFound(put) : checkKeyExists(this.#store, put);
-  }
+  return undefined;
 }
 
 /** Validates a standalone put. Like etcd, it checks the lease before the key; a transaction does the reverse. */
@@ -200,11 +165,9 @@ function keyNotFound(put: PutCommand): Refusal {
   return refuse('KEY_NOT_FOUND', `ignore${put.ignoreValue ? 'Value' : 'Lease'} needs a key that exists`);
 }
 
-function validateRanges(store: Store, path: TakenPath): Refusal | undefined {
-  for (const op of path.ops) {
-    let refusal: Refusal | undefined;
-    if (op.kind === 'txn') refusal = validateRanges(store, op.path);
-    else if (op.kind === 'range') refusal = store.checkReadableInTxn(op.revision);
+function validateRanges(store: Store, ops: readonly PlainOp[]): Refusal | undefined {
+  for (const op of ops) {
+    const refusal = op.kind === 'range' ? store.checkReadableInTxn(op.revision) : undefined;
     if (refusal !== undefined) return refusal;
   }
   return undefined;
@@ -216,8 +179,10 @@ export function executePath(writer: RevisionWriter, path: TakenPath): readonly T
 
 function executeOp(writer: RevisionWriter, op: TakenOp): TxnOpResult {
   switch (op.kind) {
-    case 'range':
-      return pendingRange(writer, op);
+    case 'range': {
+      const at = op.revision > 0 ? afterAllOf(op.revision) : writer.point;
+      return { kind: 'range', query: op, at, revision: writer.headerRevision };
+    }
     case 'put': {
       const prevKv = writer.put(op);
       return { kind: 'put', revision: writer.headerRevision, prevKv: op.prevKv ? prevKv : undefined };
@@ -237,16 +202,6 @@ function executeOp(writer: RevisionWriter, op: TakenOp): TxnOpResult {
   }
 }
 
-function pendingRange(writer: RevisionWriter, query: RangeQuery): PendingRange {
-  const at = query.revision > 0 ? afterAllOf(query.revision) : writer.point;
-  return { kind: 'range', query, at, revision: writer.headerRevision };
-}
-
-interface Load {
-  keys: number;
-  bytes: number;
-}
-
 /**
  * Checks the keys that one request attaches to leases against the per-lease limits, before anything is written. Keys
  * that the request detaches are not subtracted, so a request that would just fit may be rejected. All members decide
@@ -254,11 +209,8 @@ interface Load {
  */
 class LeaseRoom {
   readonly #store: Store;
-  /**
-   * The number of keys and bytes that this transaction attaches to each lease, by lease ID. Allocated lazily, because
-   * most puts have no lease.
-   */
-  #loads: Map<bigint, Load> | undefined;
+  /** What the request attaches to each lease, by lease ID. Allocated lazily, because most puts have no lease. */
+  #loads: Map<bigint, { keys: number; bytes: number }> | undefined;
 
   constructor(store: Store) {
     this.#store = store;

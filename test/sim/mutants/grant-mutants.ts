@@ -335,7 +335,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'state/mvcc/fence-mark.ts',
-        find: '  if (markAt(store, key) === String(token)) return undefined;',
+        find: '  if (store.live(key)?.value === value) return undefined;',
         replace: '  if (store.live(key) !== undefined) return undefined;',
       },
     ],

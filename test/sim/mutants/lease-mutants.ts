@@ -324,6 +324,6 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   {
     name: 'lease forgotten at a restart',
     hazard: 'A granted lease is not persisted.',
-    replacements: [{ file: COMMANDS, find: "writes: [{ kind: 'putLease', lease }],", replace: 'writes: [],' }],
+    replacements: [{ file: COMMANDS, find: "writes: [{ kind: 'putLease', lease }]", replace: 'writes: []' }],
   },
 ];

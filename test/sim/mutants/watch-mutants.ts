@@ -277,11 +277,11 @@ const historyMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'state/mvcc/key-history.ts',
-        find: 'const isLatestBefore = this.#latest.modRevision < bound;\n    const before = this.#countUntil((main) => main < bound) + (isLatestBefore ? 1 : 0);',
+        find: 'const isLatestBefore = this.#latest.modRevision < bound;\n    const before = countLeading(this.#olderCount, (entry) => this.#number(entry, 0) < bound) + (isLatestBefore ? 1 : 0);',
         replace:
           'const isGone = this.#latest.version === 0 && this.#latest.modRevision === bound;\n' +
           '    const isLatestBefore = this.#latest.modRevision < bound || isGone;\n' +
-          '    const before = this.#countUntil((main) => main < bound) + (isLatestBefore ? 1 : 0);',
+          '    const before = countLeading(this.#olderCount, (entry) => this.#number(entry, 0) < bound) + (isLatestBefore ? 1 : 0);',
       },
       {
         file: 'state/mvcc/key-history.ts',
