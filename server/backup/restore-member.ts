@@ -6,6 +6,7 @@ import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { stateOp } from '../storage/codec/record-ops.js';
 import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.js';
+import { bytesOfOp } from '../storage/engine/slices.js';
 import { WritePipeline } from '../storage/engine/write-pipeline.js';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import { type RestoredState, type RestoreOptions, restoreState } from '../storage/etcd-snapshot/restored-state.js';
@@ -18,6 +19,9 @@ import {
   writeIdentity,
 } from '../storage/data-dir/identity.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
+
+/** Size of a write batch. With smaller batches, the engine and this process wait for each other more often. */
+const BATCH_BYTES = 4 * 1024 * 1024;
 
 export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'> {
   readonly backup: BoltReader;
@@ -82,11 +86,20 @@ async function assertFree(engine: Engine): Promise<void> {
 async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promise<RestoredState> {
   const { backup, identity, members } = options;
   const startIndex = SEEDED_LOG_START.index;
-  const batches = new Batches(engine);
-  const restored = await restoreState(backup, { ...options, startIndex }, (writes) =>
-    batches.add(writes.map((write) => stateOp(FIRST_GENERATION, write))),
-  );
-  await batches.end();
+  const pipeline = new WritePipeline(engine, 1);
+  const batch: EngineOp[] = [];
+  let bytes = 0;
+  const restored = await restoreState(backup, { ...options, startIndex }, async (writes) => {
+    for (const op of writes.map((write) => stateOp(FIRST_GENERATION, write))) {
+      batch.push(op);
+      bytes += bytesOfOp(op);
+    }
+    if (bytes < BATCH_BYTES) return;
+    bytes = 0;
+    await pipeline.write(batch.splice(0));
+  });
+  await pipeline.write(batch);
+  await pipeline.end();
   const conf = { voters: [identity.memberId], learners: [] };
   const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level: FEATURE_LEVEL };
   const head = members.map(memberWrite);
@@ -97,37 +110,4 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const ops = head.map((write) => stateOp(FIRST_GENERATION, write));
   await engine.write([...firstRecords(identity, applied), ...ops], { sync: true });
   return restored;
-}
-
-/** Size of a write batch. With smaller batches, the engine and this process wait for each other more often. */
-const BATCH_BYTES = 4 * 1024 * 1024;
-
-class Batches {
-  readonly #writes: WritePipeline;
-  #ops: EngineOp[] = [];
-  #bytes = 0;
-
-  constructor(engine: Engine) {
-    this.#writes = new WritePipeline(engine, 1);
-  }
-
-  async add(ops: readonly EngineOp[]): Promise<void> {
-    for (const op of ops) {
-      this.#ops.push(op);
-      this.#bytes += op.key.length + (op.type === 'put' ? op.value.length : 0);
-    }
-    if (this.#bytes >= BATCH_BYTES) await this.#write();
-  }
-
-  async end(): Promise<void> {
-    await this.#write();
-    await this.#writes.end();
-  }
-
-  #write(): Promise<void> {
-    const ops = this.#ops;
-    this.#ops = [];
-    this.#bytes = 0;
-    return this.#writes.write(ops);
-  }
 }

@@ -35,11 +35,4 @@ export class LargeMap<Key, Value extends NonNullable<unknown>> {
   *values(): Generator<Value> {
     for (const map of this.#maps) yield* map.values();
   }
-
-  /** Returns a shallow copy. */
-  clone(): LargeMap<Key, Value> {
-    const copy = new LargeMap<Key, Value>(this.#mapEntriesMax);
-    for (const map of this.#maps) copy.#maps.push(new Map(map));
-    return copy;
-  }
 }

@@ -71,12 +71,7 @@ export function chooseEngine(
 
 /** Creates an engine. Call `chooseEngine` first: opening RocksDB where it cannot load aborts the process. */
 export function createEngine(engine: ProductionEngine, location: string, options?: EngineOptions): Engine {
-  switch (engine) {
-    case 'rocksdb':
-      return new RocksdbEngine(location, options);
-    case 'classic-level':
-      return new ClassicLevelEngine(location, options);
-  }
+  return engine === 'rocksdb' ? new RocksdbEngine(location, options) : new ClassicLevelEngine(location, options);
 }
 
 /** Returns the reason why RocksDB cannot load on this host, or undefined if it can. */

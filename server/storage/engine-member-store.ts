@@ -57,9 +57,7 @@ export class EngineMemberStore implements MemberStore {
   #version: StoreVersion;
   #isLoaded = false;
   #generation: number;
-  /**
-   * The number (generation) under which the next received snapshot is stored. It exceeds that of any stored state copy.
-   */
+  /** The generation under which the next received snapshot is stored. It exceeds every generation in use. */
   #nextGeneration: number;
   #hardState: HardState;
   #logStart: SnapshotMeta;
@@ -67,9 +65,7 @@ export class EngineMemberStore implements MemberStore {
   #trimmedTo: LogIndex;
   #lastIndex: LogIndex = 0;
   #applied: AppliedPoint = { index: 0, term: 0, conf: { voters: [], learners: [] }, revision: 0, level: 0 };
-  /**
-   * The log index at which `markDiverged` reported that the state differs from the peers', or 0 if not since opening.
-   */
+  /** The index passed to `markDiverged`, or 0 if it was not called since the state was loaded or replaced. */
   #divergedIndex: LogIndex = 0;
   /** The highest applied index that is known to be fsynced. The log may be trimmed up to it. */
   #durableAppliedIndex: LogIndex = 0;
@@ -111,7 +107,7 @@ export class EngineMemberStore implements MemberStore {
     const commit = Math.max(this.#hardState.commit, this.#applied.index);
     const hardState = { ...this.#hardState, commit };
     const loaded = { clusterId, memberId, boot, hardState, logStart: this.#logStart, entries, applied };
-    return divergedIndex === 0 ? loaded : { ...loaded, divergedIndex: divergedIndex };
+    return divergedIndex === 0 ? loaded : { ...loaded, divergedIndex };
   }
 
   save(batch: SaveBatch, { sync }: { readonly sync: boolean }): Promise<void> {
@@ -311,7 +307,11 @@ export class EngineMemberStore implements MemberStore {
     this.#staged = undefined;
     const old = this.#generation;
     const logStart = { index: applied.index, term: applied.term, conf: applied.conf };
-    this.#switchTo(generation, logStart, applied);
+    this.#generation = generation;
+    this.#logStart = logStart;
+    this.#trimmedTo = logStart.index;
+    this.#applied = applied;
+    this.#divergedIndex = 0;
     this.#lastIndex = lastIndex;
     this.hashes.restart(applied, sum ?? this.#initialHash(applied));
     const ops: EngineOp[] = [activeOp({ generation, logStart })];
@@ -411,15 +411,6 @@ export class EngineMemberStore implements MemberStore {
       ops.push(deleteEntryOp(this.#generation, index));
     }
     this.#trimmedTo = Math.max(this.#trimmedTo, end);
-  }
-
-  #switchTo(generation: number, logStart: SnapshotMeta, applied: AppliedPoint): void {
-    this.#generation = generation;
-    this.#logStart = logStart;
-    this.#trimmedTo = logStart.index;
-    this.#lastIndex = logStart.index;
-    this.#applied = applied;
-    this.#divergedIndex = 0;
   }
 
   get #isSaving(): boolean {

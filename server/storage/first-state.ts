@@ -12,7 +12,7 @@ export const FIRST_GENERATION = 1;
 
 /**
  * The position at which the Raft log starts in a cluster whose initial state is not empty, as after a restore. That
- * state is not in the log, so new members need a snapshot. Entry 1 counts as compacted, which forces a leader of any
+ * state is not in the log, so new members need a snapshot. Entry 1 counts as trimmed, which forces a leader of any
  * release to send one.
  */
 export const SEEDED_LOG_START = { index: 1, term: 0 } as const;

@@ -3,7 +3,7 @@
  * codec/keys.ts describes the key layout.
  */
 import type { ConfState, Entry, HardState, LogIndex, SnapshotMeta } from '../raft/types.js';
-import type { DeleteCause, KeyValue, LeaseInfo, MemberRecord, Revision, StateWrite } from '../state/model/result.js';
+import type { LeaseInfo, MemberRecord, PutRevision, Revision, StateWrite } from '../state/model/result.js';
 import type { AuthRecord } from '../state/model/auth-records.js';
 import type { Alarm } from '../state/model/command.js';
 import type { GrantRecord } from '../state/grant/grant-table.js';
@@ -57,13 +57,8 @@ export interface AppliedBatch {
   readonly applied: AppliedPoint;
 }
 
-export interface StoredRevision {
-  readonly revision: Revision;
-  readonly tombstone: boolean;
-  readonly kv: KeyValue;
-  /** Why the key was deleted. Set only on tombstones, and missing on those of older releases. */
-  readonly cause?: DeleteCause;
-}
+/** One stored version of a key. `cause` is set only on tombstones, and is missing on those of older releases. */
+export type StoredRevision = Omit<PutRevision, 'kind'>;
 
 /**
  * A cursor over the stored state, from which the state machine is rebuilt. Read the kinds of records in the order of

@@ -28,7 +28,6 @@ import {
 } from './data-dir/identity.js';
 import { everyKey, memberSubkey, metaKey, stateKey } from './codec/keys.js';
 import type { MemberStore } from './member-store.js';
-import { openRecord } from './codec/record.js';
 import { identityOp, metaPut, stateOp } from './codec/record-ops.js';
 import { CORRUPTION_ADVICE, DataDirectoryError, StorageCorruptionError } from './storage-errors.js';
 
@@ -59,8 +58,6 @@ export interface MemberBootstrap {
   readonly firstNumber?: number;
 }
 
-const NO_BOOTSTRAP_DISKS: BootstrapDisks = new Map();
-
 /** Opens the engine and returns the store. Rejects with DataDirectoryError, StorageCorruptionError or EngineError. */
 export async function openMemberStore(options: OpenMemberStoreOptions): Promise<MemberStore> {
   const { engine, identityFile } = options;
@@ -68,10 +65,10 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
   if (stored !== undefined) checkEngine(stored, engine);
   await engine.open();
   try {
-    if (await isFirstBoot(engine, stored)) await firstBoot(options, stored?.founders);
+    const founders: BootstrapDisks = stored?.founders ?? new Map();
+    if (await isFirstBoot(engine, stored)) await firstBoot(options, founders);
     const opened = await nextBoot(options, stored);
     if (stored?.phase !== 'ready') {
-      const founders = stored?.founders ?? NO_BOOTSTRAP_DISKS;
       await writeIdentity(identityFile, { ...opened, engine: engine.name, phase: 'ready', founders, isAlone: false });
     }
     return new EngineMemberStore(engine, opened, options);
@@ -121,9 +118,7 @@ async function checkOwner(options: OpenMemberStoreOptions, generation: number, s
   const record = await options.engine.get(stateKey(generation, subkey));
   const what = 'the record of this member';
   const { name: found, peerUrls }: Pick<MemberInfo, 'name' | 'peerUrls'> =
-    record === undefined
-      ? { name: '', peerUrls: [] }
-      : codec.decodeStored(codec.decodeMember, openRecord(subkey, record, what), what);
+    record === undefined ? { name: '', peerUrls: [] } : codec.decodeRecord(codec.decodeMember, subkey, record, what);
   // A member that stopped before it published its name is stored without a name, or with its address as the name.
   const isNamed = found !== '' && !peerUrls.some((url) => url.endsWith(`://${found}`));
   if (options.name !== undefined && (options.name === found || !isNamed)) return;
@@ -152,10 +147,7 @@ async function isEngineEmpty(engine: Engine): Promise<boolean> {
   }
 }
 
-async function firstBoot(
-  options: OpenMemberStoreOptions,
-  founders: BootstrapDisks = NO_BOOTSTRAP_DISKS,
-): Promise<void> {
+async function firstBoot(options: OpenMemberStoreOptions, founders: BootstrapDisks): Promise<void> {
   const { engine, identityFile, identity, bootstrap } = options;
   await writeIdentity(identityFile, { ...identity, engine: engine.name, phase: 'creating', founders, isAlone: false });
   const { conf, members, firstNumber = FIRST_NUMBER } = bootstrap;
@@ -190,7 +182,7 @@ async function nextBoot(options: OpenMemberStoreOptions, file: StoredIdentity | 
 
 function openMeta<T>(decode: (payload: Buffer) => T, key: Buffer, record: Buffer | undefined, what: string): T {
   if (record === undefined) throw new StorageCorruptionError(`${what} is missing from the data directory`);
-  return codec.decodeStored(decode, openRecord(key, record, what), what);
+  return codec.decodeRecord(decode, key, record, what);
 }
 
 /** Throws if the data is too new. Call it before decoding any other record, whose encoding may have changed. */

@@ -8,14 +8,13 @@ import type { AuthRecord } from '../state/model/auth-records.js';
 import type { Alarm } from '../state/model/command.js';
 import type { GrantRecord } from '../state/grant/grant-table.js';
 import type { SessionRecord } from '../state/session/session-table.js';
-import { decodeApplied, decodeLease, decodeMember, decodeNumber, decodeStored } from './codec/codec.js';
+import { decodeApplied, decodeLease, decodeMember, decodeNumber, decodeRecord } from './codec/codec.js';
 import { decodeRevision } from './codec/revision-codec.js';
 import type { EngineIterator, Pair } from './engine/engine.js';
-import { decodeAlarmRecord } from './codec/alarm-records.js';
 import { leaseSubkey, revisionOf, STATE_SUBKEY_START, stateSubkey, stateTable, tableOf } from './codec/keys.js';
 import type { AppliedPoint, StateRecords, StoredRevision } from './member-store.js';
-import { CRC_BYTES, checksumMismatch, isIntact, openRecord } from './codec/record.js';
-import { decodeAuthRecord, decodeGrantRecord, decodeSessionRecord } from './codec/state-records.js';
+import { CRC_BYTES, checksumMismatch, isIntact } from './codec/record.js';
+import { decodeAlarmRecord, decodeAuthRecord, decodeGrantRecord, decodeSessionRecord } from './codec/state-records.js';
 import { StorageCorruptionError } from './storage-errors.js';
 
 /** Records per engine read for the head of the state: the applied index, the compacted revision and the members. */
@@ -68,12 +67,14 @@ function nameOf({ main, sub }: Revision): string {
 
 export function decodeLeaseRecord(subkey: Buffer, record: Buffer): LeaseInfo {
   const what = `the lease ${hex(subkey)}`;
-  const lease = decodeStored(decodeLease, openRecord(subkey, record, what), what);
+  const lease = decodeRecord(decodeLease, subkey, record, what);
   if (!subkey.equals(leaseSubkey(lease.id))) {
     throw new StorageCorruptionError(`${what} is corrupt: it holds lease ${lease.id}`);
   }
   return lease;
 }
+
+type Decode<T> = (subkey: Buffer, record: Buffer) => T;
 
 interface Head {
   applied: AppliedPoint | undefined;
@@ -92,13 +93,10 @@ export class StateScan implements StateRecords {
   /** The engine read of the next key-value pairs, which runs while the caller processes the current ones. */
   #prefetch: Promise<readonly Pair[]> | undefined;
   #last: Revision | undefined;
-  #isAtEnd = false;
-  #areLeasesRead = false;
-  #areSessionsRead = false;
-  #areGrantsRead = false;
-  #areUsersRead = false;
+  /** All `stateTable` tables before this one have been read to their end. */
+  #nextTable: number = stateTable.revision;
 
-  private constructor(source: StateSource, head: Head & { applied: AppliedPoint }, ahead: readonly Pair[]) {
+  private constructor(source: ScanSource, head: Head & { applied: AppliedPoint }, ahead: readonly Pair[]) {
     this.applied = head.applied;
     this.compactedRevision = head.compactedRevision;
     this.members = head.members;
@@ -114,15 +112,14 @@ export class StateScan implements StateRecords {
    * index and the members. Takes ownership of the iterators, and closes them on failure.
    */
   static async open(source: ScanSource): Promise<StateScan> {
-    const { head: before, ...rest } = source;
     try {
-      const { head, ahead } = await readHead(before ?? source.iterator);
-      return new StateScan(rest, head, ahead);
+      const { head, ahead } = await readHead(source.head ?? source.iterator);
+      return new StateScan(source, head, ahead);
     } catch (error: unknown) {
       await source.iterator.close();
       throw error;
     } finally {
-      await before?.close();
+      await source.head?.close();
     }
   }
 
@@ -132,7 +129,7 @@ export class StateScan implements StateRecords {
 
   /** Like `nextRevisions`, without decoding. Pass `isChecked` false to skip checksums that another pass verifies. */
   async nextPacked(maxRecords: number, isChecked = true): Promise<readonly PackedRevision[]> {
-    if (this.#isAtEnd) return [];
+    if (this.#nextTable > stateTable.revision) return [];
     const pairs = await this.#nextPairs(maxRecords, stateTable.lease);
     const revisions = pairs.map(([key, record]) => {
       const packed = openRevision(key, STATE_SUBKEY_START, record, isChecked);
@@ -143,43 +140,37 @@ export class StateScan implements StateRecords {
     return revisions;
   }
 
-  async nextLeases(maxRecords: number): Promise<readonly LeaseInfo[]> {
-    assert(this.#isAtEnd, 'leases come after the last revision');
-    const pairs = await this.#nextPairs(maxRecords, stateTable.sessionClock);
-    this.#areLeasesRead ||= pairs.length === 0;
-    return pairs.map(([key, record]) => decodeLeaseRecord(stateSubkey(key), record));
+  nextLeases(maxRecords: number): Promise<readonly LeaseInfo[]> {
+    return this.#nextRecords(maxRecords, stateTable.lease, stateTable.sessionClock, decodeLeaseRecord);
   }
 
-  async nextSessions(maxRecords: number): Promise<readonly SessionRecord[]> {
-    assert(this.#areLeasesRead, 'sessions come after the last lease');
-    const pairs = await this.#nextPairs(maxRecords, stateTable.grantClock);
-    this.#areSessionsRead ||= pairs.length === 0;
-    return pairs.map(([key, record]) => decodeSessionRecord(stateSubkey(key), record));
+  nextSessions(maxRecords: number): Promise<readonly SessionRecord[]> {
+    return this.#nextRecords(maxRecords, stateTable.sessionClock, stateTable.grantClock, decodeSessionRecord);
   }
 
-  async nextGrants(maxRecords: number): Promise<readonly GrantRecord[]> {
-    assert(this.#areSessionsRead, 'grants come after the last session');
-    const pairs = await this.#nextPairs(maxRecords, stateTable.authSettings);
-    this.#areGrantsRead ||= pairs.length === 0;
-    return pairs.map(([key, record]) => decodeGrantRecord(stateSubkey(key), record));
+  nextGrants(maxRecords: number): Promise<readonly GrantRecord[]> {
+    return this.#nextRecords(maxRecords, stateTable.grantClock, stateTable.authSettings, decodeGrantRecord);
   }
 
-  async nextAuth(maxRecords: number): Promise<readonly AuthRecord[]> {
-    assert(this.#areGrantsRead, 'users come after the last grant');
-    const pairs = await this.#nextPairs(maxRecords, stateTable.alarm);
-    this.#areUsersRead ||= pairs.length === 0;
-    return pairs.map(([key, record]) => decodeAuthRecord(stateSubkey(key), record));
+  nextAuth(maxRecords: number): Promise<readonly AuthRecord[]> {
+    return this.#nextRecords(maxRecords, stateTable.authSettings, stateTable.alarm, decodeAuthRecord);
   }
 
-  async nextAlarms(maxRecords: number): Promise<readonly Alarm[]> {
-    assert(this.#areUsersRead, 'alarms come after the last user');
-    const pairs = await this.#nextPairs(maxRecords, Infinity);
-    return pairs.map(([key, record]) => decodeAlarmRecord(stateSubkey(key), record));
+  nextAlarms(maxRecords: number): Promise<readonly Alarm[]> {
+    return this.#nextRecords(maxRecords, stateTable.alarm, Infinity, decodeAlarmRecord);
   }
 
   async close(): Promise<void> {
     await this.#prefetch?.catch(() => undefined);
     await this.#iterator.close();
+  }
+
+  /** Decodes up to `maxRecords` further records of the tables from `firstTable` up to, but not including, `endTable`. */
+  async #nextRecords<T>(maxRecords: number, firstTable: number, endTable: number, decode: Decode<T>): Promise<T[]> {
+    assert(this.#nextTable >= firstTable, 'the state tables are read in order', { firstTable });
+    const pairs = await this.#nextPairs(maxRecords, endTable);
+    if (pairs.length === 0) this.#nextTable = Math.max(this.#nextTable, endTable);
+    return pairs.map(([key, record]) => decode(stateSubkey(key), record));
   }
 
   /** Returns up to `maxRecords` further pairs from the state tables before `endTable`. */
@@ -217,7 +208,7 @@ export class StateScan implements StateRecords {
   }
 
   #finish(): void {
-    this.#isAtEnd = true;
+    this.#nextTable = stateTable.lease;
     const last = Math.max(this.#last?.main ?? 0, this.#firstKept);
     if (last < this.#upTo) throw missingRevision(last + 1, `the state is at ${this.applied.revision}`);
     if (this.#upTo < last && last > this.#firstKept) {
@@ -231,16 +222,14 @@ export class StateScan implements StateRecords {
   }
 }
 
-interface StateSource {
+interface ScanSource {
   /** Starts at the first key of the stored state or, if `from` is set, at that revision of the key history. */
   readonly iterator: EngineIterator;
   /** The first MVCC revision in the iterator's range. */
   readonly from?: number;
   /** The last MVCC revision to read. */
   readonly upTo: number;
-}
 
-export interface ScanSource extends StateSource {
   /**
    * Needed if `from` is set: reads the applied index, compacted revision and members, which `iterator` then skips.
    * Create it after `iterator`, so that its view of the database is at least as new.
@@ -258,39 +247,23 @@ async function readHead(
   const head: Head = { applied: undefined, compactedRevision: -1, members: [] };
   for (;;) {
     const pairs = await iterator.next(HEAD_SLICE);
-    const taken = takeHead(head, pairs);
-    if (pairs.length > 0 && taken === pairs.length) continue;
-    return { head: checkedHead(head), ahead: pairs.slice(taken) };
+    const history = pairs.findIndex(([key]) => tableOf(key) >= stateTable.revision);
+    const taken = history === -1 ? pairs.length : history;
+    for (const [key, record] of pairs.slice(0, taken)) takeHeadRecord(head, stateSubkey(key), record);
+    if (pairs.length === 0 || history !== -1) return { head: checkedHead(head), ahead: pairs.slice(taken) };
   }
-}
-
-/**
- * Decodes the applied index, compacted revision and member records at the start of `pairs` into `head`. Stops at the
- * first MVCC revision record, and returns the number of pairs decoded.
- */
-function takeHead(head: Head, pairs: readonly Pair[]): number {
-  let taken = 0;
-  for (const [key, record] of pairs) {
-    const subkey = stateSubkey(key);
-    if (tableOf(key) >= stateTable.revision) break;
-    takeHeadRecord(head, subkey, record);
-    taken += 1;
-  }
-  return taken;
 }
 
 function takeHeadRecord(head: Head, subkey: Buffer, record: Buffer): void {
   switch (subkey[0]) {
     case stateTable.applied:
-      head.applied = decodeStored(decodeApplied, openRecord(subkey, record, 'the applied point'), 'the applied point');
+      head.applied = decodeRecord(decodeApplied, subkey, record, 'the applied point');
       return;
-    case stateTable.compacted: {
-      const what = 'the compacted revision';
-      head.compactedRevision = decodeStored(decodeNumber, openRecord(subkey, record, what), what);
+    case stateTable.compacted:
+      head.compactedRevision = decodeRecord(decodeNumber, subkey, record, 'the compacted revision');
       return;
-    }
     case stateTable.member:
-      head.members.push(decodeStored(decodeMember, openRecord(subkey, record, 'a member record'), 'a member record'));
+      head.members.push(decodeRecord(decodeMember, subkey, record, 'a member record'));
       return;
     default:
       throw new StorageCorruptionError(`a state record is stored under the unknown key ${hex(subkey)}`);

@@ -1,4 +1,5 @@
 /** Errors for rejected data directories, records, snapshots and backups. Their messages are written for operators. */
+import { CodedError } from './coded-error.js';
 import { EngineError } from './engine/engine.js';
 
 /** Recovery advice for unusable data. An old copy is unsafe: it lacks votes and writes that peers rely on. */
@@ -39,16 +40,8 @@ export type DataDirectoryErrorCode =
   | 'RESTORE_UNFINISHED';
 
 /** The data directory cannot be used with this configuration or release. It was left unchanged. */
-export class DataDirectoryError extends Error {
+export class DataDirectoryError extends CodedError<DataDirectoryErrorCode> {
   override readonly name = 'DataDirectoryError';
-
-  constructor(
-    readonly code: DataDirectoryErrorCode,
-    message: string,
-    options?: ErrorOptions,
-  ) {
-    super(message, options);
-  }
 }
 
 export type SnapshotErrorCode =
@@ -65,29 +58,13 @@ export type SnapshotErrorCode =
   | 'ABORTED';
 
 /** A received snapshot cannot be used. The live state is unchanged, so the member can request another snapshot. */
-export class SnapshotError extends Error {
+export class SnapshotError extends CodedError<SnapshotErrorCode> {
   override readonly name = 'SnapshotError';
-
-  constructor(
-    readonly code: SnapshotErrorCode,
-    message: string,
-    options?: ErrorOptions,
-  ) {
-    super(message, options);
-  }
 }
 
 export type BackupErrorCode = 'UNREADABLE' | 'NO_CHECKSUM' | 'BAD_CHECKSUM' | 'DAMAGED' | 'NEWER_RELEASE' | 'TOO_LARGE';
 
 /** A backup file cannot be restored. */
-export class BackupError extends Error {
+export class BackupError extends CodedError<BackupErrorCode> {
   override readonly name = 'BackupError';
-
-  constructor(
-    readonly code: BackupErrorCode,
-    message: string,
-    options?: ErrorOptions,
-  ) {
-    super(message, options);
-  }
 }

@@ -1,7 +1,6 @@
-/** Encodes and decodes alarms for the store and the log. Decoding checks that a record matches its key. */
+/** Encodes and decodes alarms for the store and the log. */
 import * as wire from '@quorate/proto/quorate/internal/command.js';
 import type { Alarm, AlarmType } from '../../state/model/command.js';
-import { decodeKeyed } from './codec.js';
 import { alarmSubkey } from './keys.js';
 import { enumValueAt } from './query-codec.js';
 
@@ -24,6 +23,6 @@ export function encodeAlarm(alarm: Alarm): Uint8Array {
   return wire.Alarm.encode(alarmToWire(alarm)).finish();
 }
 
-export function decodeAlarmRecord(subkey: Buffer, record: Buffer): Alarm {
-  return decodeKeyed('alarm', subkey, record, (payload) => alarmFromWire(wire.Alarm.decode(payload)), subkeyOfAlarm);
+export function decodeAlarm(payload: Buffer): Alarm {
+  return alarmFromWire(wire.Alarm.decode(payload));
 }

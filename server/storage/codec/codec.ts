@@ -21,9 +21,7 @@ export interface ActiveGeneration {
   readonly logStart: SnapshotMeta;
 }
 
-/**
- * The replicated state's hash, and whether it diverged from the peers'. Both are stored with the last applied index.
- */
+/** The state hash, and whether it diverged from the peers'. Both are stored with the last applied index. */
 export interface StateMark {
   /** Undefined if the state was written by a release that has no state hash. */
   readonly sum: StateHash | undefined;
@@ -55,18 +53,9 @@ export function decodeStored<T>(decode: (payload: Buffer) => T, payload: Buffer,
   }
 }
 
-/** Decodes a record of the replicated state, and checks that it is stored under the key that its content implies. */
-export function decodeKeyed<T>(
-  name: string,
-  subkey: Buffer,
-  record: Buffer,
-  decode: (payload: Buffer, table: number | undefined) => T,
-  subkeyOf: (decoded: T) => Buffer,
-): T {
-  const what = `the ${name} ${subkey.toString('hex')}`;
-  const decoded = decodeStored((payload) => decode(payload, subkey[0]), openRecord(subkey, record, what), what);
-  if (subkey.equals(subkeyOf(decoded))) return decoded;
-  throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
+/** Verifies the checksum of a stored record and decodes its payload. `what` names the record in a corruption error. */
+export function decodeRecord<T>(decode: (payload: Buffer) => T, key: Buffer, record: Buffer, what: string): T {
+  return decodeStored(decode, openRecord(key, record, what), what);
 }
 
 /** A reused encode buffer for the records that are written with every request. */

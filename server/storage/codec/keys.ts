@@ -17,7 +17,6 @@ import type { KeyRange } from '../engine/engine.js';
 
 const LOG_PREFIX = 0x6c;
 const STATE_PREFIX = 0x73;
-const GENERATION_OFFSET = 1;
 const GENERATION_END = 5;
 /** The offset in a state record's key after the 's' prefix and the u32 that numbers the copy of the state. */
 export const STATE_SUBKEY_START = GENERATION_END;
@@ -98,7 +97,7 @@ export function tableOf(key: Buffer): number {
 export function stateKey(generation: number, subkey: Buffer): Buffer {
   const key = Buffer.allocUnsafe(GENERATION_END + subkey.length);
   key[0] = STATE_PREFIX;
-  key.writeUInt32BE(generation, GENERATION_OFFSET);
+  key.writeUInt32BE(generation, 1);
   subkey.copy(key, GENERATION_END);
   return key;
 }
@@ -124,18 +123,19 @@ export function leaseSubkey(id: bigint): Buffer {
 export const sessionClockSubkey: Buffer = Buffer.from([stateTable.sessionClock]);
 
 export function sessionSubkey(id: number): Buffer {
-  writer.begin(9);
-  writer.byte(stateTable.session);
-  writer.uint64BE(id);
-  return writer.take();
+  return numberSubkey(stateTable.session, id);
 }
 
 export const grantClockSubkey: Buffer = Buffer.from([stateTable.grantClock]);
 
 export function grantSubkey(place: number): Buffer {
+  return numberSubkey(stateTable.grant, place);
+}
+
+function numberSubkey(table: number, number: number): Buffer {
   writer.begin(9);
-  writer.byte(stateTable.grant);
-  writer.uint64BE(place);
+  writer.byte(table);
+  writer.uint64BE(number);
   return writer.take();
 }
 
@@ -223,25 +223,21 @@ export function stateRange(generation: number): KeyRange {
 
 /** Returns the key range from the start of one stored copy (generation) of the state through MVCC revision `upTo`. */
 export function stateRangeUpTo(generation: number, upTo: number): KeyRange {
-  return {
-    gte: stateKey(generation, appliedSubkey),
-    lt: stateKey(generation, revisionSubkey({ main: upTo + 1, sub: 0 })),
-  };
+  return { gte: stateKey(generation, appliedSubkey), lt: firstKeyOf(generation, upTo + 1) };
 }
 
-/**
- * Returns the key range of the records that sort before the key history: applied index, compacted revision, members.
- */
+/** Returns the key range of the records before the key history: applied index, compacted revision and members. */
 export function stateHeadRange(generation: number): KeyRange {
   return stateRangeUpTo(generation, -1);
 }
 
 /** Returns the key range of all changes in the MVCC revisions `from` to `upTo`, inclusive. */
 export function revisionRange(generation: number, from: number, upTo: number): KeyRange {
-  return {
-    gte: stateKey(generation, revisionSubkey({ main: from, sub: 0 })),
-    lt: stateKey(generation, revisionSubkey({ main: upTo + 1, sub: 0 })),
-  };
+  return { gte: firstKeyOf(generation, from), lt: firstKeyOf(generation, upTo + 1) };
+}
+
+function firstKeyOf(generation: number, main: number): Buffer {
+  return stateKey(generation, revisionSubkey({ main, sub: 0 }));
 }
 
 function readUint64(source: Buffer, offset: number): number {

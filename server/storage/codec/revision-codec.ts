@@ -30,34 +30,21 @@ export function revisionSizeMax({ kv }: PutRevision): number {
 }
 
 export function writeRevision(writer: WireWriter, { kv, tombstone, cause }: PutRevision): void {
-  if (!tombstone) {
-    writePut(writer, kv);
+  const { key, value, createRevision, modRevision, version, lease } = kv;
+  if (key !== '') writer.byteStringField(tag.key, key);
+  if (tombstone) {
+    if (modRevision > 0) writer.varintField(tag.modRevision, modRevision);
+    writer.varintField(tag.tombstone, 1);
+    if (cause !== undefined) writer.varintField(tag.deleteCause, causeCodes[cause]);
     return;
   }
-  writeKey(writer, kv);
-  writeModRevision(writer, kv);
-  writer.varintField(tag.tombstone, 1);
-  if (cause !== undefined) writer.varintField(tag.deleteCause, causeCodes[cause]);
-}
-
-function writePut(writer: WireWriter, kv: KeyValue): void {
-  const { value, createRevision, version, lease } = kv;
-  writeKey(writer, kv);
   if (value !== '') writer.byteStringField(tag.value, value);
   if (createRevision > 0) writer.varintField(tag.createRevision, createRevision);
-  writeModRevision(writer, kv);
+  if (modRevision > 0) writer.varintField(tag.modRevision, modRevision);
   if (version > 0) writer.varintField(tag.version, version);
   if (lease === 0n) return;
   writer.byte(tag.lease);
   writer.varint64(lease);
-}
-
-function writeKey(writer: WireWriter, { key }: KeyValue): void {
-  if (key !== '') writer.byteStringField(tag.key, key);
-}
-
-function writeModRevision(writer: WireWriter, { modRevision }: KeyValue): void {
-  if (modRevision > 0) writer.varintField(tag.modRevision, modRevision);
 }
 
 export const causeCodes = {
@@ -66,21 +53,11 @@ export const causeCodes = {
   leaseExpired: storageProto.DeleteCause.LEASE_EXPIRED,
   leaseRevoked: storageProto.DeleteCause.LEASE_REVOKED,
 } as const satisfies Record<DeleteCause, storageProto.DeleteCause>;
+const CAUSES = Object.keys(causeCodes) as DeleteCause[];
 
 /** Returns undefined for an unknown delete cause, which a snapshot from a newer release may contain. */
 export function causeOf(code: storageProto.DeleteCause): DeleteCause | undefined {
-  switch (code) {
-    case storageProto.DeleteCause.DELETE:
-      return 'delete';
-    case storageProto.DeleteCause.TXN:
-      return 'txn';
-    case storageProto.DeleteCause.LEASE_EXPIRED:
-      return 'leaseExpired';
-    case storageProto.DeleteCause.LEASE_REVOKED:
-      return 'leaseRevoked';
-    default:
-      return undefined;
-  }
+  return CAUSES.find((cause) => causeCodes[cause] === code);
 }
 
 type DecodedRevision = Omit<StoredRevision, 'revision'>;
@@ -107,14 +84,7 @@ function decodeAny(payload: Buffer): DecodedRevision {
 }
 
 /** The fields that Quorate's and etcd's protobuf messages for a key-value pair have in common. */
-interface StoredKeyValue {
-  readonly key: Buffer;
-  readonly value: Buffer;
-  readonly createRevision: bigint;
-  readonly modRevision: bigint;
-  readonly version: bigint;
-  readonly lease: bigint;
-}
+type StoredKeyValue = Pick<storageProto.StoredKeyValue, keyof KeyValue>;
 
 export function keyValueFrom(stored: StoredKeyValue): KeyValue {
   return {

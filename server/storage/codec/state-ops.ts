@@ -17,7 +17,14 @@ export class StateOps {
   /** The value that each write adds to the state hash, in the order of the writes. */
   readonly terms: number[] = [];
   readonly #generation: number;
-  readonly #run = new ReplyRun();
+  /**
+   * The last reply of a run: the stored replies to a session's consecutive puts without a previous value. Their results
+   * are equal and their sequence numbers and revisions rise by one, so one record with this reply and the count
+   * `#repliesBefore` represents the run. The record stays until a later reply reuses its key, and by then the client has
+   * acknowledged the whole run.
+   */
+  #lastReply: SessionReply | undefined;
+  #repliesBefore = 0;
   /** The latest write of the lock counters, such as the last fencing token. Only the last one of a batch is stored. */
   #grantClock: StateWrite | undefined;
 
@@ -45,65 +52,30 @@ export class StateOps {
       this.#grantClock = write;
       return;
     }
-    if (write.kind === 'putReply') {
-      if (this.#run.add(write.reply)) return;
-      this.#endRun();
-      if (this.#run.add(write.reply)) return;
-    } else if (write.kind !== 'putRevision') {
-      // Consecutive session replies are buffered so that they share one record. Emit that record first, because this
-      // write may delete one of those replies.
-      this.#endRun();
+    if (write.kind === 'putReply' && isPlain(write.reply)) {
+      if (this.#lastReply !== undefined && follows(write.reply, this.#lastReply)) this.#repliesBefore += 1;
+      else this.#endRun();
+      this.#lastReply = write.reply;
+      return;
     }
+    // Emit the record of the buffered replies first, because this write may delete one of them.
+    if (write.kind !== 'putRevision') this.#endRun();
     const op = stateOp(this.#generation, write);
     this.ops.push(op);
     if (term === undefined) this.terms.push(hashTermOfRecord(op));
   }
 
   #endRun(): void {
-    const write = this.#run.take();
-    if (write !== undefined) this.ops.push(stateOp(this.#generation, write));
+    const last = this.#lastReply;
+    if (last === undefined) return;
+    const reply = this.#repliesBefore === 0 ? last : { ...last, before: this.#repliesBefore };
+    this.ops.push(stateOp(this.#generation, { kind: 'putReply', reply }));
+    this.#lastReply = undefined;
+    this.#repliesBefore = 0;
   }
 }
 
-/**
- * Run-length encodes the cached replies to a client session's consecutive puts. Their sequence numbers and revisions
- * each rise by one and their results are equal, so the last reply and a count represent the whole run in one record.
- * The record stays until a later reply reuses its key, and by then the client has acknowledged the whole run.
- */
-class ReplyRun {
-  #last: SessionReply | undefined;
-  #before = 0;
-
-  /**
-   * Adds the reply to the series of replies that share one record, or returns false if it does not fit. It must be the
-   * reply to a successful put that returns no previous value. Unless it is the first, it must also have the same
-   * session as the last reply, and a sequence number and a revision that are each one higher.
-   */
-  add(reply: SessionReply): boolean {
-    const last = this.#last;
-    if (last === undefined) {
-      if (!isPlain(reply)) return false;
-      this.#last = reply;
-      return true;
-    }
-    const { session, sequence, revision } = reply;
-    const isNext = session === last.session && sequence === last.sequence + 1 && revision === last.revision + 1;
-    if (!isNext || !isPlain(reply)) return false;
-    this.#last = reply;
-    this.#before += 1;
-    return true;
-  }
-
-  /**
-   * Returns one write for the collected put replies, and clears them. The write holds the last reply and the number of
-   * earlier ones. Returns undefined if there are no replies.
-   */
-  take(): StateWrite | undefined {
-    const last = this.#last;
-    if (last === undefined) return undefined;
-    const reply = this.#before === 0 ? last : { ...last, before: this.#before };
-    this.#last = undefined;
-    this.#before = 0;
-    return { kind: 'putReply', reply };
-  }
+/** Returns whether `reply` has the same session as `last`, and a sequence number and revision that are one higher. */
+function follows({ session, sequence, revision }: SessionReply, last: SessionReply): boolean {
+  return session === last.session && sequence === last.sequence + 1 && revision === last.revision + 1;
 }

@@ -1,48 +1,32 @@
-/** Decodes stored client session, lock and auth records, and checks that each matches the key it is stored under. */
+/** Decodes stored session, lock, auth and alarm records, and checks that each matches the key it is stored under. */
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { AuthRecord } from '../../state/model/auth-records.js';
+import type { Alarm } from '../../state/model/command.js';
 import type { SessionRecord } from '../../state/session/session-table.js';
+import { StorageCorruptionError } from '../storage-errors.js';
+import { decodeAlarm, subkeyOfAlarm } from './alarm-records.js';
 import { decodeAuthSettings, decodeRole, decodeUser } from './auth-codec.js';
-import { decodeKeyed } from './codec.js';
+import { decodeRecord } from './codec.js';
 import { decodeGrant, decodeGrantClock } from './grant-codec.js';
-import {
-  authSettingsSubkey,
-  grantClockSubkey,
-  grantSubkey,
-  replySubkey,
-  roleSubkey,
-  sessionClockSubkey,
-  sessionSubkey,
-  stateTable,
-  userSubkey,
-} from './keys.js';
+import * as keys from './keys.js';
 import { decodeReply, decodeSession, decodeSessionClock } from './session-codec.js';
+
+const { stateTable } = keys;
 
 export function isSessionTable(table: number | undefined): boolean {
   return table === stateTable.sessionClock || table === stateTable.session || table === stateTable.reply;
 }
 
 export function decodeSessionRecord(subkey: Buffer, record: Buffer): SessionRecord {
-  return decodeKeyed('session record', subkey, record, decodeSessionPayload, subkeyOfSessionRecord);
-}
-
-function decodeSessionPayload(payload: Buffer, table: number | undefined): SessionRecord {
-  switch (table) {
+  const read = readerOf('session record', subkey, record);
+  switch (subkey[0]) {
     case stateTable.sessionClock:
-      return { kind: 'sessionClock', clock: decodeSessionClock(payload) };
+      return { kind: 'sessionClock', clock: read(decodeSessionClock, () => keys.sessionClockSubkey) };
     case stateTable.session:
-      return { kind: 'putSession', session: decodeSession(payload) };
-    case stateTable.reply:
-      return { kind: 'putReply', reply: decodeReply(payload) };
+      return { kind: 'putSession', session: read(decodeSession, ({ id }) => keys.sessionSubkey(id)) };
     default:
-      throw new RangeError('it is stored under an unknown key');
+      return { kind: 'putReply', reply: read(decodeReply, (reply) => keys.replySubkey(reply.session, reply.sequence)) };
   }
-}
-
-function subkeyOfSessionRecord(record: SessionRecord): Buffer {
-  if (record.kind === 'sessionClock') return sessionClockSubkey;
-  if (record.kind === 'putSession') return sessionSubkey(record.session.id);
-  return replySubkey(record.reply.session, record.reply.sequence);
 }
 
 export function isGrantTable(table: number | undefined): boolean {
@@ -50,22 +34,10 @@ export function isGrantTable(table: number | undefined): boolean {
 }
 
 export function decodeGrantRecord(subkey: Buffer, record: Buffer): GrantRecord {
-  return decodeKeyed('grant record', subkey, record, decodeGrantPayload, subkeyOfGrantRecord);
-}
-
-function decodeGrantPayload(payload: Buffer, table: number | undefined): GrantRecord {
-  switch (table) {
-    case stateTable.grantClock:
-      return { kind: 'grantClock', clock: decodeGrantClock(payload) };
-    case stateTable.grant:
-      return { kind: 'putGrant', entry: decodeGrant(payload) };
-    default:
-      throw new RangeError('it is stored under an unknown key');
-  }
-}
-
-function subkeyOfGrantRecord(record: GrantRecord): Buffer {
-  return record.kind === 'grantClock' ? grantClockSubkey : grantSubkey(record.entry.place);
+  const read = readerOf('grant record', subkey, record);
+  return subkey[0] === stateTable.grantClock
+    ? { kind: 'grantClock', clock: read(decodeGrantClock, () => keys.grantClockSubkey) }
+    : { kind: 'putGrant', entry: read(decodeGrant, ({ place }) => keys.grantSubkey(place)) };
 }
 
 export function isAuthTable(table: number | undefined): boolean {
@@ -73,23 +45,27 @@ export function isAuthTable(table: number | undefined): boolean {
 }
 
 export function decodeAuthRecord(subkey: Buffer, record: Buffer): AuthRecord {
-  return decodeKeyed('auth record', subkey, record, decodeAuthPayload, subkeyOfAuthRecord);
-}
-
-function decodeAuthPayload(payload: Buffer, table: number | undefined): AuthRecord {
-  switch (table) {
+  const read = readerOf('auth record', subkey, record);
+  switch (subkey[0]) {
     case stateTable.authSettings:
-      return { kind: 'authSettings', settings: decodeAuthSettings(payload) };
+      return { kind: 'authSettings', settings: read(decodeAuthSettings, () => keys.authSettingsSubkey) };
     case stateTable.user:
-      return { kind: 'putUser', user: decodeUser(payload) };
-    case stateTable.role:
-      return { kind: 'putRole', role: decodeRole(payload) };
+      return { kind: 'putUser', user: read(decodeUser, ({ name }) => keys.userSubkey(name)) };
     default:
-      throw new RangeError('it is stored under an unknown key');
+      return { kind: 'putRole', role: read(decodeRole, ({ name }) => keys.roleSubkey(name)) };
   }
 }
 
-function subkeyOfAuthRecord(record: AuthRecord): Buffer {
-  if (record.kind === 'authSettings') return authSettingsSubkey;
-  return record.kind === 'putUser' ? userSubkey(record.user.name) : roleSubkey(record.role.name);
+export function decodeAlarmRecord(subkey: Buffer, record: Buffer): Alarm {
+  return readerOf('alarm', subkey, record)(decodeAlarm, subkeyOfAlarm);
+}
+
+/** Returns a function that decodes the record, and throws unless `subkeyOf` derives `subkey` from its content. */
+function readerOf(name: string, subkey: Buffer, record: Buffer) {
+  const what = `the ${name} ${subkey.toString('hex')}`;
+  return <T>(decode: (payload: Buffer) => T, subkeyOf: (decoded: T) => Buffer): T => {
+    const decoded = decodeRecord(decode, subkey, record, what);
+    if (subkey.equals(subkeyOf(decoded))) return decoded;
+    throw new StorageCorruptionError(`${what} is corrupt: it is stored under the wrong key`);
+  };
 }

@@ -10,10 +10,7 @@ import { stateSubkey } from './keys.js';
 import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
 
-/**
- * Hash seeds that distinguish the kinds of write in the state hash: stored record, deletion, lock counters, cached put
- * reply, cached error reply and member record.
- */
+/** Seeds that distinguish the kinds of write in the state hash. */
 const RECORD = 1;
 const DELETED = 2;
 const GRANT_CLOCK = 3;

@@ -2,7 +2,7 @@
  * The disk IDs of a cluster's initial members, and the first revision that is derived from them.
  *
  * If all members lose their disks at once, they bootstrap the cluster again. Clients may still know revisions and
- * fencing tokens of the lost cluster, which must never be issued twice. A disk ID therefore can include its creation
+ * fencing tokens of the lost cluster, which must never be issued twice. A disk ID can therefore include its creation
  * time, and the new cluster starts its counters at a number that is derived from the newest disk.
  */
 import type { NodeId } from '../../raft/types.js';

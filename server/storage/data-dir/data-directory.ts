@@ -43,9 +43,10 @@ export async function openDataDirectory(
   await refuseReadOnly(path, checkAccess);
   await restrictToOwner(path, changeMode);
   await refuseLostIdentity(path);
+  const identityPath = join(path, IDENTITY_FILE);
   return {
     path,
-    identityFile: identityFileIn(path),
+    identityFile: { read: () => readSmallFile(identityPath), write: (text) => replaceFile(identityPath, text) },
     engineLocation: (engine) => join(path, engine),
   };
 }
@@ -116,14 +117,6 @@ export function holdsMember(directory: string): boolean {
   } catch (error: unknown) {
     return !isMissing(error);
   }
-}
-
-function identityFileIn(directory: string): IdentityFile {
-  const path = join(directory, IDENTITY_FILE);
-  return {
-    read: () => readSmallFile(path),
-    write: (text) => replaceFile(path, text),
-  };
 }
 
 async function readSmallFile(path: string): Promise<string | undefined> {

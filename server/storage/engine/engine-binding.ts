@@ -3,7 +3,7 @@
  * arguments, calls only while the binding is open, and keeps at most one write in flight. Every rejection is an
  * EngineError.
  */
-import type { EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
+import type { EngineIterator, EngineName, EngineOp, KeyRange, Pause } from './engine.js';
 
 export interface EngineBinding {
   readonly name: EngineName;
@@ -20,15 +20,9 @@ export interface EngineBinding {
   /** Returns the values in the order of `keys`. Sees every write that has resolved. */
   getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]>;
   /** Returns an iterator over a snapshot of the database that is taken synchronously. */
-  iterate(range: KeyRange): BindingIterator;
+  iterate(range: KeyRange): EngineIterator;
   compactRange(range: KeyRange): Promise<void>;
   allocatedBytes(): Promise<number>;
   /** Verifies the checksums of the open database's table files. Rejects with CORRUPTION on a mismatch. */
   checkFiles(pause: Pause): Promise<void>;
-}
-
-export interface BindingIterator {
-  /** Returns up to `maxEntries` pairs, stopping at about `iterateBytesTarget`. An empty result marks the end. */
-  next(maxEntries: number): Promise<readonly Pair[]>;
-  close(): Promise<void>;
 }

@@ -2,6 +2,8 @@
  * The Engine interface: an ordered key-value store with atomic batches. RocksDB, classic-level and the in-memory engine
  * of tests and the simulator implement it, and one contract suite runs against all of them.
  */
+import { CodedError } from '../coded-error.js';
+
 export type EngineOp =
   | { readonly type: 'put'; readonly key: Buffer; readonly value: Buffer }
   | { readonly type: 'del'; readonly key: Buffer };
@@ -10,9 +12,7 @@ export type EngineOp =
 export const engineLimits = {
   keyBytesMax: 64 * 1024,
   valueBytesMax: 64 * 1024 * 1024,
-  /**
-   * The maximum total size of a batch's keys and values. It is far above the size of a Raft Ready or snapshot chunk.
-   */
+  /** The total size of a batch's keys and values. It is far above the size of a Raft Ready or snapshot chunk. */
   batchBytesMax: 256 * 1024 * 1024,
   batchOpsMax: 1_000_000,
   /** Maximum batches queued behind the write in flight. Callers await their writes, so only a bug reaches this. */
@@ -73,7 +73,10 @@ export interface Engine {
 export type Pair = readonly [key: Buffer, value: Buffer];
 
 export interface EngineIterator {
-  /** Returns up to `maxEntries` pairs in key order, or none at the end. Calls must not overlap. */
+  /**
+   * Returns up to `maxEntries` pairs in key order, or none at the end. Stops early at about `iterateBytesTarget`. Calls
+   * must not overlap.
+   */
   next(maxEntries: number): Promise<readonly Pair[]>;
   /** Releases the snapshot. Idempotent, and required on every code path. */
   close(): Promise<void>;
@@ -88,14 +91,6 @@ export type EngineErrorCode =
   | 'INVALID_ARGUMENT'
   | 'UNSUPPORTED';
 
-export class EngineError extends Error {
+export class EngineError extends CodedError<EngineErrorCode> {
   override readonly name = 'EngineError';
-
-  constructor(
-    readonly code: EngineErrorCode,
-    message: string,
-    options?: ErrorOptions,
-  ) {
-    super(message, options);
-  }
 }

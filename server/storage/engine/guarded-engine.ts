@@ -3,7 +3,7 @@
  * close, write garbage for a key that is not a Buffer, and treat an empty bound as no bound. The wrapper never
  * interprets keys or values and never retries.
  */
-import type { BindingIterator, EngineBinding } from './engine-binding.js';
+import type { EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
 import type { Engine, EngineIterator, EngineName, EngineOp, KeyRange, Pair, Pause } from './engine.js';
 import type { DiskCalls } from '../disk-calls.js';
@@ -26,7 +26,7 @@ export class GuardedEngine implements Engine {
   readonly #binding: EngineBinding;
   readonly #queue: WriteQueue;
   readonly #calls: DiskCalls | undefined;
-  readonly #isFilled: boolean;
+  readonly #isBulkLoad: boolean;
   /** The reads and compactions in flight, which `close` waits for. These promises never reject. */
   readonly #inFlight = new Set<Promise<unknown>>();
   readonly #iterators = new Set<GuardedIterator>();
@@ -37,7 +37,7 @@ export class GuardedEngine implements Engine {
   constructor(binding: EngineBinding, { calls, isBulkLoad = false }: EngineOptions = {}) {
     this.#binding = binding;
     this.#calls = calls;
-    this.#isFilled = isBulkLoad;
+    this.#isBulkLoad = isBulkLoad;
     this.#queue = new WriteQueue((batches, sync, repeated) => {
       const write = binding.write(batches, sync, repeated);
       return calls === undefined ? write : calls.write(write, sync);
@@ -133,7 +133,7 @@ export class GuardedEngine implements Engine {
     await Promise.all(this.#inFlight);
     await Promise.all([...this.#iterators].map((iterator) => iterator.close()));
     await this.#binding.close();
-    if (!this.#isFilled || this.location === undefined) return;
+    if (!this.#isBulkLoad || this.location === undefined) return;
     await syncFolder(this.location).catch((error: unknown) => {
       throw asEngineError(error);
     });
@@ -161,12 +161,12 @@ export class GuardedEngine implements Engine {
 
 /** Allows one `next` at a time, which `close` waits for. After any close, `next` rejects with CLOSED. */
 class GuardedIterator implements EngineIterator {
-  readonly #binding: BindingIterator;
+  readonly #binding: EngineIterator;
   readonly #onClosed: () => void;
   #nexting: Promise<unknown> | undefined;
   #closing: Promise<void> | undefined;
 
-  constructor(binding: BindingIterator, onClosed: () => void) {
+  constructor(binding: EngineIterator, onClosed: () => void) {
     this.#binding = binding;
     this.#onClosed = onClosed;
   }

@@ -1,7 +1,7 @@
 /** An engine on a MemoryDisk, for tests and the simulator, with the real validation and write queue. */
 import { byteStringFrom, bytesFrom, type ByteString } from '../../lib/bytes.js';
-import type { BindingIterator, EngineBinding } from './engine-binding.js';
-import { engineLimits, type EngineOp, type KeyRange, type Pair } from './engine.js';
+import type { EngineBinding } from './engine-binding.js';
+import { type EngineIterator, engineLimits, type EngineOp, type KeyRange, type Pair } from './engine.js';
 import { GuardedEngine } from './guarded-engine.js';
 import { MemoryDisk, type MemoryDiskHooks } from './memory-disk.js';
 
@@ -43,7 +43,7 @@ class MemoryBinding implements EngineBinding {
     return keys.map((key) => this.#disk.table.get(byteStringFrom(key)));
   }
 
-  iterate(range: KeyRange): BindingIterator {
+  iterate(range: KeyRange): EngineIterator {
     return new MemoryIterator(this.#disk.table.entries(byteStringFrom(range.gte), byteStringFrom(range.lt)));
   }
 
@@ -60,7 +60,7 @@ class MemoryBinding implements EngineBinding {
   }
 }
 
-class MemoryIterator implements BindingIterator {
+class MemoryIterator implements EngineIterator {
   #entries: readonly (readonly [ByteString, Buffer])[];
   #position = 0;
 

@@ -8,9 +8,7 @@ import { EngineError, type Engine, type EngineOp, type KeyRange } from './engine
 const SLICE_KEYS = 500;
 /** After this many deletes the range is compacted, because scans would otherwise have to skip all the tombstones. */
 const COMPACT_FROM_KEYS = 10_000;
-/**
- * After this many deleted bytes the engine compacts the range. On a full disk, no writes would trigger a compaction.
- */
+/** After this many deleted bytes the range is compacted too, because a full disk gets no writes to trigger that. */
 const COMPACT_FROM_BYTES = 16 * 1024 * 1024;
 
 export class RangeCleaner {

@@ -5,11 +5,10 @@
  */
 import { mkdir } from 'node:fs/promises';
 import type { Database, Iterator as RocksdbIterator } from 'rocksdb';
-import type { BindingIterator, EngineBinding } from './engine-binding.js';
+import type { EngineBinding } from './engine-binding.js';
 import { EngineError, engineLimits } from './engine.js';
-import type { EngineErrorCode, EngineOp, KeyRange, Pair, Pause } from './engine.js';
-import { directoryBytes } from '../files.js';
-import { EngineFiles } from './files/engine-files.js';
+import type { EngineErrorCode, EngineIterator, EngineOp, KeyRange, Pair } from './engine.js';
+import { FileBinding, OPEN_OPTIONS } from './file-binding.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { loadedValue, storedValue } from './rocksdb-values.js';
 import { fillBatch } from './slices.js';
@@ -17,65 +16,50 @@ import { fillBatch } from './slices.js';
 /** The memtable size. The default of 4 MiB stalls a busy member (batch p99 of 1.9 ms instead of 0.35 ms). */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
 /** The memtable size for a bulk load. It is small enough for the allocator to reuse the previous memtable's memory. */
-const FILL_BUFFER_BYTES = 16 * 1024 * 1024;
-/** The block cache can be small: the current state is in memory, so only startup and old revisions read the engine. */
-const CACHE_BYTES = 32 * 1024 * 1024;
-/** Well below the usual limit of 1,024 file descriptors, which peer and client connections also use. */
-const OPEN_FILES_MAX = 500;
+const BULK_BUFFER_BYTES = 16 * 1024 * 1024;
 
 export class RocksdbEngine extends GuardedEngine {
   /** `location` is the database directory. `open` creates it with mode 0700 if it is missing. */
   constructor(location: string, options?: EngineOptions) {
-    super(new RocksdbBinding(location, options?.isBulkLoad ? FILL_BUFFER_BYTES : WRITE_BUFFER_BYTES), options);
+    super(new RocksdbBinding(location, options?.isBulkLoad ? BULK_BUFFER_BYTES : WRITE_BUFFER_BYTES), options);
   }
 }
 
-class RocksdbBinding implements EngineBinding {
+class RocksdbBinding extends FileBinding<Database> implements EngineBinding {
   readonly name = 'rocksdb';
-  readonly location: string;
-  readonly #files: EngineFiles;
   readonly #bufferBytes: number;
-  #opened: Database | undefined;
   #hasFoundDiskFull = false;
 
   constructor(location: string, bufferBytes: number) {
-    this.location = location;
+    super(location, loadedValue);
     this.#bufferBytes = bufferBytes;
-    this.#files = new EngineFiles(location, loadedValue);
   }
 
   async open(): Promise<void> {
     await mkdir(this.location, { recursive: true, mode: 0o700 });
     const { default: rocksdb } = await import('rocksdb');
-    await this.#files.check(() =>
+    await this.files.check(() =>
       call<void>((done) => rocksdb(this.location).open({ createIfMissing: false, errorIfExists: true }, done)),
     );
     const database = rocksdb(this.location);
-    const options = {
-      createIfMissing: true,
-      compression: true,
-      cacheSize: CACHE_BYTES,
-      writeBufferSize: this.#bufferBytes,
-      maxOpenFiles: OPEN_FILES_MAX,
-    };
-    await call<void>((done) => database.open(options, done));
-    this.#opened = database;
+    await call<void>((done) => database.open({ ...OPEN_OPTIONS, writeBufferSize: this.#bufferBytes }, done));
+    this.opened = database;
   }
 
   async close(): Promise<void> {
     // After a disk-full error, RocksDB's close waits for free space, which would keep the process from exiting.
-    if (!this.#hasFoundDiskFull) await call<void>((done) => this.#database.close(done));
-    this.#files.close();
+    if (!this.#hasFoundDiskFull) await call<void>((done) => this.database.close(done));
+    this.files.close();
   }
 
   async write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void> {
     // A chained batch costs half as much as an array of operations, whose objects the binding would have to inspect.
-    const batch = this.#database.batch();
-    const operations = this.#files.operationsOf(batches, repeated);
+    const batch = this.database.batch();
+    const operations = this.files.operationsOf(batches, repeated);
     const filling = fillBatch(batch, operations, storedValue);
     if (filling !== undefined) await filling;
     const written = call<void>((done) => batch.write({ sync }, done));
-    await this.#files.write(written, operations.length, sync).catch((error: unknown) => {
+    await this.files.write(written, operations.length, sync).catch((error: unknown) => {
       this.#hasFoundDiskFull = error instanceof EngineError && error.code === 'NO_SPACE';
       throw error;
     });
@@ -84,36 +68,23 @@ class RocksdbBinding implements EngineBinding {
   async getMany(keys: readonly Buffer[]): Promise<readonly (Buffer | undefined)[]> {
     // Unlike the binding's `get`, its `getMany` takes a RocksDB snapshot during the call, so it sees no later write.
     const values = await call<(Buffer | undefined)[]>((done) => {
-      this.#database.getMany([...keys], { asBuffer: true }, done);
+      this.database.getMany([...keys], { asBuffer: true }, done);
     });
     return values.map((value) => (value === undefined ? undefined : loadedValue(value)));
   }
 
-  iterate({ gte, lt }: KeyRange): BindingIterator {
+  iterate({ gte, lt }: KeyRange): EngineIterator {
     const highWaterMark = engineLimits.iterateBytesTarget;
-    const pinned = new RocksdbBindingIterator(this.#database.iterator({ gte, lt, highWaterMark }));
-    return this.#files.iterate({ gte, lt }, pinned);
+    const pinned = new RocksdbBindingIterator(this.database.iterator({ gte, lt, highWaterMark }));
+    return this.files.iterate({ gte, lt }, pinned);
   }
 
   async compactRange({ gte, lt }: KeyRange): Promise<void> {
-    await call<void>((done) => this.#database.compactRange(gte, lt, done));
-  }
-
-  allocatedBytes(): Promise<number> {
-    return directoryBytes(this.location);
-  }
-
-  checkFiles(pause: Pause): Promise<void> {
-    return this.#files.scrub(pause);
-  }
-
-  get #database(): Database {
-    if (this.#opened === undefined) throw new EngineError('CLOSED', 'the database is not open');
-    return this.#opened;
+    await call<void>((done) => this.database.compactRange(gte, lt, done));
   }
 }
 
-class RocksdbBindingIterator implements BindingIterator {
+class RocksdbBindingIterator implements EngineIterator {
   readonly #iterator: RocksdbIterator;
   #isAtEnd = false;
 

@@ -2,15 +2,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EngineOp, Pause } from './engine.js';
 
-/**
- * The most items and bytes in one slice of a large batch. A slice at either limit takes a few milliseconds to process.
- */
+/** Limits on one slice of a large batch. A slice at either limit takes a few milliseconds to process. */
 const SLICE_ITEMS_MAX = 2_000;
 const SLICE_BYTES = 1024 * 1024;
 
-/**
- * Passes `items` to `take` in slices, awaiting `pause` after each. A slice ends once it reaches its item or byte limit.
- */
+/** Passes `items` to `take` in slices of limited count and size, and awaits `pause` after each slice. */
 export async function inSlices<T>(
   items: readonly T[],
   bytesOf: (item: T) => number,

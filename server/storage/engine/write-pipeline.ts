@@ -3,17 +3,17 @@ import type { Engine, EngineOp } from './engine.js';
 
 export class WritePipeline {
   readonly #engine: Pick<Engine, 'write'>;
-  readonly #most: number;
+  readonly #inFlightMax: number;
   readonly #writes: Promise<void>[] = [];
 
-  /** `most` is the number of writes that may be in flight while the caller prepares another. */
-  constructor(engine: Pick<Engine, 'write'>, most: number) {
+  /** `inFlightMax` is the number of writes that may be in flight while the caller prepares another. */
+  constructor(engine: Pick<Engine, 'write'>, inFlightMax: number) {
     this.#engine = engine;
-    this.#most = most;
+    this.#inFlightMax = inFlightMax;
   }
 
   /**
-   * Starts an unsynced write, and resolves once at most `#most` writes are outstanding, which may be before this one
+   * Starts an unsynced write, and resolves once at most `inFlightMax` writes are outstanding, which may be before this one
    * finishes. Once a write fails, later calls reject with its error.
    */
   async write(ops: readonly EngineOp[]): Promise<void> {
@@ -21,7 +21,7 @@ export class WritePipeline {
     // Avoid an unhandled rejection. A later `write` or `end` reports the error.
     write.catch(() => undefined);
     this.#writes.push(write);
-    if (this.#writes.length > this.#most) await this.#endFirst();
+    if (this.#writes.length > this.#inFlightMax) await this.#endFirst();
   }
 
   /** Resolves when all writes have finished. */

@@ -87,9 +87,7 @@ class PageMemory {
   };
 
   takeFull(): Buffer[] {
-    const full = this.#full;
-    this.#full = [];
-    return full;
+    return this.#full.splice(0);
   }
 
   takeAll(): Buffer[] {

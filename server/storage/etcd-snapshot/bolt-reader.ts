@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../../lib/quorate-error.js';
 import { BackupError } from '../storage-errors.js';
-import { type LeafElement, type MetaPage, openMeta, openPage, type Page } from './bolt-page.js';
+import { HEADER_BYTES, type LeafElement, type MetaPage, openMeta, openPage, type Page } from './bolt-page.js';
 
 /** Reads `bytes` bytes at `position`, or fewer at the end of the file. The result is valid until the next call. */
 export type ReadAt = (position: number, bytes: number) => Buffer;
@@ -12,7 +12,6 @@ export type ReadAt = (position: number, bytes: number) => Buffer;
 const META_BYTES = 80;
 /** The possible page sizes. bbolt uses the page size of the machine that created the file. */
 const PAGE_SIZES: readonly number[] = Array.from({ length: 15 }, (_, power) => 1_024 * 2 ** power);
-const HEADER_BYTES = 16;
 const BUCKET_HEADER_BYTES = 16;
 const DEPTH_MAX = 64;
 

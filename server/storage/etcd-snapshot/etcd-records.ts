@@ -24,12 +24,6 @@ const typeOf: Readonly<Record<Right, Permission_Type>> = {
   readWrite: Permission_Type.READWRITE,
 };
 
-const rightOf: ReadonlyMap<Permission_Type, Right> = new Map([
-  [Permission_Type.READ, 'read'],
-  [Permission_Type.WRITE, 'write'],
-  [Permission_Type.READWRITE, 'readWrite'],
-]);
-
 export function revisionElement({ revision, tombstone, kv, cause }: StoredRevision): LeafElement {
   const key = bytesFrom(kv.key);
   if (tombstone) {
@@ -179,7 +173,7 @@ export function roleElement({ name, permissions }: RoleRecord): LeafElement {
 export function roleFrom({ value }: LeafElement<Buffer>): RoleRecord {
   const { name, keyPermission } = Role.decode(value);
   const permissions = keyPermission.map(({ permType, key, rangeEnd }) => {
-    const right = rightOf.get(permType);
+    const right = (Object.keys(typeOf) as Right[]).find((one) => typeOf[one] === permType);
     if (right === undefined) throw new RangeError(`unknown permission type ${permType}`);
     return { right, key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd) };
   });

@@ -2,12 +2,10 @@
  * Stores the records that etcd has no equivalent for, such as held locks, in an extra bucket of the backup. etcd
  * ignores that bucket, so both systems can restore the same file.
  */
-import type { GrantClock, SessionClock } from '../../state/model/result.js';
 import type { GrantRecord } from '../../state/grant/grant-table.js';
 import type { SessionRecord } from '../../state/session/session-table.js';
-import { decodeApplied, decodeStored, encodeApplied } from '../codec/codec.js';
+import { decodeApplied, decodeRecord, encodeApplied } from '../codec/codec.js';
 import { appliedSubkey, stateSubkey, stateTable } from '../codec/keys.js';
-import { openRecord } from '../codec/record.js';
 import { stateOp, statePut } from '../codec/record-ops.js';
 import { decodeGrantRecord, decodeSessionRecord, isGrantTable } from '../codec/state-records.js';
 import type { EngineOp } from '../engine/engine.js';
@@ -35,9 +33,8 @@ function elementOf(op: EngineOp): LeafElement {
 
 export type OwnRecord =
   | { readonly kind: 'applied'; readonly applied: AppliedPoint }
-  | { readonly kind: 'sessionClock'; readonly clock: SessionClock }
-  | { readonly kind: 'grantClock'; readonly clock: GrantClock }
-  | Extract<GrantRecord, { readonly kind: 'putGrant' }>;
+  | Extract<SessionRecord, { readonly kind: 'sessionClock' }>
+  | GrantRecord;
 
 /** Yields the records of Quorate's bucket in key order. A backup that etcd created has none. */
 export function* ownRecords(backup: BoltReader): Generator<OwnRecord> {
@@ -49,13 +46,10 @@ export function* ownRecords(backup: BoltReader): Generator<OwnRecord> {
   }
 }
 
-/**
- * Decodes a Quorate-specific backup record. Returns undefined for a later release's record, which is safe to ignore.
- */
+/** Decodes a record of Quorate's bucket. Returns undefined for a later release's record, which is safe to ignore. */
 function ownRecord(subkey: Buffer, record: Buffer): OwnRecord | undefined {
   if (subkey.equals(appliedSubkey)) {
-    const what = 'the applied point';
-    return { kind: 'applied', applied: decodeStored(decodeApplied, openRecord(subkey, record, what), what) };
+    return { kind: 'applied', applied: decodeRecord(decodeApplied, subkey, record, 'the applied point') };
   }
   if (isGrantTable(subkey[0])) return decodeGrantRecord(subkey, record);
   if (subkey[0] !== stateTable.sessionClock) return undefined;

@@ -159,10 +159,10 @@ class RestoredHistory {
   /** The latest versions of the keys whose lease is missing from the backup or has too many keys. */
   readonly #orphans = new LargeMap<ByteString, { readonly write: StateWrite; readonly problem: 'missing' | 'full' }>();
 
-  constructor(meta: Meta, leases: ReadonlySet<bigint>, hang: RestoreOptions['attachLease']) {
+  constructor(meta: Meta, leases: ReadonlySet<bigint>, attachLease: RestoreOptions['attachLease']) {
     this.#meta = meta;
     this.#leases = leases;
-    this.#attachLease = hang;
+    this.#attachLease = attachLease;
     this.#compacted = meta.compacted;
   }
 
@@ -259,7 +259,9 @@ async function restoreOwnState(
     else if (record.kind === 'grantClock') grants = record.clock;
     else if (areGrantsCurrent && shouldRestore(record.entry, leases)) {
       locks += 1;
-      await write([{ kind: 'putGrant', entry: withoutOwner(record.entry) }]);
+      // Clear the owner ID, so that a new request by the former holder is queued instead of rejected as a
+      // self-deadlock. The lock stays held until its lease ends.
+      await write([{ kind: 'putGrant', entry: { ...record.entry, owner: '' } }]);
     }
   }
   const { lastPlace, lastToken, changes } = grants;
@@ -279,14 +281,6 @@ async function restoreOwnState(
  */
 function shouldRestore({ token, lease, barsUntilMs }: GrantEntry, leases: ReadonlySet<bigint>): boolean {
   return barsUntilMs > 0 || (token > 0 && leases.has(lease));
-}
-
-/**
- * Clears the owner ID of a restored lock, so that a new request by the former holder is queued instead of rejected as a
- * self-deadlock. The lock stays held until its lease ends.
- */
-function withoutOwner(entry: GrantEntry): GrantEntry {
-  return { ...entry, owner: '' };
 }
 
 /** Restores users, roles and auth settings, and returns the number of users. Old auth tokens become invalid. */

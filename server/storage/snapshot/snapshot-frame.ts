@@ -24,8 +24,9 @@ const SUBKEY_BYTES_MAX = 0xff_ff;
 export const CHUNK_BYTES_MAX: number =
   FRAME_BYTES + CHUNK_BYTES_TARGET + RECORD_HEAD_BYTES + SUBKEY_BYTES_MAX + RECORD_BYTES_MAX;
 
-const kindCodes = { header: 1, records: 2, trailer: 3 } as const;
-export type ChunkKind = keyof typeof kindCodes;
+/** The kinds of chunk. Their codes on the wire are 1, 2 and 3. */
+const KINDS = ['header', 'records', 'trailer'] as const;
+type ChunkKind = (typeof KINDS)[number];
 
 export interface Chunk {
   readonly kind: ChunkKind;
@@ -41,7 +42,7 @@ export interface SnapshotRecord {
 export function frameChunk(kind: ChunkKind, sequence: number, payload: Uint8Array): Buffer {
   const chunk = Buffer.allocUnsafe(FRAME_BYTES + payload.length);
   chunk.writeUInt32BE(MAGIC, 0);
-  chunk.writeUInt8(kindCodes[kind], 4);
+  chunk.writeUInt8(KINDS.indexOf(kind) + 1, 4);
   chunk.writeUInt32BE(sequence, 5);
   chunk.writeUInt32BE(payload.length, 9);
   chunk.set(payload, FRAME_BYTES);
@@ -65,7 +66,10 @@ export function openChunk(chunk: Buffer): Chunk {
   if (chunk.readUInt32BE(CRC_OFFSET) !== checksum(chunk)) {
     throw new SnapshotError('BAD_CHECKSUM', `chunk ${sequence} is corrupt: its checksum does not match`);
   }
-  return { kind: kindOf(chunk.readUInt8(4)), sequence, payload: chunk.subarray(FRAME_BYTES) };
+  const code = chunk.readUInt8(4);
+  const kind = KINDS[code - 1];
+  if (kind === undefined) throw new SnapshotError('UNKNOWN_FORMAT', `unknown chunk kind ${code}`);
+  return { kind, sequence, payload: chunk.subarray(FRAME_BYTES) };
 }
 
 export function frameRecords(records: readonly SnapshotRecord[]): Buffer {
@@ -102,19 +106,6 @@ export function openRecords(payload: Buffer): readonly SnapshotRecord[] {
     offset = end;
   }
   return records;
-}
-
-function kindOf(code: number): ChunkKind {
-  switch (code) {
-    case kindCodes.header:
-      return 'header';
-    case kindCodes.records:
-      return 'records';
-    case kindCodes.trailer:
-      return 'trailer';
-    default:
-      throw new SnapshotError('UNKNOWN_FORMAT', `unknown chunk kind ${code}`);
-  }
 }
 
 function checksum(chunk: Buffer): number {

@@ -4,11 +4,11 @@
  */
 import { crc32 } from 'node:zlib';
 import type { SnapshotMeta } from '../../raft/types.js';
-import { decodeApplied, decodeStored, encodeSnapshotHeader, encodeSnapshotTrailer } from '../codec/codec.js';
+import { decodeApplied, decodeRecord, encodeSnapshotHeader, encodeSnapshotTrailer } from '../codec/codec.js';
 import type { EngineIterator } from '../engine/engine.js';
 import { appliedSubkey, stateSubkey } from '../codec/keys.js';
 import type { AppliedPoint, SnapshotReader } from '../member-store.js';
-import { isIntact, openRecord } from '../codec/record.js';
+import { isIntact } from '../codec/record.js';
 import { formatAt } from '../formats.js';
 import { CHUNK_BYTES_TARGET, frameChunk, frameRecords, type SnapshotRecord } from './snapshot-frame.js';
 import { StorageCorruptionError } from '../storage-errors.js';
@@ -20,19 +20,14 @@ export class EngineSnapshotReader implements SnapshotReader {
   readonly #iterator: EngineIterator;
   readonly #header: Uint8Array;
   /** Records that were read from the engine but not sent yet. They come from a single `next` call. */
-  #ahead: readonly SnapshotRecord[];
+  #ahead: SnapshotRecord[];
   #stage: 'header' | 'records' | 'end' = 'header';
   #sequence = 0;
   #records = 0;
   #bytes = 0;
   #crc = 0;
 
-  private constructor(
-    clusterId: bigint,
-    applied: AppliedPoint,
-    iterator: EngineIterator,
-    ahead: readonly SnapshotRecord[],
-  ) {
+  private constructor(clusterId: bigint, applied: AppliedPoint, iterator: EngineIterator, ahead: SnapshotRecord[]) {
     const { index, term, conf, revision } = applied;
     this.meta = { index, term, conf };
     this.#iterator = iterator;
@@ -53,8 +48,7 @@ export class EngineSnapshotReader implements SnapshotReader {
       if (first === undefined || !first.subkey.equals(appliedSubkey)) {
         throw new StorageCorruptionError('the applied point is missing');
       }
-      const what = 'the applied point';
-      const applied = decodeStored(decodeApplied, openRecord(first.subkey, first.record, what), what);
+      const applied = decodeRecord(decodeApplied, first.subkey, first.record, 'the applied point');
       return new EngineSnapshotReader(clusterId, applied, iterator, ahead);
     } catch (error: unknown) {
       await iterator.close();
@@ -91,14 +85,11 @@ export class EngineSnapshotReader implements SnapshotReader {
     let bytes = 0;
     while (bytes < CHUNK_BYTES_TARGET) {
       if (this.#ahead.length === 0) this.#ahead = await readRecords(this.#iterator);
-      if (this.#ahead.length === 0) break;
-      const taken = takeUpTo(this.#ahead, CHUNK_BYTES_TARGET - bytes);
-      this.#ahead = this.#ahead.slice(taken.length);
-      for (const record of taken) {
-        assertIntact(record);
-        records.push(record);
-        bytes += bytesOf(record);
-      }
+      const record = this.#ahead.shift();
+      if (record === undefined) break;
+      assertIntact(record);
+      records.push(record);
+      bytes += record.subkey.length + record.record.length;
     }
     return records;
   }
@@ -109,21 +100,7 @@ export class EngineSnapshotReader implements SnapshotReader {
   }
 }
 
-/** Returns the shortest prefix of `records` that reaches `bytesTarget`, or all of them. */
-function takeUpTo(records: readonly SnapshotRecord[], bytesTarget: number): readonly SnapshotRecord[] {
-  let bytes = 0;
-  const end = records.findIndex((record) => {
-    bytes += bytesOf(record);
-    return bytes >= bytesTarget;
-  });
-  return end === -1 ? records : records.slice(0, end + 1);
-}
-
-function bytesOf({ subkey, record }: SnapshotRecord): number {
-  return subkey.length + record.length;
-}
-
-async function readRecords(iterator: EngineIterator): Promise<readonly SnapshotRecord[]> {
+async function readRecords(iterator: EngineIterator): Promise<SnapshotRecord[]> {
   const pairs = await iterator.next(SLICE_ENTRIES);
   return pairs.map(([key, record]) => ({ subkey: stateSubkey(key), record }));
 }

@@ -11,18 +11,18 @@ import {
   decodeMark,
   decodeMember,
   decodeNumber,
+  decodeRecord,
   decodeSnapshotHeader,
   decodeSnapshotTrailer,
-  decodeStored,
   type SnapshotHeader,
 } from '../codec/codec.js';
 import type { Engine, EngineOp } from '../engine/engine.js';
 import { WritePipeline } from '../engine/write-pipeline.js';
 import { appliedSubkey, compactedSubkey, stateKey, stateTable } from '../codec/keys.js';
 import type { AppliedPoint, SnapshotWriter } from '../member-store.js';
-import { CRC_BYTES, openRecord } from '../codec/record.js';
-import { decodeAlarmRecord } from '../codec/alarm-records.js';
+import { CRC_BYTES } from '../codec/record.js';
 import {
+  decodeAlarmRecord,
   decodeAuthRecord,
   decodeGrantRecord,
   decodeSessionRecord,
@@ -45,9 +45,7 @@ export interface StagedSnapshot {
 
 export interface SnapshotWriterEvents {
   finished(staged: StagedSnapshot): void;
-  /**
-   * Called when the snapshot is aborted, so that its partial copy of the state, number `generation`, can be deleted.
-   */
+  /** Called when the snapshot is aborted, so that the records already written to `generation` can be deleted. */
   dropped(generation: number): void;
 }
 
@@ -67,12 +65,8 @@ export interface SnapshotTarget {
 }
 
 export class EngineSnapshotWriter implements SnapshotWriter {
-  readonly generation: number;
-  readonly #engine: Engine;
+  readonly #target: SnapshotTarget;
   readonly #writes: WritePipeline;
-  readonly #clusterId: bigint;
-  readonly #knownLevel: number;
-  readonly #room: SnapshotTarget['room'];
   readonly #events: SnapshotWriterEvents;
   #stage: Stage = 'header';
   #failure: Error | undefined;
@@ -87,13 +81,9 @@ export class EngineSnapshotWriter implements SnapshotWriter {
   #bytes = 0;
   #crc = 0;
 
-  constructor({ engine, clusterId, generation, knownLevel, room }: SnapshotTarget, events: SnapshotWriterEvents) {
-    this.#engine = engine;
-    this.#writes = new WritePipeline(engine, WRITES_AHEAD);
-    this.#clusterId = clusterId;
-    this.generation = generation;
-    this.#knownLevel = knownLevel;
-    this.#room = room;
+  constructor(target: SnapshotTarget, events: SnapshotWriterEvents) {
+    this.#target = target;
+    this.#writes = new WritePipeline(target.engine, WRITES_AHEAD);
     this.#events = events;
   }
 
@@ -110,7 +100,7 @@ export class EngineSnapshotWriter implements SnapshotWriter {
       await this.#writes.end().catch(() => undefined);
       if (this.#stage === 'over') return;
       this.#stage = 'over';
-      this.#events.dropped(this.generation);
+      this.#events.dropped(this.#target.generation);
     });
     this.#work = aborted;
     return aborted;
@@ -156,8 +146,8 @@ export class EngineSnapshotWriter implements SnapshotWriter {
         `the cluster's state has format ${header.formatVersion}, this release supports up to ${SNAPSHOT_FORMAT}`,
       );
     }
-    if (header.clusterId !== this.#clusterId) {
-      const text = `the snapshot belongs to cluster ${header.clusterId.toString(16)}, not ${this.#clusterId.toString(16)}`;
+    if (header.clusterId !== this.#target.clusterId) {
+      const text = `the snapshot belongs to cluster ${header.clusterId.toString(16)}, not ${this.#target.clusterId.toString(16)}`;
       throw new SnapshotError('WRONG_CLUSTER', text);
     }
     this.#header = header;
@@ -168,10 +158,10 @@ export class EngineSnapshotWriter implements SnapshotWriter {
     const records = openRecords(payload);
     const ops = records.map(({ subkey, record }): EngineOp => {
       this.#checkRecord({ subkey, record });
-      return { type: 'put', key: stateKey(this.generation, subkey), value: record };
+      return { type: 'put', key: stateKey(this.#target.generation, subkey), value: record };
     });
     // Wait for free space first, because an engine that hits a full disk rejects all later writes.
-    await this.#room?.(this.#bytes);
+    await this.#target.room?.(this.#bytes);
     await this.#writes.write(ops);
     this.#records += records.length;
     this.#bytes += payload.length;
@@ -194,9 +184,9 @@ export class EngineSnapshotWriter implements SnapshotWriter {
     if (meta?.index !== applied.index || meta.term !== applied.term || revision !== applied.revision) {
       throw new SnapshotError('MALFORMED', `the header does not match the applied point at index ${applied.index}`);
     }
-    if (applied.level > this.#knownLevel) {
+    if (applied.level > this.#target.knownLevel) {
       throw new NewerReleaseError(
-        `the cluster's state has feature level ${applied.level}, this release supports up to ${this.#knownLevel}`,
+        `the cluster's state has feature level ${applied.level}, this release supports up to ${this.#target.knownLevel}`,
       );
     }
     return applied;
@@ -217,17 +207,15 @@ export class EngineSnapshotWriter implements SnapshotWriter {
       throw new SnapshotError('INCOMPLETE', `the snapshot ended after ${this.#sequence} chunks, before its trailer`);
     }
     await this.#writes.end();
-    await this.#engine.write([], { sync: true });
+    await this.#target.engine.write([], { sync: true });
     this.#stage = 'finished';
-    this.#events.finished({ generation: this.generation, applied: this.#applied, sum: this.#sum });
+    this.#events.finished({ generation: this.#target.generation, applied: this.#applied, sum: this.#sum });
     const { index, term, conf } = this.#applied;
     return { index, term, conf };
   }
 }
 
-/**
- * Validates a record as startup would. Returns the last applied log position if the record holds it, else undefined.
- */
+/** Validates a record as startup would. Returns its content if it is the applied point, otherwise undefined. */
 function decodedRecord(subkey: Buffer, record: Buffer): AppliedPoint | undefined {
   const what = `the record ${subkey.toString('hex')}`;
   try {
@@ -237,9 +225,9 @@ function decodedRecord(subkey: Buffer, record: Buffer): AppliedPoint | undefined
     else if (isGrantTable(subkey[0])) decodeGrantRecord(subkey, record);
     else if (isAuthTable(subkey[0])) decodeAuthRecord(subkey, record);
     else if (subkey[0] === stateTable.alarm) decodeAlarmRecord(subkey, record);
-    else if (subkey[0] === stateTable.member) decodeStored(decodeMember, openRecord(subkey, record, what), what);
-    else if (subkey.equals(compactedSubkey)) decodeStored(decodeNumber, openRecord(subkey, record, what), what);
-    else if (subkey.equals(appliedSubkey)) return decodeStored(decodeApplied, openRecord(subkey, record, what), what);
+    else if (subkey[0] === stateTable.member) decodeRecord(decodeMember, subkey, record, what);
+    else if (subkey.equals(compactedSubkey)) decodeRecord(decodeNumber, subkey, record, what);
+    else if (subkey.equals(appliedSubkey)) return decodeRecord(decodeApplied, subkey, record, what);
     else throw new RangeError(`${what} has an unknown key`);
     return undefined;
   } catch (error: unknown) {

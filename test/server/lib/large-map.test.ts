@@ -8,17 +8,12 @@ const SEED = firstSeed();
 it(`matches a Map when its entries are spread over several (QUORATE_SEED=${SEED})`, () => {
   const random = seededRandom(SEED);
   const model = new Map<number, number>();
-  let map = new LargeMap<number, number>(3);
+  const map = new LargeMap<number, number>(3);
   const keys = Array.from({ length: 20 }, (_, key) => key);
   for (let step = 0; step < 500; step += 1) {
     const key = random.below(keys.length);
     if (random.below(3) === 0) for (const one of [map, model]) one.delete(key);
     else for (const one of [map, model]) one.set(key, step);
-    if (random.below(10) === 0) {
-      const original = map;
-      map = original.clone();
-      original.delete(key);
-    }
     expect(keys.map((one) => map.get(one))).toEqual(keys.map((one) => model.get(one)));
     expect([...map.values()].sort((a, b) => a - b)).toEqual([...model.values()].sort((a, b) => a - b));
   }

@@ -32,8 +32,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'storage/snapshot/snapshot-reader.ts',
-        find: '        assertIntact(record);\n',
-        replace: '        assertIntact(record);\n        if (record.subkey[0] === stateTable.reply) continue;\n',
+        find: '      assertIntact(record);\n',
+        replace: '      assertIntact(record);\n      if (record.subkey[0] === stateTable.reply) continue;\n',
       },
       ...WITHOUT_SESSION_ASSERTIONS,
     ],

@@ -62,8 +62,8 @@ export const USER_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'storage/snapshot/snapshot-reader.ts',
-        find: '        assertIntact(record);\n',
-        replace: '        assertIntact(record);\n        if (record.subkey[0] === stateTable.authSettings) continue;\n',
+        find: '      assertIntact(record);\n',
+        replace: '      assertIntact(record);\n      if (record.subkey[0] === stateTable.authSettings) continue;\n',
       },
     ],
   },

@@ -1,7 +1,13 @@
 /** Returns the real storage engine wrapper, with its guards and write queue, on a simulated disk, for one process. */
 import { type ByteString, byteStringFrom, bytesFrom } from '../../../server/lib/bytes.js';
-import type { BindingIterator, EngineBinding } from '../../../server/storage/engine/engine-binding.js';
-import { type Engine, engineLimits, type EngineOp, type KeyRange } from '../../../server/storage/engine/engine.js';
+import type { EngineBinding } from '../../../server/storage/engine/engine-binding.js';
+import {
+  type Engine,
+  type EngineIterator,
+  engineLimits,
+  type EngineOp,
+  type KeyRange,
+} from '../../../server/storage/engine/engine.js';
 import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';
 import type { SimProcess } from './member-clock.js';
 import type { SimDisk } from './sim-disk.js';
@@ -36,7 +42,7 @@ class SimBinding implements EngineBinding {
     return this.#disk.getMany(this.#process, keys);
   }
 
-  iterate(range: KeyRange): BindingIterator {
+  iterate(range: KeyRange): EngineIterator {
     return new SimIterator(this.#disk, this.#process, range);
   }
 
@@ -53,7 +59,7 @@ class SimBinding implements EngineBinding {
   }
 }
 
-class SimIterator implements BindingIterator {
+class SimIterator implements EngineIterator {
   readonly #disk: SimDisk;
   readonly #process: SimProcess;
   readonly #entries: readonly (readonly [ByteString, Buffer])[];

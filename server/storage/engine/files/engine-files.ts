@@ -6,8 +6,7 @@
 import { stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ifExists } from '../../files.js';
-import type { BindingIterator } from '../engine-binding.js';
-import { EngineError, type EngineOp, type KeyRange, type Pause } from '../engine.js';
+import { EngineError, type EngineIterator, type EngineOp, type KeyRange, type Pause } from '../engine.js';
 import { corruptFile, corruptionError } from './corruption.js';
 import { EngineFolder, type FolderNames } from './engine-folder.js';
 import { FreshTables } from './fresh-tables.js';
@@ -104,7 +103,7 @@ export class EngineFiles {
    * Returns an iterator that reads the table files directly if possible. Otherwise it falls back to `pinned`, the
    * engine's own iterator over the same range.
    */
-  iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
+  iterate(range: KeyRange, pinned: EngineIterator): EngineIterator {
     return this.#tables.iterate(range, pinned);
   }
 

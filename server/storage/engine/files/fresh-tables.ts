@@ -3,8 +3,7 @@
  * RocksDB flush all data to table files. Startup reads millions of entries, and the native bindings take three times as
  * long because they allocate two buffers for each entry.
  */
-import type { BindingIterator } from '../engine-binding.js';
-import type { EngineOp, KeyRange, Pair } from '../engine.js';
+import type { EngineIterator, EngineOp, KeyRange, Pair } from '../engine.js';
 import type { TableFile } from './table-cursor.js';
 import { TableMerge } from './table-merge.js';
 
@@ -53,7 +52,7 @@ export class FreshTables {
    * Returns an iterator that reads `range` directly from the table files. It falls back to the engine's own iterator,
    * `pinned`, if a key in the range may have been written since the engine opened, or if the engine would be faster.
    */
-  iterate(range: KeyRange, pinned: BindingIterator): BindingIterator {
+  iterate(range: KeyRange, pinned: EngineIterator): EngineIterator {
     return this.#haveAllOf(range) ? new FreshIterator(pinned, (gte) => this.#open({ ...range, gte })) : pinned;
   }
 
@@ -61,9 +60,7 @@ export class FreshTables {
     return this.#writtenKeys?.every((key) => key.compare(gte) < 0 || key.compare(lt) >= 0) ?? false;
   }
 
-  /**
-   * Opens the table files to read `range` directly. Returns undefined if it must be read through the storage engine.
-   */
+  /** Opens the table files to read `range` directly. Returns undefined if it must be read through the engine. */
   async #open(range: KeyRange): Promise<TableMerge | undefined> {
     this.#tables ??= this.#list();
     const tables = await this.#tables;
@@ -81,13 +78,13 @@ export class FreshTables {
  * Reads the first entries of a range through the engine, as a sample. If more may follow and the sampled entries are
  * small, it reads the rest directly from the table files, which is faster for small entries.
  */
-class FreshIterator implements BindingIterator {
-  readonly #pinned: BindingIterator;
+class FreshIterator implements EngineIterator {
+  readonly #pinned: EngineIterator;
   readonly #open: (from: Buffer) => Promise<TableMerge | undefined>;
   #merge: TableMerge | undefined;
   #hasBegun = false;
 
-  constructor(pinned: BindingIterator, open: (from: Buffer) => Promise<TableMerge | undefined>) {
+  constructor(pinned: EngineIterator, open: (from: Buffer) => Promise<TableMerge | undefined>) {
     this.#pinned = pinned;
     this.#open = open;
   }

@@ -48,9 +48,7 @@ export async function openLiveFiles(options: LiveFilesOptions): Promise<readonly
   throw corruptionError(`the files in ${options.path} cannot be read while the engine is running`);
 }
 
-/**
- * Opens the iterators over the table files and the WAL. Returns undefined if the engine has deleted a file meanwhile.
- */
+/** Returns undefined if the engine has deleted one of the table or WAL files meanwhile. */
 async function openReaders(
   folder: EngineFolder,
   manifest: Manifest,

@@ -49,13 +49,9 @@ export async function readIndex(
   { index, hasLengths }: TableFooter,
 ): Promise<Iterable<IndexEntry> | undefined> {
   const block = await readBlock(file, index);
-  return (
-    block &&
-    indexEntries(
-      contentOf(block, (bytes) => Buffer.allocUnsafeSlow(bytes)),
-      hasLengths,
-    )
-  );
+  if (block === undefined) return undefined;
+  const content = contentOf(block, (bytes) => Buffer.allocUnsafeSlow(bytes));
+  return indexEntries(content, hasLengths);
 }
 
 function* indexEntries(index: Buffer, hasLengths: boolean): Generator<IndexEntry> {

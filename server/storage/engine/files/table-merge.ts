@@ -1,7 +1,6 @@
 /** A merging iterator over several table files. It returns the newest entry of each key, in key order. */
 import { isMissing } from '../../files.js';
-import type { BindingIterator } from '../engine-binding.js';
-import { engineLimits, type KeyRange, type Pair } from '../engine.js';
+import { type EngineIterator, engineLimits, type KeyRange, type Pair } from '../engine.js';
 import { BlockMemory } from './block-memory.js';
 import { TableCursor, type TableFile } from './table-cursor.js';
 import type { TableEntry } from './table-entries.js';
@@ -31,7 +30,7 @@ export interface MergeOptions {
   readonly isReused?: boolean;
 }
 
-export class TableMerge implements BindingIterator {
+export class TableMerge implements EngineIterator {
   readonly #runs: Run[];
   readonly #memory: BlockMemory;
   readonly #loadedValue: (stored: Buffer) => Buffer;
@@ -73,11 +72,7 @@ export class TableMerge implements BindingIterator {
       const [run, following] = this.#runs.sort(inOrder);
       if (run === undefined) break;
       if (run.position === run.entries.length) await this.#refill(run);
-      else
-        bytes += this.#take(run, following?.key, pairs, {
-          entries: maxEntries,
-          bytes: engineLimits.iterateBytesTarget - bytes,
-        });
+      else bytes += this.#take(run, following?.key, pairs, maxEntries, engineLimits.iterateBytesTarget - bytes);
     }
     return pairs;
   }
@@ -97,19 +92,14 @@ export class TableMerge implements BindingIterator {
 
   /**
    * Moves entries from `run`, one sorted input of the merge, to `pairs`: its next entry, and the following ones whose
-   * keys are below `limit`. Stops at `most.entries` pairs or `most.bytes` bytes, and returns the bytes moved.
+   * keys are below `limit`. Stops at `maxEntries` pairs or `maxBytes` bytes, and returns the bytes moved.
    */
-  #take(
-    run: Run,
-    limit: Buffer | undefined,
-    pairs: Pair[],
-    most: { readonly entries: number; readonly bytes: number },
-  ): number {
+  #take(run: Run, limit: Buffer | undefined, pairs: Pair[], maxEntries: number, maxBytes: number): number {
     const { entries } = run;
     const isAllBefore = limit === undefined || (entries.at(-1) as TableEntry).key.compare(limit) < 0;
     const first = run.position;
     let bytes = 0;
-    for (; run.position < entries.length && pairs.length < most.entries && bytes < most.bytes; run.position += 1) {
+    for (; run.position < entries.length && pairs.length < maxEntries && bytes < maxBytes; run.position += 1) {
       const { key, value } = entries[run.position] as TableEntry;
       if (run.position === first) {
         // Skip the entry if a newer version of this key came from another source.

@@ -166,12 +166,8 @@ function isTorn(block: Buffer, at: number, isLast: boolean): boolean {
   for (let from = at; from < Math.min(end, block.length); ) {
     const sectorEnd = Math.min(from + SECTOR_BYTES - (from % SECTOR_BYTES), block.length);
     // A zeroed sector was never written, so the write is torn, even if only one byte of the fragment is in that sector.
-    if (isZero(block.subarray(from, sectorEnd))) return true;
+    if (block.subarray(from, sectorEnd).every((byte) => byte === 0)) return true;
     from = sectorEnd;
   }
   return false;
-}
-
-function isZero(bytes: Buffer): boolean {
-  return bytes.every((byte) => byte === 0);
 }

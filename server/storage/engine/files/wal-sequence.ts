@@ -53,9 +53,7 @@ export class WalSequence {
   #gap: { readonly file: string; readonly at: number } | undefined;
   #fileEnd: { readonly file: string; readonly at: number } | undefined;
 
-  /**
-   * If an engine write failed in the previous run, the last sequence number fsynced before that. Otherwise Infinity.
-   */
+  /** If an engine write failed in the previous run, the last sequence number fsynced before it, else Infinity. */
   readonly #last: number;
   /**
    * Set at the first unreadable WAL bytes that follow sequence number `#last`. A write that is known to have failed
@@ -63,10 +61,7 @@ export class WalSequence {
    */
   #isOver = false;
 
-  /**
-   * `lastSequence` is the sequence number that the manifest records. If a write to the engine failed in the previous
-   * run, `last` is the last sequence number that was fsynced before that failure.
-   */
+  /** `lastSequence` comes from the manifest. `last` comes from the sync mark, if that records a failed write. */
   constructor(lastSequence: number, last = Infinity) {
     this.#end = lastSequence;
     this.#last = last;
@@ -101,9 +96,7 @@ export class WalSequence {
     this.#gap = undefined;
   }
 
-  /**
-   * Throws EngineError CORRUPTION if recovery from the WAL would end before `synced`, the last fsynced sequence number.
-   */
+  /** Throws EngineError CORRUPTION if WAL recovery would end before `synced`, the last fsynced sequence number. */
   checkEnd(synced: number): void {
     if (this.#end >= synced) return;
     const { file, at } = this.#fileEnd ?? { file: 'the log', at: 0 };
