@@ -4,11 +4,10 @@
  */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { cacheFolder } from '../harness/cached-folder.js';
 
 const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../..');
@@ -18,23 +17,15 @@ const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), '
 export async function buildRelease(commit: string): Promise<string> {
   // Native modules are specific to one Node.js ABI version.
   const place = join(cache, `${commit}-node${process.versions.modules}`);
-  const main = join(place, 'server/dist/main.js');
-  if (existsSync(main)) return main;
-  await mkdir(cache, { recursive: true });
-  const building = await mkdtemp(join(cache, 'building-'));
-  try {
-    await checkOut(commit, building);
-    const workspaces = ['--workspace', 'server', '--workspace', 'proto', '--include-workspace-root'];
-    await run('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund', ...workspaces], { cwd: building });
-    await run(join(building, 'node_modules/.bin/tsc'), ['-b', 'server'], { cwd: building });
-    // If a concurrent run finished first, keep its build.
-    await rename(building, place).catch((error: unknown) => {
-      if (!existsSync(main)) throw error;
-    });
-  } finally {
-    await rm(building, { recursive: true, force: true });
-  }
-  return main;
+  await cacheFolder(place, async (folder) => {
+    await checkOut(commit, folder);
+    const workspaces = ['--workspace', 'server', '--workspace', 'proto'];
+    const options = ['--omit=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
+    await run('npm', ['ci', ...options, ...workspaces], { cwd: folder });
+    // The release runs with its own dependencies. Its development tools are large, so this checkout's compiler builds it.
+    await run(join(repository, 'node_modules/.bin/tsc'), ['-b', '--noCheck', 'server'], { cwd: folder });
+  });
+  return join(place, 'server/dist/main.js');
 }
 
 async function checkOut(commit: string, folder: string): Promise<void> {
