@@ -18,20 +18,19 @@ const program = `
   const client = await connect(endpoint, { leaseRenewer: renewer });
   const pause = (ms) => new Promise((done) => setTimeout(done, ms));
   const lease = await client.lease.grant({ ttl: 6_000 });
-  await client.kv.put('held', 'v', { lease });
+  await client.kv.put(lease.id, 'v', { lease });
   await new Promise((done) => channel('quorate:lease').subscribe(({ kind }) => kind === 'leaseRenewed' && done()));
-  const end = performance.now() + Number(blockMs);
-  while (performance.now() < end);
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(blockMs));
   const rightAfter = lease.state;
   await pause(300);
   const later = lease.state;
   await pause(2_000);
-  const exists = (await client.kv.get('held')) !== null;
+  const exists = (await client.kv.get(lease.id)) !== null;
   console.log(JSON.stringify({ rightAfter, later, isAborted: lease.signal.aborted, exists }));
   await client.close();
 `;
 
-describe.skipIf(!requirePeer('etcd', 'quorate'))('a blocked main loop', () => {
+describe.skipIf(!requirePeer('etcd', 'quorate')).concurrent('a blocked main loop', () => {
   const cluster = useMembers('etcd', 1);
 
   const afterBlock = async (renewer: 'loop' | 'worker', blockMs: number): Promise<unknown> => {
@@ -68,7 +67,7 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('a blocked main loop', () => {
   });
 });
 
-it.skipIf(!requirePeer('quorate'))(
+it.skipIf(!requirePeer('quorate')).concurrent(
   'a thread renews at members that only the cluster has told of',
   async () => {
     const { connect } = (await import(client)) as typeof Client;
@@ -85,5 +84,4 @@ it.skipIf(!requirePeer('quorate'))(
       await user.close();
     });
   },
-  60_000,
 );

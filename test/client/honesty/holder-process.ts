@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { monotonicMs } from '../../harness/monotonic.js';
 import { FaultProxy } from '../../harness/fault-proxy.js';
+import { compileProgram } from '../compile-program.js';
 import { type Cut, type FaultPlan, planDurationMs } from './fault-plan.js';
 import type { FromHolder, HolderOrder, RoundReport, ToHolder } from './messages.js';
 import { type AnsweredRenewal, RenewalTap } from './renewal-tap.js';
@@ -45,8 +46,8 @@ export class HolderProcess {
     const proxies = await Promise.all(Array.from({ length: PROXIES }, () => FaultProxy.start(endpoint, options)));
     const order: HolderOrder = { endpoints: proxies.map((proxy) => proxy.endpoint), renewer };
     // Use the built packages, because the renewal worker thread is loaded from the build output.
-    const child = fork(join(import.meta.dirname, 'holder.ts'), [JSON.stringify(order)], {
-      execArgv: ['--import', 'tsx'],
+    const child = fork(compileProgram(join(import.meta.dirname, 'holder.ts')), [JSON.stringify(order)], {
+      execArgv: [],
       serialization: 'advanced',
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });

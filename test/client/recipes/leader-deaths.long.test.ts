@@ -5,12 +5,16 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, type Grant, isQuorateError } from '../../../client/index.js';
 import { type Random, seededRandom } from '../../../server/lib/random.js';
+import { runs } from '../../harness/seed.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
 /** The tests use virtual time. The long timeout only allows for a busy machine. */
 const longTimeout = { timeout: 300_000 };
 const CLIENTS = 3;
 const TTL_MS = 5_000;
+const SEEDS = runs({ always: 3, exploring: 10 });
+const DEATHS_PER_SEED = 30;
+const REVOCATIONS = runs({ always: 50, exploring: 200 });
 
 interface Rig {
   readonly cluster: SdkCluster;
@@ -113,24 +117,24 @@ describe('a leader that dies', longTimeout, () => {
     return sum;
   };
 
-  it('during any step of acquiring, waiting and releasing leaves no lock stuck and none held twice: 300 times', async () => {
+  it('during any step of acquiring, waiting and releasing leaves no lock stuck and none held twice', async () => {
     const sum = { kills: 0, grants: 0, lost: 0 };
-    for (let seed = 1; seed <= 10; seed += 1) {
-      const { kills, grants, lost } = await trialsOf(seed, 30);
+    for (let seed = 1; seed <= SEEDS; seed += 1) {
+      const { kills, grants, lost } = await trialsOf(seed, DEATHS_PER_SEED);
       sum.kills += kills;
       sum.grants += grants;
       sum.lost += lost;
     }
-    expect(sum.grants).toBe(300 * CLIENTS);
+    expect(sum.grants).toBe(SEEDS * DEATHS_PER_SEED * CLIENTS);
     console.info(JSON.stringify(sum));
-    expect(sum.kills).toBe(300);
+    expect(sum.kills).toBe(SEEDS * DEATHS_PER_SEED);
     // Few grants are lost, because a lease normally survives a leader election.
     expect(sum.lost).toBeLessThan(sum.grants / 10);
   });
 });
 
 describe('a lease that dies in the queue', longTimeout, () => {
-  it('takes its place along at once, and the next one that lives gets the lock: 200 times', async () => {
+  it('takes its place along at once, and the next one that lives gets the lock', async () => {
     const rig = await rigged(99);
     const { cluster, clients, random } = rig;
     const [one, two, three] = clients as [Client, Client, Client];
@@ -139,7 +143,7 @@ describe('a lease that dies in the queue', longTimeout, () => {
         () => 'granted',
         (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
       );
-    for (let trial = 0; trial < 200; trial += 1) {
+    for (let trial = 0; trial < REVOCATIONS; trial += 1) {
       const name = `m${trial % 5}`;
       const holder = await cluster.run(one.mutex(name).acquire());
       const lease = await cluster.run(two.lease.grant({ ttl: 60_000 }));

@@ -1,6 +1,7 @@
 /** Starts and controls the candidate processes, and collects their reports. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
+import { compileProgram } from '../../compile-program.js';
 import type { Term } from './judge.js';
 import type { CandidateOrder, FromCandidate } from './messages.js';
 
@@ -50,9 +51,8 @@ export class Candidates {
   }
 
   #begin(place: number): ChildProcess {
-    const child = fork(join(import.meta.dirname, 'candidate.ts'), [JSON.stringify(this.#orders[place])], {
-      execArgv: ['--import', 'tsx'],
-    });
+    const program = compileProgram(join(import.meta.dirname, 'candidate.ts'));
+    const child = fork(program, [JSON.stringify(this.#orders[place])], { execArgv: [] });
     child.on('message', (message) => this.#onMessage(place, message as FromCandidate));
     child.on('exit', (code, signal) => {
       if (signal !== 'SIGKILL') this.#errors.push(`candidate ${place} ended with ${code ?? signal}`);
