@@ -19,6 +19,8 @@ import { freePort } from '../harness/ports.js';
 const SERVERS = { a: 'grpc-js', b: 'builtin', c: 'grpc-js' } as const;
 type Name = keyof typeof SERVERS;
 const NAMES = Object.keys(SERVERS) as Name[];
+/** A round forces no snapshot if the leader trims its log too late, as after an election. The next round waits longer. */
+const ROUNDS_MAX = 5;
 
 it('members with different gRPC servers replicate, transfer snapshots and serve clients over mutual TLS', async () => {
   const authority = new Authority();
@@ -64,17 +66,19 @@ it('members with different gRPC servers replicate, transfer snapshots and serve 
   // Each kind of server misses writes that the leader compacts away, and so has to receive a snapshot.
   const writer = await connectTo('a');
   for (const name of ['b', 'c'] as const) {
-    do {
+    const installed = `${name}: snapshot installed`;
+    for (let round = 1; round <= ROUNDS_MAX && !logged.includes(installed); round += 1) {
       await running.get(name)?.stop();
       // The leader keeps its log for a follower that was active within the last two election timeouts.
-      await delay(1_000);
+      await delay(round * 1_000);
       await Promise.all(Array.from({ length: 20 }, () => writer.kv.put('filler', name)));
       await writer.kv.put('last', name);
       await start(name);
       const reader = await connectTo(name);
       expect((await reader.kv.get('last'))?.text()).toBe(name);
       await reader.close();
-    } while (!logged.includes(`${name}: snapshot installed`));
+    }
+    expect(logged, `after ${ROUNDS_MAX} restarts`).toContain(installed);
   }
   await writer.close();
 

@@ -10,9 +10,10 @@ import { header } from './fake-member.js';
 const passBytes = (bytes: Buffer): Buffer => bytes;
 const file = Buffer.from(Array.from({ length: 200_000 }, (_, place) => place % 251));
 let fixture: TestServer;
+/** Replaces the server's stall timeout of one minute. Only the test of that timeout shortens it. */
+let stallMs = 60_000;
 beforeAll(async () => {
-  // Nobody waits a minute here.
-  const setTimer: Clock['setTimer'] = (fire, ms) => systemClock.setTimer(fire, ms === 60_000 ? 300 : ms);
+  const setTimer: Clock['setTimer'] = (fire, ms) => systemClock.setTimer(fire, ms === 60_000 ? stallMs : ms);
   fixture = await TestServer.open({ clock: { ...systemClock, setTimer } });
 });
 afterAll(() => fixture.close());
@@ -70,6 +71,7 @@ it('that breaks ends with an error, never as if it were whole', async () => {
 });
 
 it('that nobody reads comes to an end, and lets go of the state', async () => {
+  stallMs = 300;
   let isClosed = false;
   fixture.member.openBackup = async () => {
     async function* pieces(): AsyncGenerator<Buffer> {

@@ -137,8 +137,12 @@ describe.each(SERVERS)('%s: a unary call', (kind) => {
   });
 
   it('that its caller gives up is closed, and an answer to it is lost', async () => {
-    const late = ask('/a/Wait', Buffer.from('a'), Date.now() + 100);
-    await expect(late).rejects.toMatchObject({ code: status.DEADLINE_EXCEEDED });
+    // On a busy machine, a short deadline can expire before the call reaches the server.
+    for (const timeoutMs of [100, 1_000, 10_000]) {
+      const late = ask('/a/Wait', Buffer.from('a'), Date.now() + timeoutMs);
+      await expect(late).rejects.toMatchObject({ code: status.DEADLINE_EXCEEDED });
+      if (unary.length > 0) break;
+    }
     await expect.poll(() => unary[0]?.isClosed).toBe(true);
     unary[0]?.respond(LARGE);
     expect((await ask('/a/Same', Buffer.from('a'))).toString()).toBe('a');

@@ -1,6 +1,4 @@
-import { createServer } from 'node:net';
-import { setTimeout as delay } from 'node:timers/promises';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { fetchDescription } from '../../../../server/rpc/peer/describe.js';
 import { freePort } from '../../../harness/ports.js';
 import { fetchState } from '../../../../server/rpc/peer/state-fetch.js';
@@ -24,16 +22,16 @@ it('a call to a peer fails at the connect deadline and closes its socket', async
   expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true, true]);
 }, 20_000);
 
-it('a client that is closed after a failed call leaves no connection to a peer that starts later', async () => {
+it('a client that is closed after a failed call does not connect again', async () => {
   const port = await freePort();
   const sockets = recordSockets(port);
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
   const failed = fetchDescription({ url: `http://127.0.0.1:${port}`, certificates: undefined });
   await expect(failed).rejects.toThrow('ECONNREFUSED');
-  const peer = createServer((socket) => socket.on('error', () => undefined).resume()).listen(port, '127.0.0.1');
-  onTestFinished(() => void peer.close());
-  // Several times the first reconnect backoff of 100 ms.
-  await delay(400);
-  // The failed attempt, and the retry that grpc-js had already scheduled.
-  expect(sockets().length).toBeLessThanOrEqual(2);
-  await expect.poll(() => sockets().filter(({ destroyed }) => !destroyed)).toEqual([]);
+  // grpc-js leaves a reconnect scheduled even though the channel is closed.
+  expect(vi.getTimerCount()).toBeGreaterThan(0);
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true]);
+  expect(vi.getTimerCount()).toBe(0);
 });
