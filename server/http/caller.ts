@@ -1,7 +1,16 @@
 /** Extracts an HTTP request's gRPC metadata and socket, for the in-process calls made on its behalf. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Clock } from '../lib/clock.js';
 import type { InProcessTransport } from '../rpc/call/in-process.js';
+
+/** The dependencies that the JSON gateway and the REST API share. */
+export interface ApiParts {
+  readonly inProcess: InProcessTransport;
+  readonly clock: Clock;
+  /** The maximum size of a request as a protobuf message, the same as for gRPC clients. */
+  readonly messageBytesMax: number;
+}
 
 export interface Caller {
   readonly inProcess: InProcessTransport;
@@ -12,7 +21,7 @@ export interface Caller {
 /** As in etcd's gateway, an HTTP header with this prefix carries gRPC metadata. */
 const METADATA = 'grpc-metadata-';
 
-export function callerOf({ headers, socket }: IncomingMessage, inProcess: Caller['inProcess']): Caller {
+export function callerOf({ headers, socket }: IncomingMessage, inProcess: InProcessTransport): Caller {
   const metadata: Record<string, string> = {};
   for (const name of ['authorization', 'traceparent']) {
     const value = headers[name];

@@ -7,30 +7,22 @@ import { createServer as createHttp2Server } from 'node:http2';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { InvariantError } from '../lib/assert.js';
-import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { LogThrottle } from '../lib/log-throttle.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
-import type { Caller } from './caller.js';
 import type { OriginCheck } from './origin-check.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
-import type { OwnLeases } from './rest/locks.js';
-import { RestApi } from './rest/rest-api.js';
+import { restApi, type RestApiParts } from './rest/rest-api.js';
 import { type Exchange, exchangeOf, reply, replyAndDiscardRequest } from './reply.js';
 import { type Answer, Routes, text } from './routes.js';
-import { Pipeline } from './pipelining.js';
-import { isWebSocketUpgrade, exchangeOn, putBack } from './upgrades.js';
+import { pipelined } from './pipelining.js';
+import { exchangeOn, putBack } from './upgrades.js';
 
-export interface ClientHttpParts {
+export interface ClientHttpParts extends RestApiParts {
   /** The probe and metrics routes, which every HTTP port serves. */
   readonly routes: Routes;
   readonly originCheck: OriginCheck;
-  readonly inProcess: Caller['inProcess'];
-  readonly leases: OwnLeases;
-  /** The maximum size of an encoded request, the same as for gRPC clients. */
-  readonly messageBytesMax: number;
-  readonly clock: Clock;
   readonly logger: Logger;
 }
 
@@ -55,12 +47,12 @@ export class ClientHttp {
   readonly #streams = createHttp2Server();
   /** Loaded on first use, because most members never receive a gateway request. */
   #gateway: Promise<Gateway> | undefined;
-  readonly #restApi: RestApi;
+  readonly #restApi: ReturnType<typeof restApi>;
   #isDraining = false;
 
   constructor(parts: ClientHttpParts) {
     this.#parts = parts;
-    this.#restApi = new RestApi(parts);
+    this.#restApi = restApi(parts);
     this.#ownRoutes.add('/', () => text(200, overview(parts.routes.paths)));
     this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
     this.#closeLog = new CloseLog(parts.clock, parts.logger);
@@ -70,11 +62,11 @@ export class ClientHttp {
       requestTimeout: 0,
       connectionsCheckingInterval: CHECK_MS,
     });
-    const pipeline = new Pipeline(
+    const take = pipelined(
       (exchange) => this.#take(exchange),
       (exchange, refusal) => this.#refuse(exchange, refusal),
     );
-    this.#server.on('request', (request, response) => pipeline.take(exchangeOf(request, response)));
+    this.#server.on('request', (request, response) => take(exchangeOf(request, response)));
     this.#server.on('upgrade', (request, socket: Socket, head) => this.#upgrade(request, socket, head));
     // This server never listens, but Node.js starts enforcing connection timeouts only after this event.
     this.#server.emit('listening');
@@ -119,7 +111,7 @@ export class ClientHttp {
   }
 
   #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    if (!isWebSocketUpgrade(request)) {
+    if (request.headers.upgrade?.toLowerCase() !== 'websocket') {
       putBack(request, socket, head);
       this.#server.emit('connection', socket);
       return;
@@ -154,18 +146,13 @@ export class ClientHttp {
       await (await this.#loadGateway()).answer(exchange);
       return;
     }
-    const plain = this.#restApi.answer(exchange);
-    if (plain !== undefined) return plain;
-    const routeRequest = { method, target: url };
-    const answer = this.#parts.routes.respondTo(routeRequest) ?? this.#ownRoutes.respondTo(routeRequest);
+    if (await this.#restApi(exchange)) return;
+    const answer = this.#parts.routes.respondTo(method, url) ?? this.#ownRoutes.respondTo(method, url);
     reply(exchange, (await answer) ?? text(404, 'not found: GET / lists the available paths\n'));
   }
 
   #loadGateway(): Promise<Gateway> {
-    const { inProcess, clock, messageBytesMax } = this.#parts;
-    this.#gateway ??= import('./gateway/gateway.js').then(
-      (loaded) => new loaded.Gateway({ inProcess, clock, messageBytesMax, closeLog: this.#closeLog }),
-    );
+    this.#gateway ??= import('./gateway/gateway.js').then(({ Gateway }) => new Gateway(this.#parts, this.#closeLog));
     return this.#gateway;
   }
 

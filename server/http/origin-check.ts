@@ -39,9 +39,7 @@ export class OriginCheck {
     return text(403, `pages of other sites may not use this member${advice('cors', origin)}\n`);
   }
 
-  /**
-   * Returns a 421 response if the Host header is not a known name, or else undefined. TLS requests need no such check.
-   */
+  /** Returns a 421 response if the Host header is not a known name, or else undefined. */
   checkHost(headers: IncomingHttpHeaders): Answer | undefined {
     const host = hostOf(headers);
     const name = nameIn(host);
@@ -62,9 +60,7 @@ export class OriginCheck {
   }
 }
 
-/**
- * Returns a hint about the flag that allows `value`. It includes the value only if that is safe in a log and a shell.
- */
+/** Returns a hint at the flag that allows `value`. It includes the value only if that is safe in a log and a shell. */
 function advice(option: string, value: string): string {
   return /^(https?:\/\/)?[\w.-]{1,253}(:\d{1,5})?$/.test(value)
     ? `: --${option}=${value} allows it`
@@ -75,9 +71,7 @@ function hostOf(headers: IncomingHttpHeaders): string {
   return (headers[':authority'] as string | undefined) ?? headers.host ?? '';
 }
 
-/**
- * Returns the lowercase name in a Host header, without the port, a trailing dot, or the brackets of an IPv6 address.
- */
+/** Returns the lowercase name in a Host header, without the port, a trailing dot, or IPv6 brackets. */
 function nameIn(host: string): string {
   return host
     .toLowerCase()

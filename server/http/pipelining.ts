@@ -12,41 +12,29 @@ import { type Answer, text } from './routes.js';
  */
 const WAITING_MAX = 1_024;
 
-export class Pipeline {
-  readonly #serve: (exchange: Exchange) => void;
-  readonly #refuse: (exchange: Exchange, refusal: Answer) => void;
+/** Returns a function that passes each request to `serve` once the earlier requests of its connection have ended. */
+export function pipelined(
+  serve: (exchange: Exchange) => void,
+  refuse: (exchange: Exchange, refusal: Answer) => void,
+): (exchange: Exchange) => void {
   /** The queued requests of each connection that has a request in progress. */
-  readonly #waiting = new WeakMap<Socket, Exchange[]>();
-
-  constructor(serve: (exchange: Exchange) => void, refuse: (exchange: Exchange, refusal: Answer) => void) {
-    this.#serve = serve;
-    this.#refuse = refuse;
-  }
-
-  take(exchange: Exchange): void {
+  const queues = new WeakMap<Socket, Exchange[]>();
+  const start = (exchange: Exchange, socket: Socket): void => {
+    void exchange.over.then(() => {
+      const next = queues.get(socket)?.shift();
+      // Drop the queued requests if their responses can no longer be sent.
+      if (next === undefined || !socket.writable) queues.delete(socket);
+      else start(next, socket);
+    });
+    serve(exchange);
+  };
+  return (exchange) => {
     const { socket } = exchange.request;
-    const waiting = this.#waiting.get(socket);
-    if (waiting === undefined) {
-      this.#waiting.set(socket, []);
-      this.#start(exchange);
-    } else if (waiting.length < WAITING_MAX) waiting.push(exchange);
-    else
-      this.#refuse(
-        exchange,
-        text(503, `too many pipelined requests on this connection: the limit is ${WAITING_MAX}\n`),
-      );
-  }
-
-  #start(exchange: Exchange): void {
-    const { socket } = exchange.request;
-    void exchange.over.then(() => this.#startNext(socket));
-    this.#serve(exchange);
-  }
-
-  #startNext(socket: Socket): void {
-    const next = this.#waiting.get(socket)?.shift();
-    // Drop the queued requests if their responses can no longer be sent.
-    if (next === undefined || !socket.writable) this.#waiting.delete(socket);
-    else this.#start(next);
-  }
+    const queue = queues.get(socket);
+    if (queue === undefined) {
+      queues.set(socket, []);
+      start(exchange, socket);
+    } else if (queue.length < WAITING_MAX) queue.push(exchange);
+    else refuse(exchange, text(503, `too many pipelined requests on this connection: the limit is ${WAITING_MAX}\n`));
+  };
 }

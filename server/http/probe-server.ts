@@ -41,7 +41,7 @@ export class ProbeServer {
   constructor(diskCallMs: () => number, certificates?: Certificates, closeLog?: CloseLog) {
     this.#closeLog = closeLog;
     this.#certificates = certificates;
-    addProbes(this.routes, { health: () => this.#health, diskCallMs });
+    addProbes(this.routes, () => this.#health, diskCallMs);
   }
 
   /** The URLs being served, with port 0 replaced by the port that was bound. */
@@ -110,7 +110,7 @@ export class ProbeServer {
     const refusal = socket instanceof TLSSocket ? this.#certificates?.refusalOf(socket) : undefined;
     const answer =
       refusal === undefined
-        ? ((await this.routes.respondTo({ method, target: url })) ??
+        ? ((await this.routes.respondTo(method, url)) ??
           text(404, `not found: the available paths are ${this.routes.paths.join(', ')}\n`))
         : text(403, `${refusal}\n`);
     reply({ response }, answer, { connection: 'close' });

@@ -3,19 +3,13 @@ import { etcdApiVersion } from '../member/etcd-version.js';
 import type { Check, Health } from '../member/health.js';
 import { type Answer, JSON_TYPE, type Routes, text } from './routes.js';
 
-export interface Probed {
-  /** Returns the member's health checks, or undefined until the member has started. */
-  readonly health: () => Health | undefined;
-  /** Returns the age of the oldest pending disk operation in milliseconds, or 0 if there is none. */
-  readonly diskCallMs: () => number;
-}
-
 const STARTING = 'this member has not started yet: see its log for the reason';
 
 /** `/livez` fails when a disk operation takes this long. Even a slow disk under load finishes a write sooner. */
 const STUCK_MS = 60_000;
 
-export function addProbes(routes: Routes, { health, diskCallMs }: Probed): void {
+/** `health` returns undefined until the member has started. `diskCallMs` returns the age of the oldest disk call. */
+export function addProbes(routes: Routes, health: () => Health | undefined, diskCallMs: () => number): void {
   // Liveness fails only for a hung process or disk. Peers, leadership and load do not affect it.
   routes.add('/livez', () =>
     report('livez', [

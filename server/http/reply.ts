@@ -50,9 +50,7 @@ function isStillSending({ complete, headers }: IncomingMessage): boolean {
   return !complete && (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0);
 }
 
-/**
- * Reads and discards the rest of a request. Closing while the client sends would reset TCP and could lose the response.
- */
+/** Discards the rest of a request. Closing while the client sends would reset TCP and could lose the response. */
 function readRest(request: IncomingMessage): void {
   const timer = setTimeout(() => {
     const error = new Error(`the body of a refused request did not end within ${REST_MS} ms`);

@@ -3,12 +3,6 @@
  * metrics) and never expose stored data.
  */
 
-export interface RouteRequest {
-  readonly method: string;
-  /** The request target: a path with an optional query string. */
-  readonly target: string;
-}
-
 export interface Answer {
   readonly status: number;
   /** The Content-Type, including its parameters. */
@@ -19,7 +13,6 @@ export interface Answer {
 /** Handles a GET or HEAD request. It must not reject. */
 export type Respond = (query: URLSearchParams) => Answer | Promise<Answer>;
 
-export const TEXT = 'text/plain; charset=utf-8';
 export const JSON_TYPE = 'application/json';
 
 export class Routes {
@@ -40,7 +33,7 @@ export class Routes {
   }
 
   /** Returns the route's response, or undefined if the path has no route. */
-  respondTo({ method, target }: RouteRequest): Answer | Promise<Answer> | undefined {
+  respondTo(method: string, target: string): Answer | Promise<Answer> | undefined {
     const respond = this.#responds.get(pathOf(target));
     if (respond === undefined) return undefined;
     if (method !== 'GET' && method !== 'HEAD') return text(405, 'only GET and HEAD are allowed\n');
@@ -53,5 +46,5 @@ function pathOf(target: string): string {
 }
 
 export function text(status: number, body: string): Answer {
-  return { status, type: TEXT, body };
+  return { status, type: 'text/plain; charset=utf-8', body };
 }

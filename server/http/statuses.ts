@@ -1,12 +1,9 @@
 /** The numeric code of each gRPC status, and the HTTP status that etcd's gateway maps it to. */
 import type { LocalStatus } from '../rpc/call/in-process.js';
 
-interface StatusCodes {
-  readonly code: number;
-  readonly http: number;
-}
+export type Failure = Omit<LocalStatus, 'wasSent'>;
 
-export const statusCodes: Readonly<Record<LocalStatus['name'], StatusCodes>> = {
+export const statusCodes: Readonly<Record<LocalStatus['name'], { readonly code: number; readonly http: number }>> = {
   OK: { code: 0, http: 200 },
   CANCELLED: { code: 1, http: 408 },
   UNKNOWN: { code: 2, http: 500 },

@@ -3,11 +3,6 @@ import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { type Exchange, exchangeOf } from './reply.js';
 
-/** Returns true for a WebSocket upgrade, which is the only upgrade that the member supports. */
-export function isWebSocketUpgrade({ headers }: IncomingMessage): boolean {
-  return headers.upgrade?.toLowerCase() === 'websocket';
-}
-
 /** Returns a request/response pair for answering without an upgrade. The connection closes after the response. */
 export function exchangeOn(request: IncomingMessage, socket: Socket): Exchange {
   const response = new ServerResponse(request);

@@ -1,6 +1,6 @@
 /**
- * The access rules of the client RPCs. The compiler requires one for each method of a listed service. Only unary calls
- * are checked against them: streams authorize themselves. Key permissions are checked after decoding.
+ * The access rules of the unary client RPCs. The compiler requires one for each unary method of a listed service. Streaming
+ * methods authorize their own calls. Key permissions are checked after decoding.
  */
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
@@ -9,37 +9,33 @@ import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
-import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
+import { methodPath } from './call/registry.js';
 import type { AccessRule } from './call/unary-calls.js';
 
-interface Service {
-  readonly fullName: string;
-  readonly methods: Readonly<Record<string, { readonly name: string }>>;
-}
+type Methods = Readonly<Record<string, { readonly name: string }>>;
+type Rules<M> = {
+  [Key in keyof M as M[Key] extends { requestStream: false; responseStream: false } ? Key : never]: AccessRule;
+};
 
-const rules = new Map<string, AccessRule>();
+const rules = new Map<string, AccessRule | undefined>();
 
-function add<S extends Service>(service: S, of: Readonly<Record<keyof S['methods'], AccessRule>>): void {
-  for (const [key, { name }] of Object.entries(service.methods))
-    rules.set(`/${service.fullName}/${name}`, of[key as keyof S['methods']]);
+function add<M extends Methods>(service: { readonly fullName: string; readonly methods: M }, of: Rules<M>): void {
+  for (const [key, method] of Object.entries(service.methods))
+    rules.set(methodPath(service, method), (of as Record<string, AccessRule>)[key]);
 }
 
 add(KVDefinition, {
   range: 'request',
-  rangeStream: 'request',
   put: 'request',
   deleteRange: 'request',
   txn: 'request',
   compact: 'request',
 });
-add(WatchDefinition, { watch: 'request' });
 add(LeaseDefinition, {
   leaseGrant: 'request',
   leaseRevoke: 'request',
-  leaseKeepAlive: 'request',
   leaseTimeToLive: 'request',
   leaseLeases: 'request',
 });
@@ -48,7 +44,6 @@ add(ElectionDefinition, {
   campaign: 'request',
   proclaim: 'request',
   leader: 'request',
-  observe: 'request',
   resign: 'request',
 });
 add(ClusterDefinition, {
@@ -65,7 +60,6 @@ add(MaintenanceDefinition, {
   defragment: 'change',
   hash: 'root',
   hashKV: 'root',
-  snapshot: 'change',
   moveLeader: 'change',
   downgrade: 'change',
 });
@@ -93,12 +87,10 @@ add(CoordinationDefinition, {
   release: 'request',
   proclaim: 'request',
   force: 'change',
-  observe: 'request',
   describe: 'request',
 });
 // In Look and Events responses, only root sees the fields that identify clients: see member/diagnosis.
 add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere' });
-add(SessionDefinition, { exchange: 'request' });
 
 /** Returns a method path's rule. Throws if there is none, so an unguarded unary method fails at startup. */
 export function accessRuleOf(path: string): AccessRule {

@@ -44,9 +44,7 @@ export interface ClientServerOptions extends ClientServicesOptions {
   /** The gRPC implementation that serves the port. Default: `builtin`. */
   readonly grpcServer?: GrpcServerKind | undefined;
   readonly enableReflection: boolean;
-  /**
-   * Returns the number of pending proposals and reads. If it is high, socket reads are throttled. Default: always 0.
-   */
+  /** Returns the number of pending proposals and reads. A high number throttles socket reads. Default: 0. */
   readonly backlog?: () => number;
   /** Counts the bytes that client connections carry. Default: they are not counted. */
   readonly traffic?: Traffic;
@@ -106,7 +104,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     return {
       addresses,
       sessions: services.sessions,
-      inProcess: inProcess,
+      inProcess,
       stop: (graceMs) => (stopped ??= stop(graceMs)),
     };
   } catch (error) {

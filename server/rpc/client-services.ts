@@ -39,8 +39,7 @@ import { LongCalls } from './call/long-calls.js';
 import { serveMaintenance } from './admin/maintenance-service.js';
 import type { RequestLimiter } from './call/request-limiter.js';
 import type { SessionSource } from './session/session-port.js';
-import { serveSessions } from './session/session-service.js';
-import { MemberSessions } from './session/session-source.js';
+import { MemberSessions, serveSessions } from './session/session-service.js';
 import { StreamGuard } from './call/stream-guard.js';
 import { UnaryCalls } from './call/unary-calls.js';
 import { serveWatches } from './watch/watch-service.js';
@@ -100,49 +99,32 @@ export function registerClientServices(
   limiter: RequestLimiter,
   options: ClientServicesOptions,
 ): ClientServices {
-  const { member, leases, watches, clock, logger, stats = new CallStats() } = options;
+  const { member, leases, watches, grants, auth, diagnosis, clock, random, logger } = options;
+  const { stats = new CallStats(), quotaBytes = 0 } = options;
   const streams = new StreamCalls(methods, stats);
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);
-  const { auth } = options;
   const guard = new StreamGuard({ member, longCalls, leaderLoss, auth });
-  const calls = new UnaryCalls({
-    methods,
-    limiter,
-    longCalls,
-    member,
-    auth,
-    ruleOf: accessRuleOf,
-    clock,
-    logger,
-    stats,
-  });
+  const ports = { streams, guard, limiter, auth, clock, logger, stats };
+  const calls = new UnaryCalls({ ...ports, methods, longCalls, member, ruleOf: accessRuleOf });
   serveKv(calls, member, options);
-  serveLeases(calls, leases, { streams, limiter, guard, logger });
+  serveLeases(calls, leases, ports);
   const recipe = { kv: member, watches, leases };
   serveLocks(calls, recipe, options);
-  const header = (revision: number) => watches.header(revision);
-  serveElections(calls, { ...recipe, streams, guard, logger, header }, options);
-  serveCoordination(calls, { grants: options.grants, streams, guard, logger }, options);
+  serveElections(calls, { ...ports, ...recipe, header: (revision) => watches.header(revision) }, options);
+  serveCoordination(calls, { ...ports, grants }, options);
   serveCluster(calls, member.admin);
-  serveMaintenance(calls, member.admin, {
-    auth,
-    warnings: () => options.diagnosis.warnings(),
-    quotaBytes: options.quotaBytes ?? 0,
-    logger,
-  });
-  serveBackups({ streams, member: member.admin, auth, guard, clock, logger });
+  serveMaintenance(calls, member.admin, { ...ports, warnings: () => diagnosis.warnings(), quotaBytes });
+  serveBackups({ ...ports, member: member.admin });
   serveAuth(calls, auth);
-  serveDiagnosis(calls, options.diagnosis);
+  serveDiagnosis(calls, diagnosis);
+  const fragmentBytes = options.maxRequestBytes + receiveOverheadBytes;
   serveWatches({
-    streams,
+    ...ports,
     source: watches,
-    clock,
-    random: options.random,
-    stats,
+    random,
     progressIntervalMs: options.watchProgressIntervalMs,
-    guard,
-    fragmentBytes: options.maxRequestBytes + receiveOverheadBytes,
+    fragmentBytes,
   });
   const sessions = new MemberSessions({ ...options, limiter, longCalls, limits: options, stats });
   serveSessions(streams, sessions, auth);

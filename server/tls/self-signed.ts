@@ -4,7 +4,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { readCredentials } from './credentials.js';
+import { expiryOf, readCredentials } from './credentials.js';
 import type { TlsSettings } from './tls-settings.js';
 
 export interface SelfSignedOptions {
@@ -31,7 +31,7 @@ export async function ensureSelfSigned(settings: TlsSettings, options: SelfSigne
 function isUsable(settings: TlsSettings, wallTime: number): boolean {
   try {
     const { certificate } = readCredentials(settings);
-    return certificate !== undefined && Date.parse(certificate.validTo) > wallTime;
+    return certificate !== undefined && expiryOf(certificate) > wallTime;
   } catch {
     return false;
   }

@@ -14,9 +14,7 @@ export interface TlsSettings {
   /** A remote certificate must have one of these common names. Empty allows any. */
   readonly allowedCns: readonly string[];
   readonly allowedHostnames: readonly string[];
-  /**
-   * The member generates its own certificate (auto-TLS). Connections are encrypted, but members are not authenticated.
-   */
+  /** The member generates its own certificate (auto-TLS), which encrypts connections but authenticates no member. */
   readonly isSelfSigned: boolean;
   readonly minVersion: SecureVersion;
   readonly maxVersion: SecureVersion;

@@ -1,13 +1,10 @@
 /** The gateway's error responses. They carry the text twice: older clients read `error`, newer clients `message`. */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
-import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { BadBody } from '../body.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { JSON_TYPE } from '../routes.js';
-import { statusCodes } from '../statuses.js';
+import { type Failure, statusCodes } from '../statuses.js';
 import { BadJson } from './json-request.js';
-
-export type Failure = Pick<LocalStatus, 'name' | 'text' | 'quorateCode' | 'quorateDetail'>;
 
 /** Converts an error from reading or parsing a request to a failure. Rethrows any other error. */
 export function failureOf(error: unknown): Failure {

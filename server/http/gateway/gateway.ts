@@ -4,30 +4,21 @@
  */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Clock } from '../../lib/clock.js';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
-import type { LocalStatus } from '../../rpc/call/in-process.js';
-import { tooLargeText } from '../../rpc/framing/message-size.js';
-import { timeoutMsFrom } from '../../rpc/framing/timeout-header.js';
+import type { LocalStatus, LocalStream } from '../../rpc/call/in-process.js';
+import { tooLargeText } from '../../rpc/framing/message-frame.js';
+import { timeoutMsFrom } from '../../rpc/framing/headers.js';
 import { BadBody, bodyOf } from '../body.js';
-import { type Caller, callerOf } from '../caller.js';
+import { type ApiParts, callerOf } from '../caller.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import { fail, failStream, failureOf } from './failures.js';
 import { BadJson, messageFromJson } from './json-request.js';
 import { JsonSplitter } from './json-splitter.js';
-import { JsonStream } from './json-stream.js';
+import { openJsonStream } from './json-stream.js';
 import { JsonText, PIECE } from './json-text.js';
 import { type GatewayMethod, gatewayMethods } from './methods.js';
 import { WebSockets } from './web-sockets.js';
-
-export interface GatewayParts {
-  readonly inProcess: Caller['inProcess'];
-  readonly clock: Clock;
-  readonly closeLog: CloseLog;
-  /** The maximum size of a request after conversion to protobuf, the same as for gRPC clients. */
-  readonly messageBytesMax: number;
-}
 
 /** A JSON request may be this many times the protobuf size limit: base64 adds a third, and field names add more. */
 const JSON_GROWTH = 2;
@@ -39,16 +30,15 @@ const OK_HEADERS: OutgoingHttpHeaders = {
 };
 
 export class Gateway {
-  readonly #parts: GatewayParts;
-  /** The maximum size of a request in JSON. */
+  readonly #parts: ApiParts;
   readonly #jsonBytesMax: number;
   readonly #methods = gatewayMethods();
   readonly #webSockets: WebSockets;
 
-  constructor(parts: GatewayParts) {
+  constructor(parts: ApiParts, closeLog: CloseLog) {
     this.#parts = parts;
     this.#jsonBytesMax = parts.messageBytesMax * JSON_GROWTH;
-    this.#webSockets = new WebSockets(this.#jsonBytesMax, parts.closeLog);
+    this.#webSockets = new WebSockets(this.#jsonBytesMax, closeLog);
   }
 
   /** Serves a request under /v3. Rejects only on an unexpected error. */
@@ -87,8 +77,7 @@ export class Gateway {
     const { request } = exchange;
     const json = (await bodyOf(request, this.#jsonBytesMax, clock)).toString();
     if (method.kind === 'server_streaming') {
-      const stream = this.#open(exchange, method);
-      stream.send(json);
+      this.#open(exchange, method).send(messageFromJson(method.request, json));
       return;
     }
     const { metadata, from } = callerOf(request, inProcess);
@@ -140,7 +129,7 @@ export class Gateway {
         for (const json of splitter.add(chunk)) {
           waiting += 1;
           request.pause();
-          stream.send(json, () => {
+          stream.send(messageFromJson(method.request, json), () => {
             waiting -= 1;
             if (waiting === 0) request.resume();
           });
@@ -155,9 +144,9 @@ export class Gateway {
     );
   }
 
-  #open(exchange: Exchange, method: GatewayMethod): JsonStream {
+  #open(exchange: Exchange, method: GatewayMethod): LocalStream {
     const { request, response } = exchange;
-    const stream = new JsonStream(method, callerOf(request, this.#parts.inProcess), {
+    const stream = openJsonStream(method, callerOf(request, this.#parts.inProcess), {
       write(json) {
         if (!response.headersSent) response.writeHead(200, OK_HEADERS);
         // Write each message as one chunk, because gateway clients parse each chunk as one message.

@@ -12,6 +12,7 @@ import {
   ScalarType,
   toBinary,
 } from '@bufbuild/protobuf';
+import { messageOf } from '../../lib/quorate-error.js';
 
 /** The JSON request is invalid, and was not executed. */
 export class BadJson extends Error {
@@ -22,9 +23,7 @@ export class BadJson extends Error {
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** Matches an integer that may be too large for a JavaScript number. */
 const LONG_INTEGER = /^-?\d{16,}$/;
-/**
- * The key of the wrapper object that carries a long integer's digits through JSON.parse. No real field has this name.
- */
+/** The key of the object that carries a long integer's digits through JSON.parse. No real field has this name. */
 const DIGITS = '#';
 
 /**
@@ -38,7 +37,7 @@ export function messageFromJson(type: DescMessage, text: string): Uint8Array {
   try {
     return toBinary(type, fromJson(type, text.trim() === '' ? {} : knownFields(type, parse(text))));
   } catch (error) {
-    throw new BadJson(error instanceof Error ? error.message : String(error), { cause: error });
+    throw new BadJson(messageOf(error), { cause: error });
   }
 }
 

@@ -1,11 +1,5 @@
 /** Maps the gateway's HTTP paths to gRPC methods. It covers the paths of etcd 3.4 to 3.6. */
-import {
-  createFileRegistry,
-  type DescMessage,
-  type DescMethod,
-  type FileRegistry,
-  fromBinary,
-} from '@bufbuild/protobuf';
+import { createFileRegistry, type DescMessage, type DescMethod, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { descriptors } from '@quorate/proto/etcd/descriptors.js';
 
@@ -86,15 +80,14 @@ const paths: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 /** Returns the gateway's methods by HTTP path, such as `/v3/kv/range`. */
 export function gatewayMethods(): ReadonlyMap<string, GatewayMethod> {
   const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(descriptors, 'base64')));
-  return new Map(
-    Object.entries(paths).flatMap(([service, methods]) =>
-      Object.entries(methods).map(([path, name]) => [`/v3/${path}`, methodOf(registry, service, name)] as const),
-    ),
-  );
-}
-
-function methodOf(registry: FileRegistry, service: string, name: string): GatewayMethod {
-  const method = registry.getService(service)?.methods.find((one) => one.name === name);
-  if (method === undefined) throw new Error(`${service} has no method ${name}`);
-  return { path: `/${service}/${name}`, request: method.input, response: method.output, kind: method.methodKind };
+  const methods = new Map<string, GatewayMethod>();
+  for (const [service, names] of Object.entries(paths)) {
+    for (const [path, name] of Object.entries(names)) {
+      const method = registry.getService(service)?.methods.find((one) => one.name === name);
+      if (method === undefined) throw new Error(`${service} has no method ${name}`);
+      const { input: request, output: response, methodKind: kind } = method;
+      methods.set(`/v3/${path}`, { path: `/${service}/${name}`, request, response, kind });
+    }
+  }
+  return methods;
 }

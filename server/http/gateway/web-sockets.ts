@@ -8,7 +8,8 @@ import { type WebSocket, WebSocketServer } from 'ws';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { Caller } from '../caller.js';
 import { failureOf, streamFailure } from './failures.js';
-import { JsonStream } from './json-stream.js';
+import { messageFromJson } from './json-request.js';
+import { openJsonStream } from './json-stream.js';
 import type { GatewayMethod } from './methods.js';
 
 /** Responses are paused while the WebSocket has this many unsent bytes. */
@@ -54,7 +55,7 @@ function tokenIn({ headers }: IncomingMessage): Readonly<Record<string, string>>
 
 function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller): void {
   let isFull = false;
-  const stream = new JsonStream(method, caller, {
+  const stream = openJsonStream(method, caller, {
     write(json) {
       socket.send(json, () => {
         if (!isFull || socket.bufferedAmount >= UNSENT_BYTES_MAX) return;
@@ -72,7 +73,7 @@ function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller): void 
   socket.on('message', (data: Buffer) => {
     try {
       socket.pause();
-      stream.send(data.toString(), () => socket.resume());
+      stream.send(messageFromJson(method.request, data.toString()), () => socket.resume());
     } catch (error) {
       socket.send(streamFailure(failureOf(error)));
       socket.close(closeCodes.badMessage);

@@ -1,13 +1,15 @@
 /** Makes in-process calls on behalf of one REST request, and cancels them when that request ends. */
 import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
-import type { LocalStatus, LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
+import type { InProcessTransport, LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
 import { type Caller, callerOf } from '../caller.js';
-import type { Exchange } from '../reply.js';
+import { type Exchange, reply } from '../reply.js';
+import { text } from '../routes.js';
+import { type Failure, statusCodes } from '../statuses.js';
 
 export class CallFailed extends Error {
   override readonly name = 'CallFailed';
 
-  constructor(readonly status: LocalStatus) {
+  constructor(readonly status: Failure) {
     super(status.text);
   }
 
@@ -33,11 +35,11 @@ export class Calls {
   readonly #cancels = new Set<() => void>();
   #isOver = false;
 
-  constructor({ request, over: isOver }: Exchange, inProcess: Caller['inProcess']) {
+  constructor({ request, over }: Exchange, inProcess: InProcessTransport) {
     this.#caller = callerOf(request, inProcess);
-    void isOver.then(() => {
+    void over.then(() => {
       this.#isOver = true;
-      for (const over of this.#cancels) over();
+      for (const cancel of this.#cancels) cancel();
     });
   }
 
@@ -51,31 +53,47 @@ export class Calls {
     const { inProcess, metadata, from } = this.#caller;
     const bytes = method.requestType.encode(request).finish();
     return new Promise((resolve, reject) => {
-      const over = inProcess.unary(pathOf(service, method), bytes, { metadata, from, timeoutMs }, (status, answer) => {
-        if (this.#isOver) over();
-        if (answer === undefined) reject(new CallFailed(status));
-        else resolve(method.responseType.decode(answer));
-      });
-      if (!this.#isOver) this.#cancels.add(over);
+      const cancel = inProcess.unary(
+        pathOf(service, method),
+        bytes,
+        { metadata, from, timeoutMs },
+        (status, answer) => {
+          if (this.#isOver) cancel();
+          if (answer === undefined) reject(new CallFailed(status));
+          else resolve(method.responseType.decode(answer));
+        },
+      );
+      if (!this.#isOver) this.#cancels.add(cancel);
     });
   }
 
   /** Opens a stream that is canceled when the HTTP request ends. */
   stream(service: Service, method: { readonly name: string }, handler: LocalStreamHandler): LocalStream {
     const { inProcess, metadata, from } = this.#caller;
-    const over = (): void => stream.cancel();
-    const onEnd = (status: LocalStatus): void => {
-      this.#cancels.delete(over);
-      handler.onEnd(status);
-    };
-    const onMessage = (bytes: Uint8Array): void => handler.onMessage(bytes);
-    const stream = inProcess.stream(pathOf(service, method), metadata, { onMessage, onEnd }, from);
-    if (this.#isOver) over();
-    else this.#cancels.add(over);
+    const stream = inProcess.stream(pathOf(service, method), metadata, handler, from);
+    if (this.#isOver) stream.cancel();
+    else this.#cancels.add(() => stream.cancel());
     return stream;
   }
 }
 
 function pathOf({ fullName }: Service, { name }: { readonly name: string }): string {
   return `/${fullName}/${name}`;
+}
+
+/** Advice that is appended to etcd's error text, by error code. */
+const hints: Readonly<Record<string, string>> = {
+  USER_EMPTY: ': log in at /v3/auth/authenticate, and send the token as Authorization',
+};
+
+export function replyWithFailure(exchange: Exchange, status: Failure): void {
+  const { name, text: message, quorateCode: code = '', quorateDetail: detail = '' } = status;
+  const more = hints[code] ?? (detail === '' ? '' : `: ${detail}`);
+  reply(exchange, text(httpStatusOf(name, code), `${message}${more}\n`), code === '' ? {} : { 'quorate-code': code });
+}
+
+function httpStatusOf(name: Failure['name'], code: string): number {
+  if (code === 'USER_EMPTY') return 401;
+  // The write may have been applied. A 503 would imply that it was not, and proxies would retry it.
+  return code === 'OUTCOME_UNKNOWN' ? 504 : statusCodes[name].http;
 }

@@ -1,6 +1,4 @@
-/**
- * JSON for keys and values in the REST API. Bytes that are not UTF-8 are base64, in a field with the suffix `_base64`.
- */
+/** JSON for keys and values. Bytes that are not UTF-8 are base64, in a field with the suffix `_base64`. */
 import { isUtf8 } from 'node:buffer';
 import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { leaseText } from './target.js';

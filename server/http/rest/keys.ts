@@ -6,7 +6,6 @@ import {
   PutRequest,
   RangeRequest,
   type RequestOp,
-  type ResponseOp,
   TxnRequest,
 } from '@quorate/proto/etcd/kv.js';
 import { LeaseDefinition, LeaseGrantRequest, LeaseRevokeRequest } from '@quorate/proto/etcd/lease.js';
@@ -18,14 +17,14 @@ import { keyJson } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const { range, put, deleteRange, txn } = KVDefinition.methods;
+const { leaseGrant, leaseRevoke } = LeaseDefinition.methods;
 /** The maximum `ttl` in seconds, which is the maximum TTL of a lease. */
-export const TTL_S_MAX = 9_000_000_000;
-const SAFE = Number.MAX_SAFE_INTEGER;
+const TTL_S_MAX = 9_000_000_000;
 
 export async function readKey(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   target.allowOnly('rev');
   const { headers } = exchange.request;
-  const revision = BigInt(target.integer('rev', 1, SAFE) ?? 0);
+  const revision = BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0);
   const { header, kvs } = await calls.unary(KVDefinition, range, RangeRequest.create({ key: keyOf(target), revision }));
   const [kv] = kvs;
   const seen = { 'quorate-revision': String(header?.revision) };
@@ -55,7 +54,7 @@ export async function writeKey(exchange: Exchange, target: Target, calls: Calls,
     await write(exchange, calls, PutRequest.create({ key, value, lease: given ?? 0n }), compare);
     return;
   }
-  const lease = await newLease(calls, ttl);
+  const { ID: lease } = await calls.unary(LeaseDefinition, leaseGrant, LeaseGrantRequest.create({ TTL: BigInt(ttl) }));
   let isNeeded = true;
   try {
     isNeeded = await write(exchange, calls, PutRequest.create({ key, value, lease }), compare);
@@ -74,8 +73,9 @@ async function write(exchange: Exchange, calls: Calls, request: PutRequest, comp
     changed(exchange, header?.revision ?? 0n);
     return true;
   }
-  const { key } = request;
-  const done = await changeIf(exchange, calls, { key, compare }, { request: { $case: 'requestPut', value: request } });
+  const done = await changeIf(exchange, calls, request.key, compare, {
+    request: { $case: 'requestPut', value: request },
+  });
   if (done !== undefined) changed(exchange, done.revision);
   return done !== undefined;
 }
@@ -91,7 +91,7 @@ export async function deleteKey(exchange: Exchange, target: Target, calls: Calls
     return;
   }
   const change: RequestOp = { request: { $case: 'requestDeleteRange', value: request } };
-  const done = await changeIf(exchange, calls, { key, compare }, change);
+  const done = await changeIf(exchange, calls, key, compare, change);
   if (done?.result?.response?.$case === 'responseDeleteRange')
     removed(exchange, done.revision, done.result.response.value.deleted);
 }
@@ -101,29 +101,13 @@ function keyOf({ name }: Target): Buffer {
   return name;
 }
 
-async function newLease(calls: Calls, ttl: number): Promise<bigint> {
-  const request = LeaseGrantRequest.create({ TTL: BigInt(ttl) });
-  return (await calls.unary(LeaseDefinition, LeaseDefinition.methods.leaseGrant, request)).ID;
-}
-
 /** Revokes a lease and ignores errors, since the lease expires by itself. */
 async function revoke(calls: Calls, ID: bigint): Promise<void> {
-  const request = LeaseRevokeRequest.create({ ID });
-  await calls.unary(LeaseDefinition, LeaseDefinition.methods.leaseRevoke, request).catch(() => undefined);
-}
-
-interface Done {
-  readonly revision: bigint;
-  readonly result: ResponseOp | undefined;
+  await calls.unary(LeaseDefinition, leaseRevoke, LeaseRevokeRequest.create({ ID })).catch(() => undefined);
 }
 
 /** Applies `change` if the compares hold. Otherwise it sends a 412 response and returns undefined. */
-async function changeIf(
-  exchange: Exchange,
-  calls: Calls,
-  { key, compare }: { readonly key: Buffer; readonly compare: Compare[] },
-  change: RequestOp,
-): Promise<Done | undefined> {
+async function changeIf(exchange: Exchange, calls: Calls, key: Buffer, compare: Compare[], change: RequestOp) {
   const readCurrent: RequestOp = {
     request: { $case: 'requestRange', value: RangeRequest.create({ key, keysOnly: true }) },
   };

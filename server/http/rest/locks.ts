@@ -54,13 +54,17 @@ const AGENT_LENGTH_MAX = 200;
 export type OwnLeases = Pick<LeaseMember, 'keepAlive' | 'revoke'>;
 
 export interface LockPorts {
-  readonly calls: Calls;
   readonly clock: Clock;
   readonly leases: OwnLeases;
 }
 
 /** Acquires a lock. Responds when the client holds it, or with 409 if it is not available within `wait` seconds. */
-export async function takeLock(exchange: Exchange, target: Target, { calls, clock, leases }: LockPorts): Promise<void> {
+export async function takeLock(
+  exchange: Exchange,
+  target: Target,
+  calls: Calls,
+  { clock, leases }: LockPorts,
+): Promise<void> {
   target.allowOnly('ttl', 'wait');
   if (hasForm(exchange.request)) throw new BadRequest('pass parameters in the URL, not in the body: ?ttl=60&wait=30');
   const ttl = target.integer('ttl', 1, TTL_S_MAX) ?? TTL_S;
@@ -73,7 +77,7 @@ export async function takeLock(exchange: Exchange, target: Target, { calls, cloc
   void exchange.over.then(() => {
     if (!isHeld || !response.writableFinished) void revokeWithRetry(leases, clock, lease);
   });
-  const renewing = new LeaseRenewer(leases, clock, lease, (ttl * 1_000) / RENEWALS);
+  const stopRenewing = keepRenewing(leases, clock, lease, (ttl * 1_000) / RENEWALS);
   try {
     const agent = request.headers['user-agent']?.slice(0, AGENT_LENGTH_MAX) ?? 'HTTP';
     const metadata = Buffer.from(`${agent} at ${request.socket.remoteAddress}`);
@@ -90,13 +94,13 @@ export async function takeLock(exchange: Exchange, target: Target, { calls, cloc
     if (token > 0n) {
       const { ttl: left } = await leases.keepAlive(lease, AS_MEMBER).catch(rethrowAsCallFailure);
       isHeld = true;
-      respondWithLock(exchange, { name: names.legacy, token, lease, ttl: left });
+      respondWithLock(exchange, names.legacy, { token, lease, ttl: left });
       return;
     }
   } catch (error) {
     if (!(error instanceof CallFailed) || error.status.name !== 'DEADLINE_EXCEEDED') throw error;
   } finally {
-    renewing.stop();
+    stopRenewing();
   }
   reply(exchange, text(409, 'another client holds the lock\n'));
 }
@@ -104,12 +108,10 @@ export async function takeLock(exchange: Exchange, target: Target, { calls, cloc
 function rethrowAsCallFailure(error: unknown): never {
   if (!(error instanceof QuorateError)) throw error;
   const message = 'the lock was released because its lease could not be renewed';
-  throw new CallFailed({ name: 'UNAVAILABLE', text: message, wasSent: true, quorateCode: error.code });
+  throw new CallFailed({ name: 'UNAVAILABLE', text: message, quorateCode: error.code });
 }
 
-/**
- * Retries revoking a lease until it is gone or the member stops. Expiry is not enough: a new leader restarts the TTL.
- */
+/** Retries a revoke until the lease is gone or the member stops. Expiry is not enough: a new leader restarts the TTL. */
 async function revokeWithRetry(leases: OwnLeases, clock: Clock, id: bigint): Promise<void> {
   const isOver = await leases.revoke(id, AS_MEMBER).then(
     () => true,
@@ -126,7 +128,7 @@ export async function renewLock(exchange: Exchange, target: Target, calls: Calls
   const ttl = await renewed(calls, lease);
   const entry = ttl === 0n ? undefined : await holding(calls, names, lease);
   if (entry === undefined) notHeld(exchange);
-  else respondWithLock(exchange, { name: names.legacy, token: entry.token, lease, ttl });
+  else respondWithLock(exchange, names.legacy, { token: entry.token, lease, ttl });
 }
 
 export async function releaseLock(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
@@ -190,14 +192,8 @@ function notHeld(exchange: Exchange): void {
   reply(exchange, text(404, 'the lock is lost: this lease does not hold it\n'));
 }
 
-interface Lock {
-  readonly name: Buffer;
-  readonly token: bigint;
-  readonly lease: bigint;
-  readonly ttl: bigint;
-}
-
-function respondWithLock(exchange: Exchange, { name, token, lease, ttl }: Lock): void {
+function respondWithLock(exchange: Exchange, name: Buffer, lock: Record<'token' | 'lease' | 'ttl', bigint>): void {
+  const { token, lease, ttl } = lock;
   const fields = { name: name.toString(), token: Number(token), lease: leaseText(lease), ttl: Number(ttl) };
   reply(exchange, { status: 200, type: JSON_TYPE, body: `${JSON.stringify(fields)}\n` });
 }
@@ -232,23 +228,16 @@ function renewed(calls: Calls, ID: bigint): Promise<bigint> {
   });
 }
 
-/**
- * Renews a lease while its client waits for the lock. It continues after errors, since a leader may be missing briefly.
- */
-class LeaseRenewer {
-  #timer: Timer | undefined;
-  #isOver = false;
-
-  constructor(leases: OwnLeases, clock: Clock, lease: bigint, intervalMs: number) {
-    const later = (): void => {
-      if (this.#isOver) return;
-      this.#timer = clock.setTimer(() => void leases.keepAlive(lease, AS_MEMBER).then(later, later), intervalMs);
-    };
-    later();
-  }
-
-  stop(): void {
-    this.#isOver = true;
-    this.#timer?.cancel();
-  }
+/** Renews a lease until the returned function is called. It continues after errors: a leader may be missing briefly. */
+function keepRenewing(leases: OwnLeases, clock: Clock, lease: bigint, intervalMs: number): () => void {
+  let timer: Timer | undefined;
+  let isOver = false;
+  const later = (): void => {
+    if (!isOver) timer = clock.setTimer(() => void leases.keepAlive(lease, AS_MEMBER).then(later, later), intervalMs);
+  };
+  later();
+  return () => {
+    isOver = true;
+    timer?.cancel();
+  };
 }

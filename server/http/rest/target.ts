@@ -1,6 +1,4 @@
-/**
- * Parses the path and query of a REST request, such as `/kv/some%2Fkey?ttl=30`. Keys are decoded as bytes, not text.
- */
+/** Parses the path and query of a REST request, such as `/kv/some%2Fkey?ttl=30`. Keys are bytes, not text. */
 
 /** The request is invalid, and was not executed. */
 export class BadRequest extends Error {
@@ -70,9 +68,7 @@ export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }
 
-/**
- * Percent-decodes part of a URL to bytes. Node.js represents each byte of the request line as one Latin-1 character.
- */
+/** Percent-decodes part of a URL to bytes. Node.js gives each byte of the request line as one Latin-1 character. */
 function decoded(text: string): Buffer {
   const broken = /%(?![0-9a-f]{2}).{0,2}/is.exec(text)?.[0];
   if (broken !== undefined) throw new BadRequest(`"${broken}" is not a valid percent-encoding: write %25 for %`);

@@ -4,27 +4,18 @@
  */
 import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
-import { WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { WatchCreateRequest, WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import { type LocalStatus, type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
+import { type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
 import type { Exchange } from '../reply.js';
-import type { Calls } from './calls.js';
-import { EventStream } from './event-stream.js';
+import type { Failure } from '../statuses.js';
+import { type Calls, replyWithFailure } from './calls.js';
 import { endOfPrefix, keyJson } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const HEARTBEAT_MS = 15_000;
 
-type Ending = Pick<LocalStatus, 'name' | 'text' | 'quorateCode'>;
-
 type KeyRange = Pick<RangeRequest, 'key' | 'rangeEnd'>;
-
-export interface WatchPorts {
-  readonly calls: Calls;
-  readonly clock: Clock;
-  /** Sends an HTTP error response. Used only before the event stream has started. */
-  readonly refuse: (status: Ending) => void;
-}
 
 interface Start {
   /** The first revision to send; 0 means the next change. */
@@ -34,7 +25,7 @@ interface Start {
 }
 
 /** Starts a watch. Rejects with BadRequest or CallFailed. */
-export async function watchKeys(exchange: Exchange, target: Target, ports: WatchPorts): Promise<void> {
+export async function watchKeys(exchange: Exchange, target: Target, calls: Calls, clock: Clock): Promise<void> {
   target.allowOnly('prefix', 'rev', 'future');
   const isPrefix = target.has('prefix');
   if (target.name.length === 0 && !isPrefix) throw new BadRequest('name a key: /watch/KEY, or /watch/?prefix for all');
@@ -44,9 +35,8 @@ export async function watchKeys(exchange: Exchange, target: Target, ports: Watch
   const from = last === undefined ? BigInt(target.integer('rev', 1, Number.MAX_SAFE_INTEGER) ?? 0) : BigInt(last) + 1n;
   const key = target.name.length === 0 ? Buffer.of(0) : target.name;
   const range = { key, rangeEnd: isPrefix ? endOfPrefix(target.name) : Buffer.alloc(0) };
-  const start =
-    from === 0n || target.has('future') ? { from, needsResync: false } : await startOf(ports.calls, key, from);
-  void new KeyWatch(exchange, range, start, ports);
+  const start = from === 0n || target.has('future') ? { from, needsResync: false } : await startOf(calls, key, from);
+  void new KeyWatch(exchange, range, start, calls, clock);
 }
 
 /**
@@ -67,28 +57,27 @@ async function startOf(calls: Calls, key: Buffer, from: bigint): Promise<Start> 
 }
 
 class KeyWatch {
-  readonly #events: EventStream;
+  readonly #exchange: Exchange;
   readonly #range: KeyRange;
-  readonly #ports: WatchPorts;
+  readonly #clock: Clock;
   readonly #stream: LocalStream;
   #timer: Timer | undefined;
 
-  constructor(exchange: Exchange, range: KeyRange, start: Start, ports: WatchPorts) {
-    const { response } = exchange;
-    this.#events = new EventStream(exchange);
-    this.#ports = ports;
+  constructor(exchange: Exchange, range: KeyRange, start: Start, calls: Calls, clock: Clock) {
+    this.#exchange = exchange;
+    this.#clock = clock;
     this.#range = range;
-    this.#stream = ports.calls.stream(WatchDefinition, WatchDefinition.methods.watch, {
+    this.#stream = calls.stream(WatchDefinition, WatchDefinition.methods.watch, {
       onMessage: (bytes) => this.#onResponse(WatchResponse.decode(bytes), start),
       onEnd: (status) => this.#end(status),
     });
-    response.on('drain', () => this.#stream.resume());
+    exchange.response.on('drain', () => this.#stream.resume());
     void exchange.over.then(() => this.#timer?.cancel());
     this.#watch(start.from);
   }
 
   #watch(startRevision: bigint): void {
-    this.#request({ $case: 'createRequest', value: { ...WATCH, ...this.#range, startRevision } });
+    this.#request({ $case: 'createRequest', value: WatchCreateRequest.create({ ...this.#range, startRevision }) });
   }
 
   #request(requestUnion: WatchRequest['requestUnion']): void {
@@ -106,16 +95,16 @@ class KeyWatch {
       this.#watch(compactRevision);
     } else if (canceled) this.#end(statusFromCancelReason(cancelReason));
     else if (created) {
-      if (this.#events.hasStarted) return;
+      if (this.#exchange.response.headersSent) return;
       this.#begin();
-      hasRoom = needsResync ? this.#sendCompacted(from) : this.#events.mark(from === 0n ? revision : from - 1n);
-    } else if (events.length === 0) hasRoom = this.#events.mark(revision);
+      hasRoom = needsResync ? this.#sendCompacted(from) : this.#mark(from === 0n ? revision : from - 1n);
+    } else if (events.length === 0) hasRoom = this.#mark(revision);
     else hasRoom = this.#sendEvents(events);
     if (!hasRoom) this.#stream.pause();
   }
 
   #sendCompacted(firstRevision: bigint): boolean {
-    return this.#events.send('compacted', { compact_revision: Number(firstRevision) }, firstRevision - 1n);
+    return this.#send('compacted', { compact_revision: Number(firstRevision) }, firstRevision - 1n);
   }
 
   #sendEvents(events: readonly Event[]): boolean {
@@ -126,22 +115,38 @@ class KeyWatch {
       const isLast = events[at + 1]?.kv?.modRevision !== kv.modRevision;
       const id = isLast ? kv.modRevision : undefined;
       hasRoom =
-        type === Event_EventType.PUT
-          ? this.#events.send('put', keyJson(kv), id)
-          : this.#events.send('delete', deletionJson(kv), id);
+        type === Event_EventType.PUT ? this.#send('put', keyJson(kv), id) : this.#send('delete', deletionJson(kv), id);
     }
     return hasRoom;
   }
 
+  /** Sends an event. Returns false on backpressure. `id` is the revision after which a reconnecting client resumes. */
+  #send(event: string, data: object, id?: bigint): boolean {
+    const idLine = id === undefined ? '' : `id: ${id}\n`;
+    return this.#write(`event: ${event}\n${idLine}data: ${JSON.stringify(data)}`);
+  }
+
+  /** Sends only an event ID, which advances the client's resume position. */
+  #mark(id: bigint): boolean {
+    return this.#write(`id: ${id}`);
+  }
+
+  #write(lines: string): boolean {
+    return this.#exchange.response.write(`${lines}\n\n`);
+  }
+
   #begin(): void {
-    if (this.#events.hasStarted) return;
-    this.#events.begin();
+    const { response } = this.#exchange;
+    if (response.headersSent) return;
+    response.writeHead(200, { 'content-type': 'text/event-stream', 'cache-control': 'no-store' });
+    response.flushHeaders();
     this.#scheduleHeartbeat();
   }
 
   #scheduleHeartbeat(): void {
-    this.#timer = this.#ports.clock.setTimer(() => {
-      this.#events.heartbeat();
+    this.#timer = this.#clock.setTimer(() => {
+      // Clients ignore an SSE comment, but it keeps the connection active.
+      this.#write(':');
       // A progress notification advances the SSE event ID, the revision from which the client resumes. Without it, the
       // ID of an idle watch would grow old and its revision could be compacted.
       this.#request({ $case: 'progressRequest', value: {} });
@@ -149,18 +154,16 @@ class KeyWatch {
     }, HEARTBEAT_MS);
   }
 
-  #end(status: Ending): void {
+  #end(status: Failure): void {
     this.#timer?.cancel();
     this.#stream.cancel();
-    if (!this.#events.hasStarted) this.#ports.refuse(status);
+    if (!this.#exchange.response.headersSent) replyWithFailure(this.#exchange, status);
     else {
-      if (status.name !== 'OK' && status.name !== 'CANCELLED') this.#events.send('failed', { message: status.text });
-      this.#events.end();
+      if (status.name !== 'OK' && status.name !== 'CANCELLED') this.#send('failed', { message: status.text });
+      this.#exchange.response.end();
     }
   }
 }
-
-const WATCH = { progressNotify: false, filters: [], prevKv: false, watchId: 0n, fragment: false };
 
 function deletionJson(kv: NonNullable<Event['kv']>): object {
   const { create_revision: _, version: __, ...fields } = keyJson(kv, false) as Record<string, unknown>;

@@ -1,6 +1,4 @@
-/**
- * The gRPC service etcdserverpb.Auth: users, roles and permissions. Converts requests and passes them to the member.
- */
+/** The gRPC service etcdserverpb.Auth: users, roles and permissions. */
 import {
   AuthDefinition,
   type AuthUserAddRequest,
@@ -11,11 +9,11 @@ import { BCRYPT_COST_MAX, BCRYPT_COST_MIN, isBcrypt } from '../../lib/bcrypt-has
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
-import type { Header, RequestOptions } from '../../member/member.js';
+import type { RequestOptions } from '../../member/member.js';
 import type { AuthChange } from '../../state/model/command.js';
 import type { Permission, Right } from '../../state/model/auth-records.js';
-import { headerToWire } from '../kv/kv-response.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
+import { headerOnly, headerToWire } from '../kv/kv-response.js';
+import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 
 export function serveAuth(calls: UnaryCalls, auth: AuthMember): void {
@@ -41,7 +39,7 @@ function serveUsers(calls: UnaryCalls, auth: AuthMember): void {
     AuthDefinition.methods;
   const change = async (of: AuthChange, options: RequestOptions) => headerOnly(await auth.change(of, options));
 
-  const addUser = async (request: AuthUserAddRequest, { options }: Context) => {
+  const addUser = async (request: AuthUserAddRequest, { options }: CallContext) => {
     const { name } = request;
     // Reject an empty name before spending CPU time on hashing the password.
     if (name === '') throw new QuorateError('USER_EMPTY');
@@ -85,10 +83,6 @@ function passwordFrom({ password, hashedPassword }: Pick<AuthUserAddRequest, 'pa
   );
 }
 
-interface Context {
-  readonly options: RequestOptions;
-}
-
 function serveRoles(calls: UnaryCalls, auth: AuthMember): void {
   const { roleAdd, roleGet, roleList, roleDelete, roleGrantPermission, roleRevokePermission } = AuthDefinition.methods;
   const change = async (of: AuthChange, options: RequestOptions) => headerOnly(await auth.change(of, options));
@@ -97,12 +91,12 @@ function serveRoles(calls: UnaryCalls, auth: AuthMember): void {
   calls.serve(AuthDefinition, roleDelete, ({ role }, { options }) =>
     change({ kind: 'deleteRole', name: role }, options),
   );
-  const grant = ({ name, perm }: { name: string; perm: WirePermission | undefined }, { options }: Context) => {
+  const grant = ({ name, perm }: { name: string; perm: WirePermission | undefined }, { options }: CallContext) => {
     if (perm === undefined) throw new QuorateError('PERMISSION_NOT_GIVEN');
     return change({ kind: 'grantPermission', role: name, permission: permissionFrom(perm) }, options);
   };
   calls.serve(AuthDefinition, roleGrantPermission, grant, { shape: { 2: FLAT } });
-  const revoke = ({ role, key, rangeEnd }: AuthRoleRevokePermissionRequest, { options }: Context) => {
+  const revoke = ({ role, key, rangeEnd }: AuthRoleRevokePermissionRequest, { options }: CallContext) => {
     const permission: Permission = { key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), right: 'read' };
     return change({ kind: 'revokePermission', role, permission }, options);
   };
@@ -115,10 +109,6 @@ function serveRoles(calls: UnaryCalls, auth: AuthMember): void {
     const { header, names } = await auth.names('roles', options);
     return { header: headerToWire(header), roles: [...names] };
   });
-}
-
-function headerOnly({ header }: { readonly header: Header }) {
-  return { header: headerToWire(header) };
 }
 
 const TYPES: Readonly<Record<Right, Permission_Type>> = {

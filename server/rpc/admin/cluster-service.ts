@@ -2,7 +2,7 @@
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { parseEndpointUrl } from '../../lib/endpoint-url.js';
 import { compareBigints } from '../../lib/bytes.js';
-import { QuorateError } from '../../lib/quorate-error.js';
+import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import type { ListedMember, Admin, MemberChange } from '../../member/member.js';
 import { headerToWire } from '../kv/kv-response.js';
 import { newMemberId } from './member-id.js';
@@ -59,7 +59,7 @@ function checkedUrls(urls: readonly string[]): readonly string[] {
     try {
       return parseEndpointUrl(text).url;
     } catch (error) {
-      throw new QuorateError('MEMBER_BAD_URLS', error instanceof Error ? error.message : String(error));
+      throw new QuorateError('MEMBER_BAD_URLS', messageOf(error));
     }
   });
 }

@@ -1,6 +1,4 @@
-/**
- * The gRPC service quorate.v1.Diagnosis: reports this member's own status. It works on learners and without a leader.
- */
+/** The gRPC service quorate.v1.Diagnosis: this member's own status. It works on learners and without a leader. */
 import {
   DiagnosisDefinition,
   type FolderLoad as WireFolderLoad,
@@ -8,7 +6,6 @@ import {
   MemberRole,
   type PeerView as WirePeerView,
   type RequestTotals,
-  type SlowRequest as WireSlowRequest,
   type Timings,
 } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { bytesFrom } from '../../lib/bytes.js';
@@ -17,53 +14,34 @@ import type { CallTotals } from '../../stats/call-stats.js';
 import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
 import { EVENTS_MAX } from '../../member/diagnosis/cluster-events.js';
-import type { Diagnosis, MemberReport, PeerView, SlowRequest } from '../../member/diagnosis/diagnosis.js';
+import type { Diagnosis, MemberReport, PeerView } from '../../member/diagnosis/diagnosis.js';
 import { NOBODY } from '../../state/model/caller.js';
 import { headerToWire } from '../kv/kv-response.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
-
-const FOR_LEARNERS = { isForLearners: () => true };
+import type { UnaryCalls, UnaryHandler, UnaryMethod } from '../call/unary-calls.js';
 
 export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
   const { look, events, renewals } = DiagnosisDefinition.methods;
+  const serve = <Request, Response>(method: UnaryMethod<Request, Response>, handler: UnaryHandler<Request, Response>) =>
+    calls.serve(DiagnosisDefinition, method, handler, { isForLearners: () => true });
 
-  calls.serve(
-    DiagnosisDefinition,
-    look,
-    async (_, { options }) => lookToWire(await diagnosis.report(options.caller ?? NOBODY)),
-    FOR_LEARNERS,
-  );
+  serve(look, async (_, { options }) => lookToWire(await diagnosis.report(options.caller ?? NOBODY)));
 
-  calls.serve(
-    DiagnosisDefinition,
-    events,
-    async ({ after, limit }, { options }) => {
-      const items = diagnosis.events(clampedInteger(after), limit === 0 ? EVENTS_MAX : limit, options.caller ?? NOBODY);
-      return {
-        header: headerToWire(diagnosis.header()),
-        events: items.map(({ number, wallTimeMs, ...event }) => ({
-          ...event,
-          number: BigInt(number),
-          wallTimeMs: wholeMs(wallTimeMs),
-        })),
-      };
-    },
-    FOR_LEARNERS,
-  );
+  serve(events, async ({ after, limit }, { options }) => {
+    const items = diagnosis.events(clampedInteger(after), limit === 0 ? EVENTS_MAX : limit, options.caller ?? NOBODY);
+    return {
+      header: headerToWire(diagnosis.header()),
+      events: items.map((event) => ({ ...event, number: BigInt(event.number), wallTimeMs: wholeMs(event.wallTimeMs) })),
+    };
+  });
 
-  calls.serve(
-    DiagnosisDefinition,
-    renewals,
-    async ({ leases }) => {
-      const { isLeader, renewals: items } = diagnosis.renewals(leases);
-      return {
-        header: headerToWire(diagnosis.header()),
-        isLeader,
-        renewals: items.map(({ ageMs, ...renewal }) => ({ ...renewal, ageMs: wholeMs(ageMs) })),
-      };
-    },
-    FOR_LEARNERS,
-  );
+  serve(renewals, async ({ leases }) => {
+    const { isLeader, renewals: items } = diagnosis.renewals(leases);
+    return {
+      header: headerToWire(diagnosis.header()),
+      isLeader,
+      renewals: items.map((renewal) => ({ ...renewal, ageMs: wholeMs(renewal.ageMs) })),
+    };
+  });
 }
 
 const ROLES: Readonly<Record<MemberReport['role'], MemberRole>> = {
@@ -76,16 +54,11 @@ const ROLES: Readonly<Record<MemberReport['role'], MemberRole>> = {
 
 function lookToWire({ disk, header, usedBytes, warnings, ...look }: MemberReport): LookResponse {
   return {
+    ...look,
     header: headerToWire(header),
-    name: look.name,
-    version: look.version,
-    runtime: look.runtime,
-    engine: look.engine,
     upMs: wholeMs(look.upMs),
     wallTimeMs: wholeMs(look.wallTimeMs),
     role: ROLES[look.role],
-    leader: look.leader,
-    vote: look.vote,
     leaderSilenceMs: wholeMs(look.leaderSilenceMs),
     lastIndex: BigInt(look.lastIndex),
     lastTerm: BigInt(look.lastTerm),
@@ -94,15 +67,13 @@ function lookToWire({ disk, header, usedBytes, warnings, ...look }: MemberReport
     peers: look.peers.map(peerToWire),
     syncs: timingsToWire(look.syncs),
     loopDelays: timingsToWire(look.loopDelays),
-    slowRequests: look.slowRequests.map(slowToWire),
+    slowRequests: look.slowRequests.map((request) => ({ ...request, wallTimeMs: wholeMs(request.wallTimeMs) })),
     dataBytes: BigInt(look.dataBytes),
     diskFreeBytes: BigInt(disk?.free ?? 0),
     diskBytes: BigInt(disk?.size ?? 0),
     quotaBytes: BigInt(look.quotaBytes),
     quotaUsedBytes: BigInt(usedBytes),
     certificateEndsMs: wholeMs(look.certificateEndsMs),
-    sessions: look.sessions,
-    watchersBehind: look.watchersBehind,
     warnings: [...warnings],
     compactRevision: BigInt(Math.max(0, look.compactRevision)),
     requests: look.requests.map(totalsToWire),
@@ -117,10 +88,6 @@ function peerToWire({ matchIndex, silenceMs, roundTrips, ...peer }: PeerView): W
     roundTrips: timingsToWire(roundTrips),
     matchIndex: BigInt(matchIndex),
   };
-}
-
-function slowToWire({ wallTimeMs, ...request }: SlowRequest): WireSlowRequest {
-  return { ...request, wallTimeMs: wholeMs(wallTimeMs) };
 }
 
 function totalsToWire({ ended, failed, timed, ...totals }: CallTotals): RequestTotals {

@@ -15,7 +15,7 @@ import type { AlarmsReply, Admin, MemberStatus, RequestOptions } from '../../mem
 import type { Alarm } from '../../state/model/command.js';
 import { checkDowngrade } from './downgrade.js';
 import { wireErrors } from '../call/errors.js';
-import { headerToWire } from '../kv/kv-response.js';
+import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
 /** The etcd cluster version that Downgrade responses report. */
@@ -58,8 +58,7 @@ export function serveMaintenance(
 
   calls.serve(MaintenanceDefinition, moveLeader, async ({ targetID }, { options }) => {
     await member.moveLeader(targetID, options);
-    const { header } = await member.status();
-    return { header: headerToWire(header) };
+    return headerOnly(await member.status());
   });
 
   calls.serve(MaintenanceDefinition, downgrade, async (request) => {

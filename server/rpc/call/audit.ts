@@ -1,4 +1,4 @@
-/** The audit log: one line for each call that access-rules.ts marks as an administrative `change`, such as a backup. */
+/** The audit log: one line for each backup, and for each call that access-rules.ts marks as a `change`. */
 import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
 import type { Credentials } from '../../member/auth/auth-member.js';

@@ -4,6 +4,7 @@
  * value and limit from the percent-encoded `quorate-detail` trailer.
  */
 import { status } from '@grpc/grpc-js';
+import { Outcome } from '@quorate/proto/quorate/v1/session.js';
 import { InvariantError } from '../../lib/assert.js';
 import { QuorateError, type ErrorCode } from '../../lib/quorate-error.js';
 import type { Refusal } from '../../state/model/refusal.js';
@@ -18,134 +19,130 @@ const DETAIL_LENGTH_MAX = 1_024;
 interface WireError {
   readonly status: status;
   readonly text: string;
+  /** Whether a session write that fails with this error was applied. */
+  readonly outcome: Outcome;
+  /** True if the same session request may succeed when it is resent, to this member or another. */
+  readonly retryable: boolean;
 }
 
+function errorClass(outcome: Outcome, retryable: boolean): (code: status, text: string) => WireError {
+  return (code, text) => ({ status: code, text, outcome, retryable });
+}
+
+/** A failure that resending cannot fix: the request is invalid, or the cluster rejected it. */
+const permanent = errorClass(Outcome.NOT_APPLIED, false);
+/** The request had no effect and may succeed later or on another member. */
+const transient = errorClass(Outcome.NOT_APPLIED, true);
+const applied = errorClass(Outcome.APPLIED, false);
+const unknown = errorClass(Outcome.UNKNOWN, true);
+
 export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
-  EMPTY_KEY: { status: status.INVALID_ARGUMENT, text: 'etcdserver: key is not provided' },
-  VALUE_PROVIDED: { status: status.INVALID_ARGUMENT, text: 'etcdserver: value is provided' },
-  LEASE_PROVIDED: { status: status.INVALID_ARGUMENT, text: 'etcdserver: lease is provided' },
-  TOO_MANY_OPS: { status: status.INVALID_ARGUMENT, text: 'etcdserver: too many operations in txn request' },
-  TXN_TOO_DEEP: { status: status.INVALID_ARGUMENT, text: 'quorate: transaction is nested too deeply' },
-  DUPLICATE_KEY: { status: status.INVALID_ARGUMENT, text: 'etcdserver: duplicate key given in txn request' },
-  INVALID_SORT_OPTION: { status: status.INVALID_ARGUMENT, text: 'etcdserver: invalid sort option' },
-  INVALID_COMPARE: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid compare' },
-  INVALID_REVISION: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid revision' },
-  NO_LEADER_KEY: { status: status.UNKNOWN, text: '"leader" field must be provided' },
-  REQUEST_TOO_LARGE: { status: status.INVALID_ARGUMENT, text: 'etcdserver: request is too large' },
-  RESPONSE_TOO_LARGE: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: response is too large' },
-  LEASE_TTL_TOO_LARGE: { status: status.OUT_OF_RANGE, text: 'etcdserver: too large lease TTL' },
-  INVALID_LEASE: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid lease' },
-  INVALID_GRANT: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid grant' },
-  GRANT_OWNED: { status: status.FAILED_PRECONDITION, text: 'quorate: the owner already holds or waits for the grant' },
-  GRANT_NOT_FOUND: { status: status.NOT_FOUND, text: 'quorate: no such grant' },
-  TOO_MANY_GRANTS: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too many grants' },
-  FENCED: { status: status.FAILED_PRECONDITION, text: 'quorate: the fencing token is stale' },
-  INVALID_SESSION: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid session' },
-  INVALID_SEQUENCE: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid sequence number' },
-  INVALID_FRAME: { status: status.INVALID_ARGUMENT, text: 'quorate: invalid frame' },
-  UNSUPPORTED_VERSION: { status: status.FAILED_PRECONDITION, text: 'quorate: unsupported protocol version' },
-  UNIMPLEMENTED: { status: status.UNIMPLEMENTED, text: 'quorate: not implemented' },
+  EMPTY_KEY: permanent(status.INVALID_ARGUMENT, 'etcdserver: key is not provided'),
+  VALUE_PROVIDED: permanent(status.INVALID_ARGUMENT, 'etcdserver: value is provided'),
+  LEASE_PROVIDED: permanent(status.INVALID_ARGUMENT, 'etcdserver: lease is provided'),
+  TOO_MANY_OPS: permanent(status.INVALID_ARGUMENT, 'etcdserver: too many operations in txn request'),
+  TXN_TOO_DEEP: permanent(status.INVALID_ARGUMENT, 'quorate: transaction is nested too deeply'),
+  DUPLICATE_KEY: permanent(status.INVALID_ARGUMENT, 'etcdserver: duplicate key given in txn request'),
+  INVALID_SORT_OPTION: permanent(status.INVALID_ARGUMENT, 'etcdserver: invalid sort option'),
+  INVALID_COMPARE: permanent(status.INVALID_ARGUMENT, 'quorate: invalid compare'),
+  INVALID_REVISION: permanent(status.INVALID_ARGUMENT, 'quorate: invalid revision'),
+  NO_LEADER_KEY: permanent(status.UNKNOWN, '"leader" field must be provided'),
+  REQUEST_TOO_LARGE: permanent(status.INVALID_ARGUMENT, 'etcdserver: request is too large'),
+  // The size of a response is known only after the write has been applied.
+  RESPONSE_TOO_LARGE: applied(status.RESOURCE_EXHAUSTED, 'quorate: response is too large'),
+  LEASE_TTL_TOO_LARGE: permanent(status.OUT_OF_RANGE, 'etcdserver: too large lease TTL'),
+  INVALID_LEASE: permanent(status.INVALID_ARGUMENT, 'quorate: invalid lease'),
+  INVALID_GRANT: permanent(status.INVALID_ARGUMENT, 'quorate: invalid grant'),
+  GRANT_OWNED: permanent(status.FAILED_PRECONDITION, 'quorate: the owner already holds or waits for the grant'),
+  GRANT_NOT_FOUND: permanent(status.NOT_FOUND, 'quorate: no such grant'),
+  // Not retryable: a resent write is deduplicated and gets the same stored error. A new request may succeed.
+  TOO_MANY_GRANTS: permanent(status.RESOURCE_EXHAUSTED, 'quorate: too many grants'),
+  FENCED: permanent(status.FAILED_PRECONDITION, 'quorate: the fencing token is stale'),
+  INVALID_SESSION: permanent(status.INVALID_ARGUMENT, 'quorate: invalid session'),
+  INVALID_SEQUENCE: permanent(status.INVALID_ARGUMENT, 'quorate: invalid sequence number'),
+  INVALID_FRAME: permanent(status.INVALID_ARGUMENT, 'quorate: invalid frame'),
+  UNSUPPORTED_VERSION: permanent(status.FAILED_PRECONDITION, 'quorate: unsupported protocol version'),
+  UNIMPLEMENTED: permanent(status.UNIMPLEMENTED, 'quorate: not implemented'),
   // etcd sends INVALID_ARGUMENT here, not NOT_FOUND.
-  KEY_NOT_FOUND: { status: status.INVALID_ARGUMENT, text: 'etcdserver: key not found' },
-  LEASE_NOT_FOUND: { status: status.NOT_FOUND, text: 'etcdserver: requested lease not found' },
-  LEASE_EXISTS: { status: status.FAILED_PRECONDITION, text: 'etcdserver: lease already exists' },
-  LEASE_TOO_LARGE: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too much data is attached to one lease' },
-  MEMBER_NOT_FOUND: { status: status.NOT_FOUND, text: 'etcdserver: member not found' },
-  MEMBER_BAD_URLS: { status: status.INVALID_ARGUMENT, text: 'etcdserver: given member URLs are invalid' },
-  PEER_URL_EXISTS: { status: status.FAILED_PRECONDITION, text: 'etcdserver: Peer URLs already exists' },
-  // etcd's source defines this error as FAILED_PRECONDITION, but its server actually sends UNKNOWN, so Quorate does
-  // too.
-  NOT_ENOUGH_STARTED: {
-    status: status.UNKNOWN,
-    text: 'etcdserver: re-configuration failed due to not enough started members',
-  },
-  UNHEALTHY_CLUSTER: { status: status.UNAVAILABLE, text: 'etcdserver: unhealthy cluster' },
-  MEMBER_NOT_LEARNER: {
-    status: status.FAILED_PRECONDITION,
-    text: 'etcdserver: can only promote a learner member',
-  },
-  LEARNER_NOT_READY: {
-    status: status.FAILED_PRECONDITION,
-    text: 'etcdserver: can only promote a learner member which is in sync with leader',
-  },
-  TOO_MANY_LEARNERS: {
-    status: status.FAILED_PRECONDITION,
-    text: 'etcdserver: too many learner members in cluster',
-  },
-  NOT_LEADER: { status: status.FAILED_PRECONDITION, text: 'etcdserver: not leader' },
-  BAD_TRANSFEREE: { status: status.FAILED_PRECONDITION, text: 'etcdserver: bad leader transferee' },
-  TRANSFER_TIMEOUT: {
-    status: status.UNAVAILABLE,
-    text: 'etcdserver: request timed out, leader transfer took too long',
-  },
+  KEY_NOT_FOUND: permanent(status.INVALID_ARGUMENT, 'etcdserver: key not found'),
+  LEASE_NOT_FOUND: permanent(status.NOT_FOUND, 'etcdserver: requested lease not found'),
+  LEASE_EXISTS: permanent(status.FAILED_PRECONDITION, 'etcdserver: lease already exists'),
+  LEASE_TOO_LARGE: permanent(status.RESOURCE_EXHAUSTED, 'quorate: too much data is attached to one lease'),
+  MEMBER_NOT_FOUND: permanent(status.NOT_FOUND, 'etcdserver: member not found'),
+  MEMBER_BAD_URLS: permanent(status.INVALID_ARGUMENT, 'etcdserver: given member URLs are invalid'),
+  PEER_URL_EXISTS: permanent(status.FAILED_PRECONDITION, 'etcdserver: Peer URLs already exists'),
+  // etcd declares FAILED_PRECONDITION for this error, but its server sends UNKNOWN.
+  NOT_ENOUGH_STARTED: permanent(
+    status.UNKNOWN,
+    'etcdserver: re-configuration failed due to not enough started members',
+  ),
+  UNHEALTHY_CLUSTER: transient(status.UNAVAILABLE, 'etcdserver: unhealthy cluster'),
+  MEMBER_NOT_LEARNER: permanent(status.FAILED_PRECONDITION, 'etcdserver: can only promote a learner member'),
+  LEARNER_NOT_READY: transient(
+    status.FAILED_PRECONDITION,
+    'etcdserver: can only promote a learner member which is in sync with leader',
+  ),
+  TOO_MANY_LEARNERS: permanent(status.FAILED_PRECONDITION, 'etcdserver: too many learner members in cluster'),
+  NOT_LEADER: transient(status.FAILED_PRECONDITION, 'etcdserver: not leader'),
+  BAD_TRANSFEREE: permanent(status.FAILED_PRECONDITION, 'etcdserver: bad leader transferee'),
+  TRANSFER_TIMEOUT: transient(status.UNAVAILABLE, 'etcdserver: request timed out, leader transfer took too long'),
   // As in etcd, these three lock and election errors have the status UNKNOWN.
-  TURN_LOST: { status: status.UNKNOWN, text: 'mutex: session is expired' },
-  NOT_ELECTED: { status: status.UNKNOWN, text: 'election: not leader' },
-  NO_ELECTED: { status: status.UNKNOWN, text: 'election: no leader' },
+  TURN_LOST: permanent(status.UNKNOWN, 'mutex: session is expired'),
+  NOT_ELECTED: permanent(status.UNKNOWN, 'election: not leader'),
+  NO_ELECTED: permanent(status.UNKNOWN, 'election: no leader'),
   // As in etcd, a request without a token also gets this error.
-  USER_EMPTY: { status: status.INVALID_ARGUMENT, text: 'etcdserver: user name is empty' },
-  PERMISSION_DENIED: { status: status.PERMISSION_DENIED, text: 'etcdserver: permission denied' },
-  INVALID_AUTH_TOKEN: { status: status.UNAUTHENTICATED, text: 'etcdserver: invalid auth token' },
-  AUTHENTICATION_FAILED: {
-    status: status.INVALID_ARGUMENT,
-    text: 'etcdserver: authentication failed, invalid user ID or password',
-  },
+  USER_EMPTY: permanent(status.INVALID_ARGUMENT, 'etcdserver: user name is empty'),
+  PERMISSION_DENIED: permanent(status.PERMISSION_DENIED, 'etcdserver: permission denied'),
+  INVALID_AUTH_TOKEN: permanent(status.UNAUTHENTICATED, 'etcdserver: invalid auth token'),
+  AUTHENTICATION_FAILED: permanent(
+    status.INVALID_ARGUMENT,
+    'etcdserver: authentication failed, invalid user ID or password',
+  ),
   // As in etcd, this error has the status UNKNOWN.
-  NO_PASSWORD_USER: {
-    status: status.UNKNOWN,
-    text: 'auth: authentication failed, password was given for no password user',
-  },
-  AUTH_OLD_REVISION: { status: status.INVALID_ARGUMENT, text: 'etcdserver: revision of auth store is old' },
-  AUTH_NOT_ENABLED: { status: status.FAILED_PRECONDITION, text: 'etcdserver: authentication is not enabled' },
-  ROOT_USER_NOT_FOUND: { status: status.FAILED_PRECONDITION, text: 'etcdserver: root user does not exist' },
-  ROOT_ROLE_NOT_GRANTED: {
-    status: status.FAILED_PRECONDITION,
-    text: 'etcdserver: root user does not have root role',
-  },
-  USER_EXISTS: { status: status.FAILED_PRECONDITION, text: 'etcdserver: user name already exists' },
-  USER_NOT_FOUND: { status: status.FAILED_PRECONDITION, text: 'etcdserver: user name not found' },
-  ROLE_EMPTY: { status: status.INVALID_ARGUMENT, text: 'etcdserver: role name is empty' },
-  ROLE_EXISTS: { status: status.FAILED_PRECONDITION, text: 'etcdserver: role name already exists' },
-  ROLE_NOT_FOUND: { status: status.FAILED_PRECONDITION, text: 'etcdserver: role name not found' },
-  ROLE_NOT_GRANTED: { status: status.FAILED_PRECONDITION, text: 'etcdserver: role is not granted to the user' },
-  PERMISSION_NOT_GIVEN: { status: status.INVALID_ARGUMENT, text: 'etcdserver: permission not given' },
-  PERMISSION_NOT_GRANTED: {
-    status: status.FAILED_PRECONDITION,
-    text: 'etcdserver: permission is not granted to the role',
-  },
-  INVALID_AUTH_MANAGEMENT: { status: status.INVALID_ARGUMENT, text: 'etcdserver: invalid auth management' },
-  DOWNGRADE_BAD_VERSION: {
-    status: status.INVALID_ARGUMENT,
-    text: 'etcdserver: wrong downgrade target version format',
-  },
-  DOWNGRADE_BAD_TARGET: { status: status.INVALID_ARGUMENT, text: 'etcdserver: invalid downgrade target version' },
-  NO_DOWNGRADE: { status: status.FAILED_PRECONDITION, text: 'etcdserver: no inflight downgrade job' },
-  TOO_MANY_WRITES: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: request writes too many keys or bytes' },
-  NO_SPACE: { status: status.RESOURCE_EXHAUSTED, text: 'etcdserver: mvcc: database space exceeded' },
-  CORRUPT: { status: status.DATA_LOSS, text: 'etcdserver: corrupt cluster' },
-  TOO_MANY_ALARMS: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too many alarms' },
-  COMPACTED: { status: status.OUT_OF_RANGE, text: 'etcdserver: mvcc: required revision has been compacted' },
-  FUTURE_REVISION: { status: status.OUT_OF_RANGE, text: 'etcdserver: mvcc: required revision is a future revision' },
-  UNKNOWN_COMMAND: { status: status.INVALID_ARGUMENT, text: 'quorate: unknown command' },
-  SESSION_EXPIRED: { status: status.NOT_FOUND, text: 'quorate: session is expired' },
-  TOO_MANY_LEASES: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too many leases' },
-  TOO_MANY_SESSIONS: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: too many sessions' },
-  SEQUENCE_GAP: { status: status.FAILED_PRECONDITION, text: 'quorate: an earlier write of the session is missing' },
-  SEQUENCE_SETTLED: { status: status.FAILED_PRECONDITION, text: 'quorate: the write was abandoned' },
-  SESSION_WINDOW_FULL: { status: status.RESOURCE_EXHAUSTED, text: 'quorate: the session keeps too many replies' },
-  REPLY_TOO_LARGE: { status: status.OUT_OF_RANGE, text: 'quorate: applied, but the reply was too large to be kept' },
-  REPLY_TOO_OLD: { status: status.OUT_OF_RANGE, text: 'quorate: applied, but what the reply reads was compacted' },
-  NO_LEADER: { status: status.UNAVAILABLE, text: 'etcdserver: no leader' },
-  LEADER_CHANGED: { status: status.UNAVAILABLE, text: 'etcdserver: leader changed' },
+  NO_PASSWORD_USER: permanent(status.UNKNOWN, 'auth: authentication failed, password was given for no password user'),
+  AUTH_OLD_REVISION: permanent(status.INVALID_ARGUMENT, 'etcdserver: revision of auth store is old'),
+  AUTH_NOT_ENABLED: permanent(status.FAILED_PRECONDITION, 'etcdserver: authentication is not enabled'),
+  ROOT_USER_NOT_FOUND: permanent(status.FAILED_PRECONDITION, 'etcdserver: root user does not exist'),
+  ROOT_ROLE_NOT_GRANTED: permanent(status.FAILED_PRECONDITION, 'etcdserver: root user does not have root role'),
+  USER_EXISTS: permanent(status.FAILED_PRECONDITION, 'etcdserver: user name already exists'),
+  USER_NOT_FOUND: permanent(status.FAILED_PRECONDITION, 'etcdserver: user name not found'),
+  ROLE_EMPTY: permanent(status.INVALID_ARGUMENT, 'etcdserver: role name is empty'),
+  ROLE_EXISTS: permanent(status.FAILED_PRECONDITION, 'etcdserver: role name already exists'),
+  ROLE_NOT_FOUND: permanent(status.FAILED_PRECONDITION, 'etcdserver: role name not found'),
+  ROLE_NOT_GRANTED: permanent(status.FAILED_PRECONDITION, 'etcdserver: role is not granted to the user'),
+  PERMISSION_NOT_GIVEN: permanent(status.INVALID_ARGUMENT, 'etcdserver: permission not given'),
+  PERMISSION_NOT_GRANTED: permanent(status.FAILED_PRECONDITION, 'etcdserver: permission is not granted to the role'),
+  INVALID_AUTH_MANAGEMENT: permanent(status.INVALID_ARGUMENT, 'etcdserver: invalid auth management'),
+  DOWNGRADE_BAD_VERSION: permanent(status.INVALID_ARGUMENT, 'etcdserver: wrong downgrade target version format'),
+  DOWNGRADE_BAD_TARGET: permanent(status.INVALID_ARGUMENT, 'etcdserver: invalid downgrade target version'),
+  NO_DOWNGRADE: permanent(status.FAILED_PRECONDITION, 'etcdserver: no inflight downgrade job'),
+  TOO_MANY_WRITES: permanent(status.RESOURCE_EXHAUSTED, 'quorate: request writes too many keys or bytes'),
+  NO_SPACE: permanent(status.RESOURCE_EXHAUSTED, 'etcdserver: mvcc: database space exceeded'),
+  CORRUPT: permanent(status.DATA_LOSS, 'etcdserver: corrupt cluster'),
+  TOO_MANY_ALARMS: permanent(status.RESOURCE_EXHAUSTED, 'quorate: too many alarms'),
+  COMPACTED: permanent(status.OUT_OF_RANGE, 'etcdserver: mvcc: required revision has been compacted'),
+  FUTURE_REVISION: permanent(status.OUT_OF_RANGE, 'etcdserver: mvcc: required revision is a future revision'),
+  UNKNOWN_COMMAND: permanent(status.INVALID_ARGUMENT, 'quorate: unknown command'),
+  SESSION_EXPIRED: permanent(status.NOT_FOUND, 'quorate: session is expired'),
+  TOO_MANY_LEASES: permanent(status.RESOURCE_EXHAUSTED, 'quorate: too many leases'),
+  TOO_MANY_SESSIONS: transient(status.RESOURCE_EXHAUSTED, 'quorate: too many sessions'),
+  SEQUENCE_GAP: transient(status.FAILED_PRECONDITION, 'quorate: an earlier write of the session is missing'),
+  SEQUENCE_SETTLED: permanent(status.FAILED_PRECONDITION, 'quorate: the write was abandoned'),
+  SESSION_WINDOW_FULL: transient(status.RESOURCE_EXHAUSTED, 'quorate: the session keeps too many replies'),
+  REPLY_TOO_LARGE: applied(status.OUT_OF_RANGE, 'quorate: applied, but the reply was too large to be kept'),
+  REPLY_TOO_OLD: applied(status.OUT_OF_RANGE, 'quorate: applied, but what the reply reads was compacted'),
+  NO_LEADER: transient(status.UNAVAILABLE, 'etcdserver: no leader'),
+  LEADER_CHANGED: transient(status.UNAVAILABLE, 'etcdserver: leader changed'),
   // etcd declares RESOURCE_EXHAUSTED but sends UNKNOWN by mistake. We send the declared code, so that clients back off.
-  TOO_MANY_REQUESTS: { status: status.RESOURCE_EXHAUSTED, text: 'etcdserver: too many requests' },
-  PROPOSAL_DROPPED: { status: status.UNAVAILABLE, text: 'etcdserver: leader changed' },
-  STOPPED: { status: status.UNAVAILABLE, text: 'etcdserver: server stopped' },
-  NOT_ON_LEARNER: { status: status.FAILED_PRECONDITION, text: 'etcdserver: rpc not supported for learner' },
-  CANCELED: { status: status.CANCELLED, text: 'context canceled' },
-  DEADLINE_EXCEEDED: { status: status.DEADLINE_EXCEEDED, text: 'context deadline exceeded' },
-  TIMEOUT: { status: status.UNAVAILABLE, text: 'etcdserver: request timed out' },
-  OUTCOME_UNKNOWN: { status: status.UNAVAILABLE, text: 'etcdserver: request timed out' },
+  TOO_MANY_REQUESTS: transient(status.RESOURCE_EXHAUSTED, 'etcdserver: too many requests'),
+  PROPOSAL_DROPPED: transient(status.UNAVAILABLE, 'etcdserver: leader changed'),
+  STOPPED: transient(status.UNAVAILABLE, 'etcdserver: server stopped'),
+  NOT_ON_LEARNER: transient(status.FAILED_PRECONDITION, 'etcdserver: rpc not supported for learner'),
+  CANCELED: transient(status.CANCELLED, 'context canceled'),
+  DEADLINE_EXCEEDED: transient(status.DEADLINE_EXCEEDED, 'context deadline exceeded'),
+  // Only reads fail with TIMEOUT. A write that times out fails with OUTCOME_UNKNOWN.
+  TIMEOUT: transient(status.UNAVAILABLE, 'etcdserver: request timed out'),
+  OUTCOME_UNKNOWN: unknown(status.UNAVAILABLE, 'etcdserver: request timed out'),
 };
 
 export function isErrorCode(text: string): text is ErrorCode {
@@ -154,7 +151,7 @@ export function isErrorCode(text: string): text is ErrorCode {
 
 /** Wraps an error so that it is sent with its usual message but with the gRPC status UNKNOWN. */
 export class UnknownStatusError extends Error {
-  override readonly name = 'UntypedRefusal';
+  override readonly name = 'UnknownStatusError';
 
   constructor(readonly refusal: QuorateError) {
     super(refusal.message, { cause: refusal });

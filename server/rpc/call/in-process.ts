@@ -76,9 +76,8 @@ type LocalDone = (status: LocalStatus, response: Uint8Array | undefined) => void
 
 const OK: LocalStatus = { name: 'OK', text: '', wasSent: true };
 const CANCELED: GrpcStatus = { code: status.CANCELLED, details: 'the client canceled the call' };
-/** `write` reports backpressure when this many writes wait for the client. */
+/** `write` reports backpressure when this many writes, or this many bytes, are queued for the client. */
 const QUEUED_WRITES_MAX = 16;
-/** `write` reports backpressure when this many bytes are queued for the client, even below QUEUED_WRITES_MAX writes. */
 const QUEUED_BYTES_MAX = 256 * 1024;
 
 export class InProcessServer implements InProcessTransport {

@@ -1,6 +1,6 @@
 /**
  * Slows down reading from a connection that sends thousands of requests at once to the rate at which the member
- * completes them. Unread requests stay in the socket, where they cost nothing and do not delay other clients.
+ * completes them. Unread requests stay in the socket, where they use no heap and do not delay other clients.
  */
 import { performance } from 'node:perf_hooks';
 import type { Clock } from '../../lib/clock.js';
@@ -23,7 +23,11 @@ export class ReadThrottle {
   readonly #idleMs: () => number;
 
   /** `backlog` returns the member's pending proposals and reads. `idleMs` returns the event loop's total idle time. */
-  constructor(clock: Pick<Clock, 'now' | 'setTimer'>, backlog: () => number, idleMs: () => number = idleMsOfLoop) {
+  constructor(
+    clock: Pick<Clock, 'now' | 'setTimer'>,
+    backlog: () => number,
+    idleMs = () => performance.eventLoopUtilization().idle,
+  ) {
     this.#clock = clock;
     this.#backlog = backlog;
     this.#idleMs = idleMs;
@@ -46,8 +50,4 @@ export class ReadThrottle {
       await new Promise<void>((resolve) => this.#clock.setTimer(resolve, POLL_MS));
     }
   }
-}
-
-function idleMsOfLoop(): number {
-  return performance.eventLoopUtilization().idle;
 }

@@ -6,9 +6,7 @@ import { getHeapStatistics } from 'node:v8';
 import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 
-/**
- * The maximum size of a response. Clients must page larger reads. Encoding needs about three times this much memory.
- */
+/** The maximum size of a response. Clients must page larger reads. Encoding needs about three times as much memory. */
 export const answerBytesMax = 128 * 1024 * 1024;
 export const requestsInFlightMax = 32_768;
 /**
@@ -67,10 +65,6 @@ export class RequestLimiter {
 
   release(bytes: number): void {
     this.#bytesHeld -= bytes;
-  }
-
-  get isClosed(): boolean {
-    return this.#isClosed;
   }
 
   get bytesHeld(): number {

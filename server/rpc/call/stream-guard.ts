@@ -10,32 +10,24 @@ import type { LeaderLoss } from './leader-loss.js';
 import type { LongCalls } from './long-calls.js';
 import type { CallInfo } from './unary-call.js';
 
-type StreamAuth = Pick<AuthMember, 'callerOf' | 'allow' | 'onCallerRevoked'>;
-
 export interface StreamGuardParts {
   readonly member: Pick<Member, 'isLearner'>;
   readonly longCalls: LongCalls;
   readonly leaderLoss: LeaderLoss;
-  readonly auth: StreamAuth;
+  readonly auth: Pick<AuthMember, 'callerOf' | 'allow' | 'onCallerRevoked'>;
 }
 
 export class StreamGuard {
-  readonly #member: Pick<Member, 'isLearner'>;
-  readonly #longCalls: LongCalls;
-  readonly #leaderLoss: LeaderLoss;
-  readonly #auth: StreamAuth;
+  readonly #parts: StreamGuardParts;
 
-  constructor({ member, longCalls, leaderLoss, auth }: StreamGuardParts) {
-    this.#member = member;
-    this.#longCalls = longCalls;
-    this.#leaderLoss = leaderLoss;
-    this.#auth = auth;
+  constructor(parts: StreamGuardParts) {
+    this.#parts = parts;
   }
 
   /** Returns the user that opened the stream, or NOBODY for an invalid token (`subscribe` ends such a stream). */
   callerOf(call: CallInfo): Caller {
     try {
-      return this.#auth.callerOf(call.credentials);
+      return this.#parts.auth.callerOf(call.credentials);
     } catch (error) {
       if (error instanceof QuorateError) return NOBODY;
       throw error;
@@ -58,20 +50,20 @@ export class StreamGuard {
       unsubscribeAll();
       end(error);
     };
-    if (this.#member.isLearner) endOnce(new QuorateError('NOT_ON_LEARNER'));
-    if (!isOver) subscriptions.push(this.#longCalls.subscribe(endOnce));
-    if (!isOver) subscriptions.push(this.#leaderLoss.subscribe(call.requiresLeader, endOnce));
+    if (this.#parts.member.isLearner) endOnce(new QuorateError('NOT_ON_LEARNER'));
+    if (!isOver) subscriptions.push(this.#parts.longCalls.subscribe(endOnce));
+    if (!isOver) subscriptions.push(this.#parts.leaderLoss.subscribe(call.requiresLeader, endOnce));
     if (!isOver) subscriptions.push(this.#subscribeToUser(call, endOnce));
     return unsubscribeAll;
   }
 
   #subscribeToUser(call: CallInfo, end: (error: QuorateError) => void): () => void {
     try {
-      const caller = this.#auth.callerOf(call.credentials);
+      const caller = this.#parts.auth.callerOf(call.credentials);
       // End the stream unless the user is valid. The check is asynchronous: before it denies access, the member catches
       // up with the leader, because its own auth state may be stale.
-      this.#auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
-      return this.#auth.onCallerRevoked(caller, end);
+      this.#parts.auth.allow({ kind: 'anyUser' }, { caller }).catch(end);
+      return this.#parts.auth.onCallerRevoked(caller, end);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       end(error);

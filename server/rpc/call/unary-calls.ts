@@ -19,7 +19,7 @@ import { wireStatusOf, type WireStatus } from './errors.js';
 import type { LongCalls } from './long-calls.js';
 import { countedBytesMin, type RequestLimiter } from './request-limiter.js';
 import type { UnaryCall } from './unary-call.js';
-import { FLAT, type MessageShape } from '../framing/wire-check.js';
+import type { MessageShape } from '../framing/wire-check.js';
 
 /**
  * The permission that a method requires before its handler runs.
@@ -71,10 +71,8 @@ export interface MethodTraits<Request> {
   readonly isForLearners?: (request: Request) => boolean;
 }
 
-const never = (): boolean => false;
-const noFastPath = (): undefined => undefined;
-
-interface ServedMethod<Request, Response> extends Required<MethodTraits<Request>> {
+interface ServedMethod<Request, Response> {
+  readonly traits: MethodTraits<Request>;
   readonly path: string;
   readonly rule: AccessRule;
   readonly method: UnaryMethod<Request, Response>;
@@ -106,12 +104,12 @@ export class UnaryCalls {
     service: { readonly fullName: string },
     method: UnaryMethod<Request, Response>,
     handler: UnaryHandler<Request, Response>,
-    { shape = FLAT, read = noFastPath, isForLearners = never }: MethodTraits<Request> = {},
+    traits: MethodTraits<Request> = {},
   ): void {
     const { methods, ruleOf, stats } = this.#ports;
     const path = methodPath(service, method);
     const methodStats = stats.method(path, 'unary');
-    const served = { path, rule: ruleOf(path), method, handler, shape, read, isForLearners, methodStats };
+    const served = { path, rule: ruleOf(path), method, handler, traits, methodStats };
     methods.unary.set(path, (call) => void this.#serve(call, served));
   }
 
@@ -119,7 +117,7 @@ export class UnaryCalls {
   async #serve<Request, Response>(call: UnaryCall, served: ServedMethod<Request, Response>): Promise<void> {
     const bytes = call.request.length;
     const { limiter, member, clock, auth, logger } = this.#ports;
-    const { method, handler, shape, methodStats, path } = served;
+    const { method, handler, traits, methodStats, path } = served;
     const startedAt = clock.now();
     methodStats.started += 1;
     let context: Context | undefined;
@@ -146,8 +144,8 @@ export class UnaryCalls {
         if (served.rule === 'change') user = auth.nameOf(caller);
         await this.#authorize(caller, served.rule);
       }
-      const request = served.read(call.request) ?? decodeMessage(method.requestType, call.request, shape);
-      if (member.isLearner && !served.isForLearners(request)) throw new QuorateError('NOT_ON_LEARNER');
+      const request = traits.read?.(call.request) ?? decodeMessage(method.requestType, call.request, traits.shape);
+      if (member.isLearner && traits.isForLearners?.(request) !== true) throw new QuorateError('NOT_ON_LEARNER');
       if (call.requiresLeader && !member.isReady) throw new QuorateError('NO_LEADER');
       context = new Context(call, caller, this.#ports);
       const response = await handler(request, context);
@@ -203,9 +201,9 @@ class Context implements CallContext {
   reserved = 0;
   hasWaited = false;
   readonly #call: UnaryCall;
-  readonly #ports: Pick<CallsPorts, 'clock' | 'limiter' | 'longCalls'>;
+  readonly #ports: CallsPorts;
 
-  constructor(call: UnaryCall, caller: Caller, ports: Pick<CallsPorts, 'clock' | 'limiter' | 'longCalls'>) {
+  constructor(call: UnaryCall, caller: Caller, ports: CallsPorts) {
     this.#call = call;
     this.#ports = ports;
     this.requestBytes = call.request.length;
@@ -218,9 +216,8 @@ class Context implements CallContext {
   }
 
   reserve(bytes: number): void {
-    const { limiter } = this.#ports;
     if (this.isGone) throw new QuorateError('CANCELED');
-    limiter.reserve(bytes);
+    this.#ports.limiter.reserve(bytes);
     this.reserved += bytes;
   }
 
@@ -244,17 +241,16 @@ class Context implements CallContext {
     const aborter = new AbortController();
     const { clock } = this.#ports;
     const { deadline } = this.options;
-    const abort = (reason: QuorateError): void => aborter.abort(reason);
     // The call closed during the authorization check, so `onClosed` would never fire.
     if (this.#call.isClosed) {
-      abort(new QuorateError('CANCELED'));
+      aborter.abort(new QuorateError('CANCELED'));
       return aborter;
     }
-    const expire = (): void => abort(new QuorateError('DEADLINE_EXCEEDED'));
+    const expire = (): void => aborter.abort(new QuorateError('DEADLINE_EXCEEDED'));
     const timer = deadline === undefined ? undefined : clock.setTimer(expire, deadline - clock.now());
     this.#call.onClosed(() => {
       timer?.cancel();
-      abort(new QuorateError('CANCELED'));
+      aborter.abort(new QuorateError('CANCELED'));
     });
     return aborter;
   }
@@ -266,8 +262,5 @@ class Context implements CallContext {
  */
 function leaveOnceSent(limiter: RequestLimiter, call: UnaryCall, held: number, responseBytes: number): void {
   limiter.hold(responseBytes);
-  call.onClosed(() => {
-    limiter.release(responseBytes);
-    limiter.leave(held);
-  });
+  call.onClosed(() => limiter.leave(held + responseBytes));
 }

@@ -1,6 +1,4 @@
-/**
- * The gRPC service quorate.v1.Coordination: locks, semaphores and elections. Passes converted requests to the member.
- */
+/** The gRPC service quorate.v1.Coordination: locks, semaphores and elections. */
 import {
   CoordinationDefinition,
   GrantObserveRequest,
@@ -24,7 +22,7 @@ import {
   proclaimFrom,
   releaseFrom,
 } from './grant-request.js';
-import { headerToWire } from '../kv/kv-response.js';
+import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
@@ -60,8 +58,7 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
 
   calls.serve(CoordinationDefinition, proclaim, async (request, context) => {
     assertFits(context, limits);
-    const { header } = await grants.proclaim(proclaimFrom(request), context.options);
-    return { header: headerToWire(header) };
+    return headerOnly(await grants.proclaim(proclaimFrom(request), context.options));
   });
 
   calls.serve(CoordinationDefinition, force, async (request, { options, credentials }) => {

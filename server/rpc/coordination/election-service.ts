@@ -1,5 +1,12 @@
 /** etcd's gRPC service v3electionpb.Election. Converts requests and passes them to the member's Election class. */
-import { ElectionDefinition, LeaderRequest, LeaderResponse, type LeaderKey } from '@quorate/proto/etcd/election.js';
+import {
+  ElectionDefinition,
+  LeaderRequest,
+  LeaderResponse,
+  type LeaderKey,
+  type ProclaimRequest,
+  type ResignRequest,
+} from '@quorate/proto/etcd/election.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -13,70 +20,54 @@ import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import type { LockPorts } from './lock-service.js';
 import { openStream, type StreamPorts } from '../call/open-stream.js';
 import { withLease } from '../lease/own-lease.js';
-import { untyped } from './unknown-status.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
+import { withUnknownStatus } from './unknown-status.js';
+import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 
 export interface ElectionPorts extends LockPorts, StreamPorts {
-  /** Returns a response header for the given revision. */
   readonly header: (revision: number) => Header;
 }
 
 /** Proclaim and Resign requests both hold a nested LeaderKey message in field 1. */
 const leaderTraits = { shape: { 1: FLAT } };
 
-export function serveElections(calls: UnaryCalls, ports: ElectionPorts, limits: KvLimits): void {
+export function serveElections(unary: UnaryCalls, ports: ElectionPorts, limits: KvLimits): void {
   const { campaign, proclaim, leader, resign } = ElectionDefinition.methods;
+  const calls = withUnknownStatus(unary);
   const election = new Election(ports);
 
-  calls.serve(
-    ElectionDefinition,
-    campaign,
-    untyped(async (request, context) => {
-      assertFits({ requestBytes: enqueueBytes(request.name.length, request.value.length) }, limits);
-      const [name, value] = [byteStringFrom(request.name), byteStringFrom(request.value)];
-      const won = await context.waiting((options) =>
-        withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
-      );
-      const { key, createRevision, lease, header } = won;
-      const leaderKey = { name: request.name, key: bytesFrom(key), rev: BigInt(createRevision), lease };
-      return { header: headerToWire(header), leader: leaderKey };
-    }),
-  );
+  calls.serve(ElectionDefinition, campaign, async (request, context) => {
+    assertFits({ requestBytes: enqueueBytes(request.name.length, request.value.length) }, limits);
+    const [name, value] = [byteStringFrom(request.name), byteStringFrom(request.value)];
+    const won = await context.waiting((options) =>
+      withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
+    );
+    const { key, createRevision, lease, header } = won;
+    const leaderKey = { name: request.name, key: bytesFrom(key), rev: BigInt(createRevision), lease };
+    return { header: headerToWire(header), leader: leaderKey };
+  });
 
-  calls.serve(
-    ElectionDefinition,
-    proclaim,
-    untyped(async (request, context) => {
-      assertFits(context, limits);
-      const leadership = leadershipFrom(request.leader);
-      const value = byteStringFrom(request.value);
-      const header = await withLease(ports.leases, leadership.lease, context.options, (lease) =>
-        election.proclaim({ ...leadership, lease }, value, context.options),
-      );
-      return { header: headerToWire(header) };
-    }),
-    leaderTraits,
-  );
+  const serveProclaim = async (request: ProclaimRequest, context: CallContext) => {
+    assertFits(context, limits);
+    const leadership = leadershipFrom(request.leader);
+    const value = byteStringFrom(request.value);
+    const header = await withLease(ports.leases, leadership.lease, context.options, (lease) =>
+      election.proclaim({ ...leadership, lease }, value, context.options),
+    );
+    return { header: headerToWire(header) };
+  };
+  calls.serve(ElectionDefinition, proclaim, serveProclaim, leaderTraits);
 
-  calls.serve(
-    ElectionDefinition,
-    leader,
-    untyped(async ({ name }, { options }) => {
-      const { header, kv } = await election.leader(byteStringFrom(name), options);
-      return { header: headerToWire(header), kv: keyValueToWire(kv) };
-    }),
-  );
+  calls.serve(ElectionDefinition, leader, async ({ name }, { options }) => {
+    const { header, kv } = await election.leader(byteStringFrom(name), options);
+    return { header: headerToWire(header), kv: keyValueToWire(kv) };
+  });
 
-  calls.serve(
-    ElectionDefinition,
-    resign,
-    untyped(async (request, context) => {
-      assertFits(context, limits);
-      return { header: headerToWire(await election.resign(leadershipFrom(request.leader), context.options)) };
-    }),
-    leaderTraits,
-  );
+  const serveResign = async (request: ResignRequest, context: CallContext) => {
+    assertFits(context, limits);
+    return { header: headerToWire(await election.resign(leadershipFrom(request.leader), context.options)) };
+  };
+  calls.serve(ElectionDefinition, resign, serveResign, leaderTraits);
 
   serveObserve(election, ports);
 }

@@ -3,7 +3,6 @@ import type {
   GrantAcquireRequest,
   GrantAwaitRequest,
   GrantForceRequest,
-  GrantMode as WireMode,
   GrantOrder as WireOrder,
   GrantProclaimRequest,
   GrantReleaseRequest,
@@ -26,13 +25,15 @@ const modes: readonly (GrantMode | undefined)[] = ['exclusive', 'shared'];
 
 export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
   const { attempt, owner, lease, capacity, priority, lockDelayMs } = request;
+  const mode = modes[request.mode];
+  if (mode === undefined) throw new QuorateError('INVALID_GRANT', `mode ${request.mode}`);
   const command: GrantAcquireCommand = {
     kind: 'grantAcquire',
     attempt,
     names: request.names.map(byteStringFrom).toSorted(compareByteStrings),
     owner,
     lease,
-    mode: modeFrom(request.mode),
+    mode,
     weight: request.weight === 0 ? 1 : request.weight,
     capacity,
     priority,
@@ -44,12 +45,6 @@ export function acquireFrom(request: GrantAcquireRequest): GrantAcquireCommand {
   };
   throwIfRefused(checkAcquire(command));
   return command;
-}
-
-function modeFrom(wire: WireMode): GrantMode {
-  const mode = modes[wire];
-  if (mode === undefined) throw new QuorateError('INVALID_GRANT', `mode ${wire}`);
-  return mode;
 }
 
 export function releaseFrom({ attempt, to }: GrantReleaseRequest): GrantReleaseCommand {

@@ -3,11 +3,11 @@ import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import type { Member } from '../../member/member.js';
 import { type KeyQueueParts, enqueueBytes, KeyQueue } from '../../member/concurrency/key-queue.js';
-import { headerToWire } from '../kv/kv-response.js';
+import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { deleteRangeFrom } from '../kv/kv-request.js';
 import { type OwnLeases, withLease } from '../lease/own-lease.js';
-import { untyped } from './unknown-status.js';
+import { withUnknownStatus } from './unknown-status.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
 export interface LockPorts extends KeyQueueParts {
@@ -15,30 +15,22 @@ export interface LockPorts extends KeyQueueParts {
   readonly leases: OwnLeases;
 }
 
-export function serveLocks(calls: UnaryCalls, ports: LockPorts, limits: KvLimits): void {
+export function serveLocks(unary: UnaryCalls, ports: LockPorts, limits: KvLimits): void {
   const { lock, unlock } = LockDefinition.methods;
+  const calls = withUnknownStatus(unary);
 
-  calls.serve(
-    LockDefinition,
-    lock,
-    untyped(async ({ name, lease }, context) => {
-      assertFits({ requestBytes: enqueueBytes(name.length, 0) }, limits);
-      const line = new KeyQueue(ports, byteStringFrom(name));
-      const { key, acquiredHeader } = await context.waiting((options) =>
-        withLease(ports.leases, lease, options, (id) => line.enter(id, undefined, options)),
-      );
-      return { header: headerToWire(acquiredHeader), key: bytesFrom(key) };
-    }),
-  );
+  calls.serve(LockDefinition, lock, async ({ name, lease }, context) => {
+    assertFits({ requestBytes: enqueueBytes(name.length, 0) }, limits);
+    const line = new KeyQueue(ports, byteStringFrom(name));
+    const { key, acquiredHeader } = await context.waiting((options) =>
+      withLease(ports.leases, lease, options, (id) => line.enter(id, undefined, options)),
+    );
+    return { header: headerToWire(acquiredHeader), key: bytesFrom(key) };
+  });
 
-  calls.serve(
-    LockDefinition,
-    unlock,
-    untyped(async ({ key }, context) => {
-      assertFits(context, limits);
-      const command = deleteRangeFrom({ key, rangeEnd: Buffer.alloc(0), prevKv: false });
-      const { header } = await ports.kv.deleteRange(command, context.options);
-      return { header: headerToWire(header) };
-    }),
-  );
+  calls.serve(LockDefinition, unlock, async ({ key }, context) => {
+    assertFits(context, limits);
+    const command = deleteRangeFrom({ key, rangeEnd: Buffer.alloc(0), prevKv: false });
+    return headerOnly(await ports.kv.deleteRange(command, context.options));
+  });
 }

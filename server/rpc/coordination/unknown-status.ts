@@ -1,12 +1,9 @@
-/**
- * etcd's Lock and Election services report these errors with the gRPC status UNKNOWN, unlike its other services. Their
- * clients recognize the errors by text.
- */
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { UnaryHandler } from '../call/unary-calls.js';
+import type { UnaryCalls } from '../call/unary-calls.js';
 import { UnknownStatusError } from '../call/errors.js';
 
-const untypedCodes: ReadonlySet<string> = new Set([
+/** etcd's Lock and Election services report these errors with the status UNKNOWN. Clients recognize them by text. */
+const CODES: ReadonlySet<string> = new Set([
   'EMPTY_KEY',
   'LEASE_NOT_FOUND',
   'REQUEST_TOO_LARGE',
@@ -16,12 +13,13 @@ const untypedCodes: ReadonlySet<string> = new Set([
   'CORRUPT',
 ]);
 
-export function untyped<Request, Response>(handler: UnaryHandler<Request, Response>): UnaryHandler<Request, Response> {
-  return async (request, context) => {
-    try {
-      return await handler(request, context);
-    } catch (error) {
-      throw error instanceof QuorateError && untypedCodes.has(error.code) ? new UnknownStatusError(error) : error;
-    }
+/** Wraps `calls`, so that the methods registered through it report the errors in CODES with the status UNKNOWN. */
+export function withUnknownStatus(calls: UnaryCalls): Pick<UnaryCalls, 'serve'> {
+  const rethrow = (error: unknown): never => {
+    throw error instanceof QuorateError && CODES.has(error.code) ? new UnknownStatusError(error) : error;
+  };
+  return {
+    serve: (service, method, handler, traits) =>
+      calls.serve(service, method, (request, context) => handler(request, context).catch(rethrow), traits),
   };
 }

@@ -41,17 +41,14 @@ export function encodeWith(write: (to: BinaryWriter) => unknown): Buffer {
 
 /** Decodes a message or throws MalformedMessage. `shape` lists the nested messages, which are validated too. */
 export function decodeMessage<T>(type: MessageType<T>, bytes: Uint8Array, shape: MessageShape = FLAT): T {
-  const message = decoded(type, new BinaryReader(bytes));
-  const fault = wireFault(bytes, shape);
-  if (fault !== undefined) throw new MalformedMessage(fault);
-  return message;
-}
-
-function decoded<T>(type: MessageType<T>, reader: BinaryReader): T {
+  let message: T;
   try {
-    return type.decode(reader);
+    message = type.decode(new BinaryReader(bytes));
   } catch (error) {
     const reason = messageOf(error);
     throw new MalformedMessage(reason === 'premature EOF' ? 'unexpected EOF' : reason, { cause: error });
   }
+  const fault = wireFault(bytes, shape);
+  if (fault !== undefined) throw new MalformedMessage(fault);
+  return message;
 }

@@ -1,11 +1,11 @@
 /**
- * Packs several gRPC messages into one grpc-js write. A stream that sends one event to a thousand watchers would
+ * Packs several gRPC messages into one write. A stream that sends one event to a thousand watchers would
  * otherwise spend most of its time on per-write overhead. Messages consist of parts, mostly shared between messages,
  * which are copied only once, into the final frames.
  *
- * This relies on how grpc-js frames a serializer's result: it allocates `byteLength` + 5 bytes, writes one message
- * header, and calls `copy(buffer, 5)`. A bundle implements `byteLength` and `copy`, and overwrites the whole buffer
- * with its own frames. message-bundle.test.ts checks this against the installed grpc-js.
+ * On grpc-js, this relies on how the library frames a serializer's result: it allocates `byteLength` + 5 bytes, writes one
+ * message header, and calls `copy(buffer, 5)`. A bundle implements `byteLength` and `copy`, and overwrites the whole
+ * buffer with its own frames. message-bundle.test.ts checks this against the installed grpc-js.
  */
 import { FRAME_HEADER_BYTES, writeFrameHeader } from './message-frame.js';
 
@@ -45,8 +45,6 @@ export class MessageBundle {
   messages(): readonly Buffer[] {
     return this.#frames.map(({ message }) => Buffer.concat(message));
   }
-
-  // grpc-js treats this object as a Buffer, but uses only `byteLength` and `copy`.
 
   get byteLength(): number {
     return this.#bytes - FRAME_HEADER_BYTES;

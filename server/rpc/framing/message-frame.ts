@@ -15,6 +15,11 @@ export function writeFrameHeader(target: Buffer, at: number, length: number): nu
   return at + FRAME_HEADER_BYTES;
 }
 
+/** Returns the error text for an oversized client message. All transports use it, and it matches that of grpc-js. */
+export function tooLargeText(bytes: number, bytesMax: number): string {
+  return `Received message larger than max (${bytes} vs ${bytesMax})`;
+}
+
 export function bytesOf(pieces: readonly Buffer[]): number {
   let bytes = 0;
   for (const { length } of pieces) bytes += length;

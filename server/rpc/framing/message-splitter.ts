@@ -1,7 +1,6 @@
 /** Splits the incoming bytes of a stream into length-prefixed gRPC messages. */
 import { append } from '../../lib/pieces.js';
-import { FRAME_HEADER_BYTES, NOT_COMPRESSED } from './message-frame.js';
-import { tooLargeText } from './message-size.js';
+import { FRAME_HEADER_BYTES, NOT_COMPRESSED, tooLargeText } from './message-frame.js';
 
 export class FramingError extends Error {
   override readonly name = 'FramingError';

@@ -1,13 +1,9 @@
-/**
- * TLS credentials for grpc-js clients. The library's own would send an IP address as the SNI name, which TLS forbids.
- */
-import type { Socket } from 'node:net';
-import { isIP } from 'node:net';
+/** TLS credentials for grpc-js clients. The library's own send an IP address as the SNI name, which TLS forbids. */
+import { isIP, type Socket } from 'node:net';
 import { connect, type ConnectionOptions } from 'node:tls';
 import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/grpc-js';
 import { dialProblem } from '../../tls/handshake-problems.js';
 
-type Connector = experimental.SecureConnector;
 /** Receives the reason when a handshake fails because of the TLS configuration, and not because of the network. */
 export type OnProblem = (problem: string) => void;
 
@@ -31,23 +27,23 @@ export class DialCredentials extends ChannelCredentials {
 
   override _createSecureConnector(
     ...[, , callCredentials = CallCredentials.createEmpty()]: Parameters<ChannelCredentials['_createSecureConnector']>
-  ): Connector {
+  ): experimental.SecureConnector {
     return {
-      connect: (socket) => secured(socket, this.#options, this.#onProblem),
+      connect: (socket) => this.#secure(socket),
       waitForReady: () => Promise.resolve(),
       getCallCredentials: () => callCredentials,
       destroy: () => undefined,
     };
   }
-}
 
-function secured(socket: Socket, options: ConnectionOptions, onProblem?: OnProblem): ReturnType<Connector['connect']> {
-  return new Promise((resolve, reject) => {
-    const secure = connect({ ...options, socket }, () => resolve({ socket: secure, secure: true }));
-    secure.on('error', (error) => {
-      const problem = dialProblem(error);
-      if (problem !== undefined) onProblem?.(problem);
-      reject(new Error(problem ?? error.message, { cause: error }));
+  #secure(socket: Socket): Promise<experimental.SecureConnectResult> {
+    return new Promise((resolve, reject) => {
+      const secure = connect({ ...this.#options, socket }, () => resolve({ socket: secure, secure: true }));
+      secure.on('error', (error) => {
+        const problem = dialProblem(error);
+        if (problem !== undefined) this.#onProblem?.(problem);
+        reject(new Error(problem ?? error.message, { cause: error }));
+      });
     });
-  });
+  }
 }

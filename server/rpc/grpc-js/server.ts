@@ -15,18 +15,26 @@ import { CloseLog } from '../listener/close-log.js';
 import { registerMethods } from './calls.js';
 import { interceptStreams, type StreamListener } from './stream-hook.js';
 
-export interface GrpcJsServerOptions {
+/** The options that the built-in server and the grpc-js server share. */
+export interface CommonServerOptions {
+  /** Every method must be registered before the server is created. */
   readonly methods: MethodRegistry;
   readonly clock: Clock;
+  /** Receives a warning when a connection is closed for a limit or a protocol error. Default: nothing is logged. */
   readonly logger?: Logger;
+  /** The maximum size of a request message. A larger message fails with RESOURCE_EXHAUSTED. */
   readonly receiveBytesMax: number;
+  /** The memory budget that partly received messages count against. */
   readonly budget: MemoryBudget;
-  /** Maximum concurrent streams on one connection. */
-  readonly streamsMax: number;
   /** Serves HTTP/2 requests that are not gRPC. Default: grpc-js rejects them with status 415. */
   readonly onHttpRequest?: StreamListener | undefined;
   /** Adds services that are implemented by a grpc-js plugin, such as reflection. */
   readonly addServices?: ((server: Server) => void) | undefined;
+}
+
+export interface GrpcJsServerOptions extends CommonServerOptions {
+  /** Maximum concurrent streams on one connection. */
+  readonly streamsMax: number;
   /** Per-connection limits (see grpc/connections.ts). Omitted if the built-in server is in front and enforces them. */
   readonly connectionLimits?: {
     readonly windowBytes: number;

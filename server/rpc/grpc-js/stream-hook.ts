@@ -3,9 +3,8 @@ import { constants, type Http2Server, type IncomingHttpHeaders, type ServerHttp2
 import { assert } from '../../lib/assert.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
-import { hasGrpcContentType } from '../framing/headers.js';
+import { hasGrpcContentType, timeoutMsFrom } from '../framing/headers.js';
 import { FRAME_HEADER_BYTES } from '../framing/message-frame.js';
-import { timeoutMsFrom } from '../framing/timeout-header.js';
 
 export type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders, ...rest: unknown[]) => void;
 

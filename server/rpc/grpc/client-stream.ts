@@ -64,7 +64,10 @@ export class OutgoingStream implements ResponseReader {
     this.#socket.on('data', (chunk: Buffer) => this.#read(chunk));
     // A drained socket also proves that the peer is alive. On a slow link, the ping may be queued behind data.
     this.#socket.on('drain', () => this.#noteActivity());
-    this.#socket.on('error', (error: Error) => this.#fail(error));
+    this.#socket.on('error', (error: Error) => {
+      const problem = dialProblem(error);
+      this.#end(problem ?? error.message, problem !== undefined);
+    });
     this.#socket.on('close', () => this.closed());
     this.#socket.once(isSecure(endpoint) ? 'secureConnect' : 'connect', () => {
       this.#connection.begin({
@@ -135,11 +138,6 @@ export class OutgoingStream implements ResponseReader {
     } catch (error) {
       this.#end(String(error));
     }
-  }
-
-  #fail(error: Error): void {
-    const problem = dialProblem(error);
-    this.#end(problem ?? error.message, problem !== undefined);
   }
 
   #end(reason: string, isRefusal = false): void {

@@ -4,17 +4,12 @@
  */
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
-import type { Clock } from '../../lib/clock.js';
-import type { Logger } from '../../lib/logger.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import { addressOn, credentialsIn, requiresLeader } from '../call/credentials.js';
-import type { MemoryBudget } from '../call/partial-message.js';
 import type { ReadThrottle } from '../call/read-throttle.js';
-import type { MethodRegistry } from '../call/registry.js';
-import { isUncompressedGrpc } from '../framing/headers.js';
-import { timeoutMsFrom } from '../framing/timeout-header.js';
+import { isUncompressedGrpc, timeoutMsFrom } from '../framing/headers.js';
 import { Relay } from '../grpc-js/relay.js';
-import { GrpcJsServer, type GrpcJsServerOptions } from '../grpc-js/server.js';
+import { type CommonServerOptions, GrpcJsServer } from '../grpc-js/server.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';
 import { Http2Connection } from '../http2/server-connection.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
@@ -34,16 +29,7 @@ export interface GrpcServer {
   close(): void;
 }
 
-export interface GrpcServerOptions extends Pick<GrpcJsServerOptions, 'onHttpRequest' | 'addServices'> {
-  /** Every method must be registered before the server is created. */
-  readonly methods: MethodRegistry;
-  readonly clock: Clock;
-  /** Receives a warning when a connection is closed for a limit or a protocol error. Default: nothing is logged. */
-  readonly logger?: Logger;
-  /** The maximum size of a request message. A larger message fails with RESOURCE_EXHAUSTED. */
-  readonly receiveBytesMax: number;
-  /** The memory budget that partly received messages count against. */
-  readonly budget: MemoryBudget;
+export interface GrpcServerOptions extends CommonServerOptions {
   /** The HTTP/2 flow-control window for receiving, per stream and per connection. */
   readonly windowBytes: number;
   /** Slows down reading from a client that floods the member. Only the built-in server uses it. Default: no throttle. */
@@ -51,7 +37,7 @@ export interface GrpcServerOptions extends Pick<GrpcJsServerOptions, 'onHttpRequ
 }
 
 /** Maximum concurrent streams on one connection. It is generous because some clients open a stream for each watch. */
-export const streamsPerConnectionMax = 16_384;
+const streamsPerConnectionMax = 16_384;
 /**
  * A connection that has not made any request after this long is closed, so that unused connections cannot exhaust the
  * connection limit. gRPC clients reconnect by themselves when they have a call to make.

@@ -4,17 +4,14 @@ import type { Credentials } from '../../member/auth/auth-member.js';
 import type { Http2Stream, DataReader } from '../http2/stream.js';
 import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
 import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
-import { writeFramed } from '../framing/message-frame.js';
-import { tooLargeText } from '../framing/message-size.js';
+import { tooLargeText, writeFramed } from '../framing/message-frame.js';
 import { OneMessage } from '../framing/one-message.js';
 import { countedBytesMin } from '../call/request-limiter.js';
-import type { ServeUnary, UnaryCall } from '../call/unary-call.js';
+import type { CallInfo, ServeUnary, UnaryCall } from '../call/unary-call.js';
 import { okTrailers, responseHeaders, trailersOnly } from './trailers.js';
 
-export interface UnaryStreamOptions {
-  readonly credentials: Credentials;
+export interface UnaryStreamOptions extends CallInfo {
   readonly deadline: number | undefined;
-  readonly requiresLeader: boolean;
   readonly receiveBytesMax: number;
   readonly budget: MemoryBudget;
   /** Called when the client has ended the request, if the request is exactly one message. */
@@ -87,7 +84,7 @@ export class UnaryStream implements UnaryCall, DataReader {
     for (const listener of this.#onClosed ?? []) listener();
   }
 
-  // The UnaryCall interface, which the gRPC method handlers use.
+  // UnaryCall: called by the service
 
   get isClosed(): boolean {
     return this.#stream.isClosed;

@@ -52,7 +52,7 @@ export class ClientConnection implements StreamTransport {
     this.#socket = socket;
     this.#reader = reader;
     // Flush in a microtask, not after this event loop iteration, so that the peer can work while this member continues.
-    this.#writeBuffer = new WriteBuffer(socket, () => this.#pump(), soon);
+    this.#writeBuffer = new WriteBuffer(socket, () => this.stream.pump(), soon);
     this.stream = new Http2Stream(STREAM, this, INITIAL_WINDOW_BYTES);
     this.stream.setReader(reader);
   }
@@ -63,7 +63,7 @@ export class ClientConnection implements StreamTransport {
     this.#socket.write(PREFACE);
     this.send({ type: frameType.settings, flags: 0, stream: 0, payload: NOTHING });
     this.sendHeaders(STREAM, encodeHeaders(headers));
-    this.#pump();
+    this.stream.pump();
   }
 
   get hasBegun(): boolean {
@@ -179,11 +179,7 @@ export class ClientConnection implements StreamTransport {
     if (stream === STREAM) this.stream.widen(bytes);
     else {
       this.#sendWindow += bytes;
-      this.#pump();
+      this.stream.pump();
     }
-  }
-
-  #pump(): void {
-    this.stream.pump();
   }
 }

@@ -1,7 +1,7 @@
 /** HTTP/2 framing: RFC 9113, section 4. */
 import { constants } from 'node:http2';
 import { writeUint32 } from '../../lib/wire-writer.js';
-import { ConnectionError, frameSizeError, protocolError } from './connection-error.js';
+import { ConnectionError, protocolError } from './connection-error.js';
 
 /** The bytes with which a client opens a connection. */
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
@@ -36,6 +36,11 @@ export interface Frame {
   readonly flags: number;
   readonly stream: number;
   readonly payload: Buffer;
+}
+
+export function frameSizeError({ type, payload }: Frame): ConnectionError {
+  const message = `invalid length ${payload.length} for a frame of type ${type}`;
+  return new ConnectionError(constants.NGHTTP2_FRAME_SIZE_ERROR, message);
 }
 
 /** Writes a frame header at `at`, and returns the offset at which the payload starts. */

@@ -68,9 +68,7 @@ export class HeaderTable {
 
   #evict(): void {
     while (this.#bytes > this.#bytesMax) {
-      const oldest = this.#dynamic.shift();
-      if (oldest === undefined) return;
-      this.#bytes -= fieldBytes(oldest);
+      this.#bytes -= fieldBytes(this.#dynamic.shift() as HeaderField);
     }
   }
 }

@@ -7,13 +7,14 @@ import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { ReadThrottle } from '../call/read-throttle.js';
 import { isSliceUsedUp } from '../call/time-slices.js';
-import { ConnectionError, frameSizeError, protocolError, windowOverflowError } from './connection-error.js';
+import { ConnectionError, protocolError, windowOverflowError } from './connection-error.js';
 import {
   checkDependency,
   contentOf,
   flag,
   type Frame,
   FRAME_BYTES_MAX,
+  frameSizeError,
   FrameSplitter,
   frameType,
   PREFACE,
@@ -330,17 +331,15 @@ export class Http2Connection implements StreamTransport {
     const { stream, flags } = frame;
     if (stream % 2 === 0) throw protocolError('a client stream ID must be odd');
     this.#arriving = { stream, endsStream: (flags & flag.endStream) !== 0, parts: [] };
-    this.#addHeaders(contentOf(frame), flags);
+    this.#addHeaders(this.#arriving, contentOf(frame), flags);
   }
 
   #continuation(frame: Frame): void {
     if (this.#arriving?.stream !== frame.stream) throw protocolError('unexpected CONTINUATION frame');
-    this.#addHeaders(frame.payload, frame.flags);
+    this.#addHeaders(this.#arriving, frame.payload, frame.flags);
   }
 
-  #addHeaders(part: Buffer, flags: number): void {
-    const arriving = this.#arriving;
-    if (arriving === undefined) return;
+  #addHeaders(arriving: ArrivingHeaders, part: Buffer, flags: number): void {
     arriving.parts.push(part);
     if (arriving.parts.length > HEADER_PARTS_MAX) throw tooManyHeaders();
     if ((flags & flag.endHeaders) === 0) return;
@@ -385,9 +384,9 @@ export class Http2Connection implements StreamTransport {
     else this.#resetForError(stream, constants.NGHTTP2_PROTOCOL_ERROR);
   }
 
-  #receiveEnd(stream: Http2Stream | undefined): void {
-    if (stream?.isClosed === false) this.#unanswered.add(stream);
-    stream?.receiveEnd();
+  #receiveEnd(stream: Http2Stream): void {
+    if (!stream.isClosed) this.#unanswered.add(stream);
+    stream.receiveEnd();
   }
 
   /**

@@ -1,7 +1,7 @@
 /** Encodes and validates SETTINGS frames: RFC 9113, section 6.5. */
 import { constants } from 'node:http2';
-import { frameSizeError, protocolError, windowOverflowError } from './connection-error.js';
-import { flag, type Frame, FRAME_BYTES_MAX, frameType, WINDOW_MAX } from './frames.js';
+import { protocolError, windowOverflowError } from './connection-error.js';
+import { flag, type Frame, FRAME_BYTES_MAX, frameSizeError, frameType, WINDOW_MAX } from './frames.js';
 import { headerBytesMax } from './hpack-decoder.js';
 
 const SETTING_BYTES = 6;

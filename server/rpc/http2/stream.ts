@@ -163,9 +163,7 @@ export class Http2Stream {
     this.#bodyBytesLeft = contentLength;
   }
 
-  /**
-   * Counts a request frame's bytes against `content-length`. Returns false if the body is too long or ends too early.
-   */
+  /** Counts a frame's bytes against `content-length`. Returns false if the body is too long or ends too early. */
   admit(bodyBytes: number, endsStream: boolean): boolean {
     this.#isRemoteClosed = endsStream;
     if (this.#bodyBytesLeft === undefined) return true;

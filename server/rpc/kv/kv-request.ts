@@ -35,13 +35,19 @@ import type {
   TxnOp,
 } from '../../state/model/command.js';
 import { throwIfRefused } from '../call/errors.js';
+import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 const sortOrders: readonly (SortOrder | undefined)[] = ['none', 'ascend', 'descend'];
 const sortTargets: readonly (SortTarget | undefined)[] = ['key', 'version', 'create', 'mod', 'value'];
 const compareResults: readonly (CompareResult | undefined)[] = ['equal', 'greater', 'less', 'notEqual'];
 
+const requestOpShape: Record<number, MessageShape> = { 1: FLAT, 2: FLAT, 3: FLAT };
+export const txnRequestShape: MessageShape = { 1: FLAT, 2: requestOpShape, 3: requestOpShape };
+// An operation can be a transaction again.
+requestOpShape[4] = txnRequestShape;
+
 export function putFrom(request: PutRequest): PutCommand {
-  const command: PutCommand = {
+  return checkedPut({
     kind: 'put',
     key: byteStringFrom(request.key),
     value: byteStringFrom(request.value),
@@ -49,8 +55,7 @@ export function putFrom(request: PutRequest): PutCommand {
     prevKv: request.prevKv,
     ignoreValue: request.ignoreValue,
     ignoreLease: request.ignoreLease,
-  };
-  return checkedPut(command);
+  });
 }
 
 export function checkedPut(command: PutCommand): PutCommand {

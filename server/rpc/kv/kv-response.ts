@@ -24,6 +24,11 @@ export function headerToWire(header: Header): ResponseHeader {
   };
 }
 
+/** Converts a result for a response that has no other field than its header. */
+export function headerOnly({ header }: { readonly header: Header }): { readonly header: ResponseHeader } {
+  return { header: headerToWire(header) };
+}
+
 /** Returns the response header of an operation inside a transaction. It holds only the revision. */
 export function opHeader(revision: number): ResponseHeader {
   return { ...emptyHeader, revision: BigInt(revision) };

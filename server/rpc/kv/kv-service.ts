@@ -1,18 +1,10 @@
 /** The gRPC service etcdserverpb.KV. Validates and converts requests, calls the member, and converts the results. */
-import {
-  KVDefinition,
-  type PutRequest,
-  type PutResponse,
-  type RangeRequest,
-  type RangeResponse,
-  type TxnRequest,
-  type TxnResponse,
-} from '@quorate/proto/etcd/kv.js';
+import { KVDefinition, type PutRequest, type RangeRequest, type TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Member } from '../../member/member.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
-import { deleteRangeToWire, headerToWire, putToWire, rangeToWire, txnToWire } from './kv-response.js';
-import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from './kv-request.js';
+import { deleteRangeToWire, headerOnly, putToWire, rangeToWire, txnToWire } from './kv-response.js';
+import { compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom, txnRequestShape } from './kv-request.js';
 import {
   bytesOf,
   bytesOfOps,
@@ -22,9 +14,8 @@ import {
   needsSlices,
   needsSlicesOfWrite,
 } from './large-response.js';
-import { txnRequestShape } from './kv-shapes.js';
 import { readPut } from './put-reader.js';
-import type { CallContext, UnaryCalls, UnaryHandler } from '../call/unary-calls.js';
+import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
 
 export interface KvLimits {
   /** The maximum encoded size of a write request. */
@@ -36,7 +27,7 @@ export interface KvLimits {
 export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): void {
   const { range, put, deleteRange, txn, compact } = KVDefinition.methods;
 
-  const serveRange: UnaryHandler<RangeRequest, RangeResponse> = async (request, context) => {
+  const serveRange = async (request: RangeRequest, context: CallContext) => {
     const result = await member.range(rangeFrom(request), context.options);
     const bytes = bytesOf(result.kvs);
     if (!needsSlices(bytes)) return rangeToWire(result);
@@ -45,7 +36,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   };
   calls.serve(KVDefinition, range, serveRange, { isForLearners: ({ serializable }) => serializable });
 
-  const servePut: UnaryHandler<PutRequest, PutResponse> = async (request, context) => {
+  const servePut = async (request: PutRequest, context: CallContext) => {
     const command = putFrom(request);
     assertFits(context, limits);
     return putToWire(await member.put(command, context.options));
@@ -60,7 +51,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
     return isLarge ? encodeLargeDeleteRange(result, context) : deleteRangeToWire(result);
   });
 
-  const serveTxn: UnaryHandler<TxnRequest, TxnResponse> = async (request, context) => {
+  const serveTxn = async (request: TxnRequest, context: CallContext) => {
     const command = txnFrom(request, limits.maxTxnOps);
     const isRead = isReadOnlyTxn(command);
     if (!isRead) assertFits(context, limits);
@@ -75,8 +66,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
 
   calls.serve(KVDefinition, compact, async (request, context) => {
     const options = request.physical ? context.abortable() : context.options;
-    const { header } = await member.compact(compactFrom(request), request.physical, options);
-    return { header: headerToWire(header) };
+    return headerOnly(await member.compact(compactFrom(request), request.physical, options));
   });
 }
 

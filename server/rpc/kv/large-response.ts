@@ -3,6 +3,7 @@
  * heartbeats. This relies on protobuf allowing fields in any order and repeated fields to be written entry by entry.
  */
 import { DeleteRangeResponse, RangeResponse, ResponseOp, TxnResponse } from '@quorate/proto/etcd/kv.js';
+import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import { KeyValue as WireKeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { DeleteRangeReply, RangeReply, TxnReply, TxnOpReply } from '../../member/member.js';
@@ -10,7 +11,7 @@ import type { KeyValue } from '../../state/model/result.js';
 import { encodeMessage, encodeWith } from '../framing/codec.js';
 import { answerBytesMax } from '../call/request-limiter.js';
 import { nextSlice } from '../call/time-slices.js';
-import { deleteRangeToWire, headerToWire, keyValueToWire, opHeader, opToWire, rangeToWire } from './kv-response.js';
+import { headerToWire, keyValueToWire, opHeader, opToWire } from './kv-response.js';
 
 /** The bytes encoded between two yields to the event loop. This takes about half a millisecond. */
 const sliceBytes = 256 * 1024;
@@ -36,65 +37,44 @@ export interface Reader {
 
 /** Encodes a large range response, yielding to the event loop. Rejects with CANCELED if the client disconnects. */
 export async function encodeLargeRange(result: RangeReply, reader: Reader): Promise<Buffer> {
-  const pieces = new Pieces(reader);
-  pieces.add(encodeMessage(RangeResponse, rangeToWire({ ...result, kvs: [] })));
-  await addKeyValues(pieces, tags.rangeKvs, result.kvs);
-  return pieces.joined();
+  return (await rangePieces(headerToWire(result.header), result, reader)).joined();
 }
 
 export async function encodeLargeDeleteRange(result: DeleteRangeReply, reader: Reader): Promise<Buffer> {
-  const pieces = new Pieces(reader);
-  pieces.add(encodeMessage(DeleteRangeResponse, deleteRangeToWire({ ...result, prevKvs: [] })));
-  await addKeyValues(pieces, tags.deletedKvs, result.prevKvs);
-  return pieces.joined();
+  return (await deleteRangePieces(headerToWire(result.header), result, reader)).joined();
 }
 
-export async function encodeLargeTxn({ header, succeeded, results }: TxnReply, reader: Reader): Promise<Buffer> {
-  const pieces = new Pieces(reader);
-  pieces.add(encodeMessage(TxnResponse, { header: headerToWire(header), succeeded, responses: [] }));
+export async function encodeLargeTxn(result: TxnReply, reader: Reader): Promise<Buffer> {
+  return (await txnPieces(headerToWire(result.header), result, reader)).joined();
+}
+
+function rangePieces(header: ResponseHeader, { kvs, more, count }: Omit<RangeReply, 'header'>, reader: Reader) {
+  const head = encodeMessage(RangeResponse, { header, kvs: [], more, count: BigInt(count) });
+  return new Pieces(reader).add(head).addKeyValues(tags.rangeKvs, kvs);
+}
+
+function deleteRangePieces(header: ResponseHeader, result: Omit<DeleteRangeReply, 'header'>, reader: Reader) {
+  const head = encodeMessage(DeleteRangeResponse, { header, deleted: BigInt(result.deleted), prevKvs: [] });
+  return new Pieces(reader).add(head).addKeyValues(tags.deletedKvs, result.prevKvs);
+}
+
+async function txnPieces(header: ResponseHeader, { succeeded, results }: Omit<TxnReply, 'header'>, reader: Reader) {
+  const pieces = new Pieces(reader).add(encodeMessage(TxnResponse, { header, succeeded, responses: [] }));
   for (const op of results) pieces.addField(tags.txnResponses, await opPieces(op, reader));
-  return pieces.joined();
+  return pieces;
 }
 
 async function opPieces(op: TxnOpReply, reader: Reader): Promise<Pieces> {
-  const inner = new Pieces(reader);
-  const outer = new Pieces(reader);
+  const pieces = new Pieces(reader);
   switch (op.kind) {
     case 'put':
-      outer.add(encodeMessage(ResponseOp, opToWire(op)));
-      return outer;
-    case 'range': {
-      const { more, count } = op;
-      inner.add(encodeMessage(RangeResponse, { header: opHeader(op.revision), kvs: [], more, count: BigInt(count) }));
-      await addKeyValues(inner, tags.rangeKvs, op.kvs);
-      return outer.addField(tags.opRange, inner);
-    }
-    case 'deleteRange': {
-      const deleted = BigInt(op.deleted);
-      inner.add(encodeMessage(DeleteRangeResponse, { header: opHeader(op.revision), deleted, prevKvs: [] }));
-      await addKeyValues(inner, tags.deletedKvs, op.prevKvs);
-      return outer.addField(tags.opDeleteRange, inner);
-    }
+      return pieces.add(encodeMessage(ResponseOp, opToWire(op)));
+    case 'range':
+      return pieces.addField(tags.opRange, await rangePieces(opHeader(op.revision), op, reader));
+    case 'deleteRange':
+      return pieces.addField(tags.opDeleteRange, await deleteRangePieces(opHeader(op.revision), op, reader));
     case 'txn':
-      inner.add(encodeMessage(TxnResponse, { header: opHeader(0), succeeded: op.succeeded, responses: [] }));
-      for (const nested of op.results) inner.addField(tags.txnResponses, await opPieces(nested, reader));
-      return outer.addField(tags.opTxn, inner);
-  }
-}
-
-async function addKeyValues(pieces: Pieces, tag: number, kvs: readonly KeyValue[]): Promise<void> {
-  let next = 0;
-  while (next < kvs.length) {
-    const slice = encodeWith((to) => {
-      for (let bytes = 0; next < kvs.length && bytes < sliceBytes; next += 1) {
-        const kv = kvs[next];
-        if (kv === undefined) continue;
-        WireKeyValue.encode(keyValueToWire(kv), to.uint32(tag).fork()).join();
-        bytes += kv.key.length + kv.value.length + keyValueOverheadBytes;
-      }
-    });
-    pieces.add(slice);
-    await pieces.nextSlice();
+      return pieces.addField(tags.opTxn, await txnPieces(opHeader(0), op, reader));
   }
 }
 
@@ -116,9 +96,7 @@ export function bytesOfOps(results: readonly TxnOpReply[]): number {
   return bytes;
 }
 
-/**
- * Returns whether encoding a response must yield to the event loop. Throws RESPONSE_TOO_LARGE above `answerBytesMax`.
- */
+/** Returns whether a response is too large to encode without yielding. Throws RESPONSE_TOO_LARGE over the limit. */
 export function needsSlices(bytes: number): boolean {
   if (bytes > answerBytesMax) throw new QuorateError('RESPONSE_TOO_LARGE', tooLarge(bytes));
   return bytes > sliceBytes;
@@ -149,14 +127,31 @@ class Pieces {
   }
 
   /** Yields to the event loop. Throws CANCELED if the client has left. */
-  async nextSlice(): Promise<void> {
+  async #nextSlice(): Promise<void> {
     await nextSlice();
     if (this.#reader.isGone) throw new QuorateError('CANCELED');
   }
 
-  add(bytes: Buffer): void {
+  add(bytes: Buffer): this {
     this.#buffers.push(bytes);
     this.#length += bytes.length;
+    return this;
+  }
+
+  /** Appends `kvs` as a repeated field, and yields to the event loop after each slice. */
+  async addKeyValues(tag: number, kvs: readonly KeyValue[]): Promise<this> {
+    let next = 0;
+    while (next < kvs.length) {
+      const slice = encodeWith((to) => {
+        for (let bytes = 0; next < kvs.length && bytes < sliceBytes; next += 1) {
+          const kv = kvs[next] as KeyValue;
+          WireKeyValue.encode(keyValueToWire(kv), to.uint32(tag).fork()).join();
+          bytes += kv.key.length + kv.value.length + keyValueOverheadBytes;
+        }
+      });
+      await this.add(slice).#nextSlice();
+    }
+    return this;
   }
 
   /** Appends a length-delimited field that holds `content`. */
@@ -174,7 +169,7 @@ class Pieces {
       at += buffer.copy(joined, at);
       if (at - yieldedAt < copiedBytes) continue;
       yieldedAt = at;
-      await this.nextSlice();
+      await this.#nextSlice();
     }
     return joined;
   }

@@ -15,9 +15,7 @@ export const putTag = {
 } as const;
 const EMPTY = Buffer.alloc(0);
 
-/**
- * Decodes a put; key and value are views of `bytes`. Returns undefined if fields are reordered, repeated or unknown.
- */
+/** Decodes a put; key and value are views of `bytes`. Returns undefined for reordered, repeated or unknown fields. */
 export function readPut(bytes: Buffer): PutRequest | undefined {
   const reader = new WireReader(bytes);
   const request = {

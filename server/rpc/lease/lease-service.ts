@@ -1,8 +1,8 @@
 /** The gRPC service etcdserverpb.Lease. Converts requests and passes them to the member; the leader tracks expiry. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { bytesFrom } from '../../lib/bytes.js';
-import type { LeaseMember } from '../../member/lease-member.js';
-import { headerToWire } from '../kv/kv-response.js';
+import type { LeaseGrantReply, LeaseMember, LeaseTimeToLiveReply } from '../../member/lease-member.js';
+import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import { KeepAliveStream } from './keep-alive-stream.js';
 import type { RequestLimiter } from '../call/request-limiter.js';
 import type { StreamPorts } from '../call/open-stream.js';
@@ -15,23 +15,17 @@ export interface LeasePorts extends StreamPorts {
 export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: LeasePorts): void {
   const { leaseGrant, leaseRevoke, leaseTimeToLive, leaseLeases } = LeaseDefinition.methods;
 
-  calls.serve(LeaseDefinition, leaseGrant, async ({ ID, TTL }, { options }) => {
-    const { header, id, ttl } = await leases.grant({ id: ID, ttl: TTL }, options);
-    return { header: headerToWire(header), ID: id, TTL: ttl, error: '' };
-  });
+  calls.serve(LeaseDefinition, leaseGrant, async ({ ID, TTL }, { options }) =>
+    leaseGrantToWire(await leases.grant({ id: ID, ttl: TTL }, options)),
+  );
 
-  calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options }) => {
-    const { header } = await leases.revoke(ID, options);
-    return { header: headerToWire(header) };
-  });
+  calls.serve(LeaseDefinition, leaseRevoke, async ({ ID }, { options }) =>
+    headerOnly(await leases.revoke(ID, options)),
+  );
 
-  calls.serve(LeaseDefinition, leaseTimeToLive, async (request, { options }) => {
-    const { header, id, ttl, grantedTtl, keys } = await leases.timeToLive(
-      { id: request.ID, keys: request.keys },
-      options,
-    );
-    return { header: headerToWire(header), ID: id, TTL: ttl, grantedTTL: grantedTtl, keys: keys.map(bytesFrom) };
-  });
+  calls.serve(LeaseDefinition, leaseTimeToLive, async ({ ID, keys }, { options }) =>
+    timeToLiveToWire(await leases.timeToLive({ id: ID, keys }, options)),
+  );
 
   calls.serve(LeaseDefinition, leaseLeases, async (_, { options }) => {
     const { header, ids } = await leases.leases(options);
@@ -39,6 +33,14 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: Lease
   });
 
   serveKeepAlive(leases, ports);
+}
+
+export function leaseGrantToWire({ header, id, ttl }: LeaseGrantReply) {
+  return { header: headerToWire(header), ID: id, TTL: ttl, error: '' };
+}
+
+export function timeToLiveToWire({ header, id, ttl, grantedTtl, keys }: LeaseTimeToLiveReply) {
+  return { header: headerToWire(header), ID: id, TTL: ttl, grantedTTL: grantedTtl, keys: keys.map(bytesFrom) };
 }
 
 function serveKeepAlive(leases: LeaseMember, { streams, limiter, guard, logger }: LeasePorts): void {

@@ -2,14 +2,9 @@
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RequestOptions } from '../../member/member.js';
 import { callerIn } from '../../member/concurrency/key-queue.js';
+import type { LeaseMember } from '../../member/lease-member.js';
 
-export interface OwnLeases {
-  grant(
-    request: { readonly id: bigint; readonly ttl: bigint },
-    options?: RequestOptions,
-  ): Promise<{ readonly id: bigint }>;
-  revoke(id: bigint, options?: RequestOptions): Promise<unknown>;
-}
+export type OwnLeases = Pick<LeaseMember, 'grant' | 'revoke'>;
 
 /**
  * TTL of the lease granted for a lock request that has none, as in etcd. Only the client can renew it, after reading

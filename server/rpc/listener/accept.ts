@@ -10,6 +10,7 @@ import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import { type Certificates, useCertificates } from '../../tls/certificates.js';
 import { handshakeProblem } from '../../tls/handshake-problems.js';
+import { addressOn } from '../call/credentials.js';
 import { rejectConnection } from './reject.js';
 
 /** The time allowed from accepting a connection to its first HTTP bytes, including the TLS handshake. */
@@ -24,21 +25,18 @@ const HANDSHAKE_RECORD = 22;
 const HTTP2_BEGIN = Buffer.from('PRI ');
 /** The TCP keepalive delay for HTTP/1.1 connections, which have no pings to detect a dead client. */
 const TCP_KEEPALIVE_MS = 30_000;
-/**
- * Logged when a client leaves mid-handshake. Node.js clients do so, without a TLS alert, if they reject our
- * certificate.
- */
+/** Logged when a client leaves mid-handshake, as Node.js clients do, without a TLS alert, for an untrusted server. */
 const DISCONNECTED =
   'the client disconnected before its first request: it may not accept the certificate of this member';
 
 export interface AcceptorParts {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The TLS certificates, or undefined if no address uses TLS. */
-  readonly certificates: Certificates | undefined;
+  /** The TLS certificates for `https` addresses. */
+  readonly certificates?: Certificates | undefined;
   /** Receives each accepted HTTP/2 connection. Its first bytes are still unread in the socket. */
-  readonly onReady: (socket: Socket) => void;
-  /** Receives each accepted HTTP/1.1 connection. Default: such connections also go to `onReady`. */
+  readonly onConnection: (socket: Socket) => void;
+  /** Receives each accepted HTTP/1.1 connection. Default: such connections also go to `onConnection`. */
   readonly onHttp1?: ((socket: Socket) => void) | undefined;
 }
 
@@ -71,7 +69,7 @@ export class Acceptor {
 
   receive(socket: Socket, isSecure: boolean): void {
     if (this.#pending.size >= PENDING_MAX && !this.#evictOldestSilent()) {
-      this.#logRejection(callerOf(socket), `${PENDING_MAX} other connections are still in their handshake`);
+      this.#logRejection(addressOn(socket), `${PENDING_MAX} other connections are still in their handshake`);
       socket.destroy();
       return;
     }
@@ -99,7 +97,7 @@ export class Acceptor {
     };
     const pending: PendingConnection = {
       socket,
-      caller: callerOf(socket),
+      caller: addressOn(socket),
       hasSentData: false,
       refusal: undefined,
       untrack,
@@ -160,12 +158,12 @@ export class Acceptor {
 
   #ready(pending: PendingConnection, socket: Socket, firstBytes: Buffer): void {
     pending.untrack();
-    const { onReady, onHttp1 } = this.#parts;
+    const { onConnection, onHttp1 } = this.#parts;
     const negotiatedHttp2 = socket instanceof TLSSocket && socket.alpnProtocol === 'h2';
     if (onHttp1 === undefined || negotiatedHttp2 || firstBytes.subarray(0, HTTP2_BEGIN.length).equals(HTTP2_BEGIN)) {
       // HTTP/2 forbids TLS renegotiation (RFC 9113, 9.2.1). Node.js reports it as an error, but leaves the socket open.
       if (socket instanceof TLSSocket) socket.on('error', () => socket.destroy()).disableRenegotiation();
-      onReady(socket);
+      onConnection(socket);
       return;
     }
     pending.socket.setKeepAlive(true, TCP_KEEPALIVE_MS);
@@ -186,11 +184,7 @@ export class Acceptor {
 
 /** Returns a key that is unique among open connections and equal for a TCP socket and its TLS socket. */
 function keyOf(socket: Socket): string {
-  return `${callerOf(socket)} ${socket.localPort}`;
-}
-
-function callerOf({ remoteAddress = '', remotePort = 0 }: Socket): string {
-  return `${remoteAddress}:${remotePort}`;
+  return `${addressOn(socket)} ${socket.localPort}`;
 }
 
 /** Peeks at enough bytes to identify the protocol. The bytes stay in the socket for the next reader. */

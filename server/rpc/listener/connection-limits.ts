@@ -13,7 +13,7 @@ const INNER = 256;
 const INNER_SHARE = 1 / 16;
 
 /** Returns the connection limit of a client listen address. `limits` is the content of /proc/self/limits. */
-export function connectionsMaxOf(limits: string): number {
+export function connectionsMax(limits = ownLimits()): number {
   const descriptors = descriptorsOf(limits);
   return Math.min(MOST, Math.max(descriptors - KEPT, Math.floor(descriptors / 2)));
 }
@@ -22,16 +22,8 @@ export function connectionsMaxOf(limits: string): number {
  * Returns the connection limit of a peer listen address. `limits` is the content of /proc/self/limits. Peer connections
  * use the file descriptors that the client limit leaves free.
  */
-export function peerConnectionsMaxOf(limits: string): number {
+export function peerConnectionsMax(limits = ownLimits()): number {
   return Math.min(INNER, Math.floor(descriptorsOf(limits) * INNER_SHARE));
-}
-
-export function connectionsMax(): number {
-  return connectionsMaxOf(ownLimits());
-}
-
-export function peerConnectionsMax(): number {
-  return peerConnectionsMaxOf(ownLimits());
 }
 
 function descriptorsOf(limits: string): number {

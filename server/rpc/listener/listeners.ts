@@ -3,37 +3,29 @@
  * after its handshake, and can close them all. They do not interpret HTTP or gRPC.
  */
 import { lookup } from 'node:dns/promises';
-import { createServer, type Server, type Socket } from 'node:net';
-import type { Clock } from '../../lib/clock.js';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createDeferred } from '../../lib/deferred.js';
 import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../../lib/endpoint-url.js';
-import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
-import type { Certificates } from '../../tls/certificates.js';
+import { messageOf } from '../../lib/quorate-error.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax } from './connection-limits.js';
-import { Acceptor } from './accept.js';
+import { Acceptor, type AcceptorParts } from './accept.js';
 
 /** A listen address could not be bound. `cause` is the system error. */
 export class ListenError extends Error {
   override readonly name = 'ListenError';
 
-  constructor(address: string, cause: Error) {
-    super(`cannot listen on ${address}: ${cause.message}`, { cause });
+  constructor(address: string, cause: unknown) {
+    super(`cannot listen on ${address}: ${messageOf(cause)}`, { cause });
   }
 }
 
 /** Minimum time between two warnings about connections dropped for the same limit. */
 const dropLogIntervalMs = 10_000;
 
-export interface ListenersPorts {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  /** The TLS certificates for `https` addresses. */
-  readonly certificates?: Certificates | undefined;
-  readonly onConnection: (socket: Socket) => void;
-  /** Receives each HTTP/1.1 connection. Default: such connections also go to `onConnection`. */
-  readonly onHttp1?: ((socket: Socket) => void) | undefined;
+export interface ListenersPorts extends AcceptorParts {
   /** Maximum connections per listen address. Default: the limit for client ports. */
   readonly connectionsMax?: number;
 }
@@ -48,10 +40,9 @@ export class Listeners {
   #allClosed = createDeferred<void>();
 
   constructor(ports: ListenersPorts) {
-    const { clock, logger, certificates, onConnection, onHttp1 } = ports;
     this.#ports = ports;
-    this.#acceptor = new Acceptor({ clock, logger, certificates, onReady: onConnection, onHttp1 });
-    this.#drops = new LogThrottle(clock, dropLogIntervalMs);
+    this.#acceptor = new Acceptor(ports);
+    this.#drops = new LogThrottle(ports.clock, dropLogIntervalMs);
   }
 
   /** Binds every URL and returns them with the bound ports. On failure, closes all and rejects with ListenError. */
@@ -62,10 +53,7 @@ export class Listeners {
         taken.push(await this.#listenOn(endpoint));
       } catch (error) {
         this.stopListening();
-        throw new ListenError(
-          `${endpoint.host} port ${endpoint.port}`,
-          error instanceof Error ? error : new Error(String(error)),
-        );
+        throw new ListenError(`${endpoint.host} port ${endpoint.port}`, error);
       }
     }
     return taken;
@@ -111,16 +99,11 @@ export class Listeners {
     // Node.js closes connections over this limit at once.
     server.maxConnections = most;
     server.on('drop', () => this.#logDrop({ host, port, connectionsMax: most }));
-    const listening = createDeferred<void>();
-    server.once('error', listening.reject);
-    server.listen({ host, port }, listening.resolve);
-    await listening.promise;
-    server.off('error', listening.reject);
+    await once(server.listen({ host, port }), 'listening');
     // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
     server.on('error', (error) => this.#ports.logger.error('accepting a connection failed', { error }));
     this.#servers.push(server);
-    const bound = server.address();
-    return typeof bound === 'object' && bound !== null ? bound.port : port;
+    return (server.address() as AddressInfo).port;
   }
 
   #accept(socket: Socket, isTls: boolean): void {

@@ -1,6 +1,4 @@
-/**
- * Rejects a connection with a reason in the client's own protocol (HTTP/1.1, HTTP/2 or gRPC). No request is executed.
- */
+/** Rejects a connection with a reason in the client's protocol (HTTP/1.1, HTTP/2 or gRPC). No request is executed. */
 import { type IncomingHttpHeaders, performServerHandshake, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import { status } from '@grpc/grpc-js';

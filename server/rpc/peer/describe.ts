@@ -2,7 +2,6 @@
 import { status } from '@grpc/grpc-js';
 import { AdmitReply, AdmitRequest, type Hello, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
 import type { EndpointUrl } from '../../lib/endpoint-url.js';
-import type { Certificates } from '../../tls/certificates.js';
 import { IGNORING_READER } from '../call/message-stream.js';
 import { UNLIMITED } from '../call/partial-message.js';
 import { MethodRegistry, methodPath } from '../call/registry.js';
@@ -10,8 +9,8 @@ import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
 import { GrpcJsServer } from '../grpc-js/server.js';
 import { peerConnectionsMax } from '../listener/connection-limits.js';
 import { Listeners, type ListenersPorts } from '../listener/listeners.js';
-import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient } from './peer-client.js';
-import { decodeFrame } from './peer-frames.js';
+import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
+import { helloIn } from './peer-frames.js';
 
 const ADMIT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.admit);
 const TIMEOUT_MS = 2_000;
@@ -33,12 +32,6 @@ export function serveAdmission(methods: MethodRegistry, admit: (request: AdmitRe
   });
 }
 
-/** A member's peer URL, and the certificates for connecting to it. */
-export interface PeerTarget {
-  readonly url: string;
-  readonly certificates: Certificates | undefined;
-}
-
 /** Fetches a member's encoded DescribeReply. Rejects if the member does not respond. */
 export function fetchDescription(target: PeerTarget): Promise<Buffer> {
   return callPeer(target, DESCRIBE_PATH, EMPTY, TIMEOUT_MS);
@@ -49,13 +42,8 @@ export async function requestAdmission(target: PeerTarget, request: AdmitRequest
   await callPeer(target, ADMIT_PATH, encodeMessage(AdmitRequest, request), ADMIT_TIMEOUT_MS);
 }
 
-async function callPeer(
-  { url, certificates }: PeerTarget,
-  path: string,
-  request: Buffer,
-  timeoutMs: number,
-): Promise<Buffer> {
-  const client = peerClient(url, certificates);
+async function callPeer(target: PeerTarget, path: string, request: Buffer, timeoutMs: number): Promise<Buffer> {
+  const client = peerClient(target);
   try {
     return await new Promise((resolve, reject) => {
       const options = { deadline: Date.now() + timeoutMs };
@@ -71,10 +59,7 @@ async function callPeer(
 
 const NO_MEMBER_YET = { code: status.UNAVAILABLE, details: 'no member yet' };
 
-/**
- * Serves the peer port during bootstrap, while this process has no data and is not a member yet. It always uses
- * grpc-js.
- */
+/** Serves the peer port during bootstrap, while this process has no data and is not a member. Always uses grpc-js. */
 export class BootstrapPeerServer {
   readonly #server: GrpcJsServer;
   readonly #listeners: Listeners;
@@ -90,7 +75,7 @@ export class BootstrapPeerServer {
     methods.streams.set(EXCHANGE_PATH, (stream) => ({
       ...IGNORING_READER,
       message(bytes) {
-        const hello = helloIn(bytes);
+        const hello = helloOrNothing(bytes);
         if (hello !== undefined) onHello?.(hello);
         stream.end(NO_MEMBER_YET);
       },
@@ -116,11 +101,10 @@ export class BootstrapPeerServer {
   }
 }
 
-/** Decodes a hello frame. Returns undefined for any other input, since any program can connect to the port. */
-function helloIn(bytes: Buffer): Hello | undefined {
+/** Like `helloIn`, but returns undefined for malformed input too, since any program can connect to the port. */
+function helloOrNothing(bytes: Buffer): Hello | undefined {
   try {
-    const { frame } = decodeFrame(bytes);
-    return frame?.$case === 'hello' ? frame.value : undefined;
+    return helloIn(bytes);
   } catch {
     return undefined;
   }

@@ -1,15 +1,12 @@
 /** An outgoing peer stream on grpc-js, for `--grpc-server=grpc-js`. It replaces grpc/client-stream.ts. */
 import { type Client, type ClientDuplexStream, type StatusObject, status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.js';
-import type { Certificates } from '../../tls/certificates.js';
 import { passBytes } from '../framing/codec.js';
 import type { DialHandler } from '../grpc/client-stream.js';
 import { Keepalive } from '../http2/keepalive.js';
-import { DESCRIBE_PATH, EXCHANGE_PATH, peerClient } from './peer-client.js';
+import { DESCRIBE_PATH, EXCHANGE_PATH, peerClient, type PeerTarget } from './peer-client.js';
 
-export interface GrpcJsPeerStreamOptions {
-  readonly url: string;
-  readonly certificates: Certificates | undefined;
+export interface GrpcJsPeerStreamOptions extends PeerTarget {
   readonly clock: Clock;
   /** The interval between liveness checks (Describe calls), and the time that the peer has to respond to each. */
   readonly keepaliveMs: number;
@@ -23,9 +20,9 @@ export class GrpcJsPeerStream {
   #tlsProblem: string | undefined;
   #isClosed = false;
 
-  constructor({ url, certificates, clock, keepaliveMs }: GrpcJsPeerStreamOptions, handler: DialHandler) {
+  constructor({ clock, keepaliveMs, ...target }: GrpcJsPeerStreamOptions, handler: DialHandler) {
     this.#handler = handler;
-    this.#client = peerClient(url, certificates, (problem) => {
+    this.#client = peerClient(target, (problem) => {
       this.#tlsProblem = problem;
     });
     this.#call = this.#client.makeBidiStreamRequest(EXCHANGE_PATH, passBytes, passBytes);

@@ -39,7 +39,7 @@ const PEER_CHANNEL_OPTIONS = {
 /** Deadline for name resolution, the TCP connection, and the TLS and HTTP/2 handshakes together. */
 const PEER_CONNECT_TIMEOUT_MS = 5_000;
 
-/** A short-lived client. It fails its calls when it cannot connect in time, and `close` destroys its sockets. */
+/** A client that fails its calls when it cannot connect in time, and whose `close` destroys its sockets. */
 class PeerClient extends Client {
   readonly #sockets: AbortController;
   readonly #connectTimer: NodeJS.Timeout;
@@ -75,8 +75,14 @@ class PeerClient extends Client {
   }
 }
 
-/** Returns a client for the member with the peer URL `url`. The caller must close it. */
-export function peerClient(url: string, certificates: Certificates | undefined, onTlsProblem?: OnProblem): Client {
+/** A member's peer URL, and the certificates for connecting to it. */
+export interface PeerTarget {
+  readonly url: string;
+  readonly certificates: Certificates | undefined;
+}
+
+/** Returns a client for a member. The caller must close it. */
+export function peerClient({ url, certificates }: PeerTarget, onTlsProblem?: OnProblem): Client {
   const endpoint = parseEndpointUrl(url);
   const channelCredentials = isSecure(endpoint)
     ? new DialCredentials(endpoint.host, certificates?.dialOptions ?? {}, onTlsProblem)

@@ -20,7 +20,7 @@ import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { isErrorCode } from '../call/errors.js';
 
 /** Incremented when the meaning of a frame changes. Peers with different versions reject each other. */
-export const PEER_PROTOCOL_VERSION = 1;
+const PEER_PROTOCOL_VERSION = 1;
 
 export type PeerChannel = 'control' | 'bulk';
 
@@ -69,8 +69,10 @@ export function helloRefusal(
   return isRemoved(hello.from) ? removalOf(hello.from) : undefined;
 }
 
-export function decodeFrame(bytes: Buffer): wire.PeerFrame {
-  return decodeMessage(wire.PeerFrame, bytes);
+/** Decodes a handshake. Returns undefined for any other kind of frame. Throws MalformedMessage. */
+export function helloIn(bytes: Buffer): wire.Hello | undefined {
+  const { frame } = decodeMessage(wire.PeerFrame, bytes);
+  return frame?.$case === 'hello' ? frame.value : undefined;
 }
 
 /** Picks a message's connection. Entries and proposals use `bulk`, so heartbeats and votes never wait for them. */
@@ -217,10 +219,8 @@ function refusedFromWire({ attempt: number, reason, code, detail }: wire.Forward
 /** Decodes the messages in a peer's gRPC payload. Returns none for a handshake or an unknown kind of payload. */
 export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
   const append = readAppendFrame(bytes);
-  return append === undefined ? messagesOf(decodeFrame(bytes)) : [{ kind: 'raft', message: append }];
-}
-
-function messagesOf({ frame }: wire.PeerFrame): readonly PeerMessage[] {
+  if (append !== undefined) return [{ kind: 'raft', message: append }];
+  const { frame } = decodeMessage(wire.PeerFrame, bytes);
   switch (frame?.$case) {
     case undefined:
     case 'hello':
@@ -237,19 +237,13 @@ function messagesOf({ frame }: wire.PeerFrame): readonly PeerMessage[] {
       return forward === undefined ? [] : [forwardFromWire(forward, level)];
     }
     case 'forwardResult': {
-      const { term, boot, accepted, refused } = frame.value;
-      return [
-        {
-          kind: 'forwardResult',
-          term: safeInteger(term),
-          boot: safeInteger(boot),
-          accepted: accepted.map(({ attempt, index }) => ({
-            attempt: safeInteger(attempt),
-            index: safeInteger(index),
-          })),
-          refused: refused.map(refusedFromWire),
-        },
-      ];
+      const { term, boot } = frame.value;
+      const accepted = frame.value.accepted.map(({ attempt, index }) => ({
+        attempt: safeInteger(attempt),
+        index: safeInteger(index),
+      }));
+      const refused = frame.value.refused.map(refusedFromWire);
+      return [{ kind: 'forwardResult', term: safeInteger(term), boot: safeInteger(boot), accepted, refused }];
     }
     case 'leaseQuestions': {
       const { boot, questions, callers } = frame.value;
@@ -259,19 +253,13 @@ function messagesOf({ frame }: wire.PeerFrame): readonly PeerMessage[] {
       return [{ kind: 'leaseQuestions', boot: safeInteger(boot), asks }];
     }
     case 'leaseAnswers': {
-      const { boot, answers, refused } = frame.value;
-      return [
-        {
-          kind: 'leaseAnswers',
-          boot: safeInteger(boot),
-          answers: answers.map(({ number, ttlMs, leftMs }) => ({
-            number: safeInteger(number),
-            ttlMs: safeInteger(ttlMs),
-            leftMs: safeInteger(leftMs),
-          })),
-          refused: refused.map(safeInteger),
-        },
-      ];
+      const { boot, refused } = frame.value;
+      const answers = frame.value.answers.map(({ number, ttlMs, leftMs }) => ({
+        number: safeInteger(number),
+        ttlMs: safeInteger(ttlMs),
+        leftMs: safeInteger(leftMs),
+      }));
+      return [{ kind: 'leaseAnswers', boot: safeInteger(boot), answers, refused: refused.map(safeInteger) }];
     }
     case 'stateCheck': {
       const check = stateCheckFromWire(frame.value);

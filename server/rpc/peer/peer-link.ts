@@ -1,10 +1,9 @@
 /**
  * The outgoing stream of one channel (`control` or `bulk`) to one peer. It connects, verifies the peer's identity,
  * sends queued messages, and reconnects for as long as the member runs. When its bounded queue overflows, the messages
- * are dropped and reported like a network loss. The separate `control` channel keeps heartbeats from waiting behind
- * entries.
+ * are dropped and reported like a network loss.
  */
-import type { PeerFrame } from '@quorate/proto/quorate/internal/peer.js';
+import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
@@ -16,9 +15,8 @@ import { type DialHandler, OutgoingStream } from '../grpc/client-stream.js';
 import type { GrpcServerKind } from '../grpc/connections.js';
 import { GrpcJsPeerStream } from './grpc-js-stream.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
-import { decodeFrame, encodeFrames, helloFrame, type PeerIdentity, type PeerChannel, sizeOf } from './peer-frames.js';
+import { encodeFrames, helloFrame, helloIn, type PeerIdentity, type PeerChannel, sizeOf } from './peer-frames.js';
 
-/** The limits and timeouts of a PeerLink, which is one outgoing stream to one peer. */
 const LINK_LIMITS = {
   queueItemsMax: 8_192,
   queueBytesMax: 64 * 1024 * 1024,
@@ -90,12 +88,8 @@ export class PeerLink {
     return this.#isOpen ? undefined : this.#problem;
   }
 
-  start(): void {
-    this.#connect();
-  }
-
-  /** Reconnects without waiting for the retry timer. Called when the peer has connected to us, and so is running. */
-  peerConnected(): void {
+  /** Connects now, without waiting for the retry timer. Does nothing if the link has a stream or is stopped. */
+  connectNow(): void {
     if (this.#stream !== undefined || this.#isStopped) return;
     this.#retry?.cancel();
     this.#connect();
@@ -159,7 +153,7 @@ export class PeerLink {
     if (url === undefined) return this.#reconnect();
     this.#url = url;
     const stream: LinkStream = this.#dial(url, {
-      message: (bytes) => this.#receiveHello(decodeFrame(bytes)),
+      message: (bytes) => this.#receiveHello(helloIn(bytes)),
       drained: () => {
         this.#isBlocked = false;
         this.#flush();
@@ -186,10 +180,9 @@ export class PeerLink {
   }
 
   /** Handles the peer's handshake reply, which is the only message that the peer sends on this stream. */
-  #receiveHello(frame: PeerFrame): void {
+  #receiveHello(hello: Hello | undefined): void {
     const { identity, peer, logger, lane } = this.#parts;
     this.#handshake?.cancel();
-    const hello = frame.frame?.$case === 'hello' ? frame.frame.value : undefined;
     if (hello === undefined || hello.clusterId !== identity.clusterId || hello.from !== peer) {
       logger.error('peer has an unexpected identity', {
         peer,

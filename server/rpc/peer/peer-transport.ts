@@ -21,9 +21,9 @@ import { peerConnectionsMax } from '../listener/connection-limits.js';
 import { IncomingMessages } from '../call/incoming-messages.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import {
-  decodeFrame,
   hello,
   helloFrame,
+  helloIn,
   helloRefusal,
   channelOf,
   messagesFrom,
@@ -119,10 +119,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.update(this.#peers, this.#removed);
   }
 
-  /**
-   * Applies a membership change. Streams from the members in `removed` are rejected with an error that reports their
-   * removal.
-   */
+  /** Applies a membership change. Streams from members in `removed` are rejected with an error that names the removal. */
   update(peers: PeerUrls, removed: ReadonlySet<bigint>): void {
     this.#peers = peers;
     this.#removed = removed;
@@ -148,7 +145,7 @@ export class GrpcPeerTransport implements PeerTransport {
     const link = (lane: PeerChannel): PeerLink => new PeerLink({ ...parts, lane });
     const links = { control: link('control'), bulk: link('bulk') };
     this.#links.set(peer, links);
-    for (const lane of CHANNELS) links[lane].start();
+    for (const lane of CHANNELS) links[lane].connectNow();
   }
 
   #unlink(peer: bigint): void {
@@ -175,7 +172,7 @@ export class GrpcPeerTransport implements PeerTransport {
   async sendSnapshot(to: bigint, snapshot: OutgoingSnapshot): Promise<number> {
     const url = this.#links.get(to)?.control.url;
     if (url === undefined) throw new Error(`no address of member ${to.toString(16)}`);
-    const client = peerClient(url, this.#parts.certificates);
+    const client = peerClient({ url, certificates: this.#parts.certificates });
     const { snapshots } = this.#stats.of(to);
     try {
       const index = await this.#stream(client, to, snapshot);
@@ -242,7 +239,7 @@ export class GrpcPeerTransport implements PeerTransport {
     return {
       message: (bytes) => {
         try {
-          if (from === undefined) from = this.#acceptHello(stream, decodeFrame(bytes).frame);
+          if (from === undefined) from = this.#acceptHello(stream, helloIn(bytes));
           else {
             this.#countReceived(from, bytes.length);
             this.#deliver(from, messagesFrom(bytes));
@@ -268,9 +265,8 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   /** Validates and answers a peer's handshake. Returns the peer's member ID, or undefined if it is rejected. */
-  #acceptHello(stream: MessageStream, frame: ReturnType<typeof decodeFrame>['frame']): bigint | undefined {
+  #acceptHello(stream: MessageStream, greeting: Hello | undefined): bigint | undefined {
     const { identity } = this.#parts;
-    const greeting = frame?.$case === 'hello' ? frame.value : undefined;
     const refusal = helloRefusal(greeting, identity, (id) => this.#removed.has(id));
     if (refusal !== undefined || greeting === undefined) {
       this.#refuse(stream, refusal ?? 'no hello');
@@ -283,7 +279,8 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#advertisedUrls.set(greeting.from, greeting.peerUrls.flatMap(canonical));
     this.#link(greeting.from);
     const links = this.#links.get(greeting.from);
-    for (const lane of CHANNELS) links?.[lane].peerConnected();
+    // The peer is evidently running, so do not wait for the next retry.
+    for (const lane of CHANNELS) links?.[lane].connectNow();
     return greeting.from;
   }
 
@@ -302,9 +299,7 @@ export class GrpcPeerTransport implements PeerTransport {
     }
   }
 
-  /**
-   * Returns the reason for denying a state transfer. Only current members, which hold the data anyway, may fetch it.
-   */
+  /** Returns the reason for denying a state transfer. Only members, which hold the data anyway, may fetch the state. */
   #refusalOf(greeting: Hello | undefined): string | undefined {
     const refusal = helloRefusal(greeting, this.#parts.identity, (id) => this.#removed.has(id));
     return refusal ?? (this.#peers.has(greeting?.from ?? 0n) ? undefined : 'the sender is not a member');
@@ -330,15 +325,16 @@ export class GrpcPeerTransport implements PeerTransport {
   async #takeSnapshot(messages: IncomingMessages): Promise<number> {
     const receiver = this.#receiver;
     if (receiver === undefined) throw new Error('this member is not serving');
-    const chunks = chunksOf(messages);
-    const first = await chunks.next();
-    const opening = first.done !== true && first.value.chunk?.$case === 'opening' ? first.value.chunk.value : undefined;
+    const iterator = messages[Symbol.asyncIterator]();
+    const { value: first } = await iterator.next();
+    const chunk = first && decodeMessage(SnapshotChunk, first).chunk;
+    const opening = chunk?.$case === 'opening' ? chunk.value : undefined;
     const refusal = helloRefusal(opening?.hello, this.#parts.identity, (id) => this.#removed.has(id));
     if (opening?.hello === undefined || refusal !== undefined) throw new Error(refusal);
     const { from } = opening.hello;
     const snapshots = this.#links.has(from) ? this.#stats.of(from).snapshots : undefined;
     try {
-      const snapshot = { from, term: safeInteger(opening.term), chunks: dataOf(chunks) };
+      const snapshot = { from, term: safeInteger(opening.term), chunks: dataOf(iterator) };
       const index = await receiver.receiveSnapshot(snapshot);
       if (snapshots !== undefined) snapshots.received += 1;
       return index;
@@ -358,12 +354,9 @@ function canonical(url: string): readonly string[] {
   }
 }
 
-async function* chunksOf(messages: IncomingMessages): AsyncGenerator<SnapshotChunk, undefined> {
-  for await (const bytes of messages) yield decodeMessage(SnapshotChunk, bytes);
-  return undefined;
-}
-
-async function* dataOf(chunks: AsyncGenerator<SnapshotChunk, undefined>): AsyncGenerator<Buffer, undefined> {
-  for await (const { chunk } of chunks) if (chunk?.$case === 'data') yield chunk.value;
-  return undefined;
+async function* dataOf(messages: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  for await (const bytes of messages) {
+    const { chunk } = decodeMessage(SnapshotChunk, bytes);
+    if (chunk?.$case === 'data') yield chunk.value;
+  }
 }

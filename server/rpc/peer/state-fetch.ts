@@ -6,8 +6,7 @@ import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
 import { withRequest } from '../call/message-stream.js';
 import { ResponseWriter } from '../call/open-stream.js';
 import { type MethodRegistry, methodPath } from '../call/registry.js';
-import type { PeerTarget } from './describe.js';
-import { peerClient } from './peer-client.js';
+import { peerClient, type PeerTarget } from './peer-client.js';
 
 const FETCH_PATH = methodPath(PeerDefinition, PeerDefinition.methods.fetchState);
 /** Either side aborts the transfer if it makes no progress for this long. */
@@ -57,12 +56,12 @@ async function sendState(writer: ResponseWriter, request: Buffer, ports: FetchPo
 
 /** Downloads a member's state and passes each chunk to `take`. Rejects if the member refuses or `take` rejects. */
 export async function fetchState(
-  { url, certificates }: PeerTarget,
+  target: PeerTarget,
   hello: Hello,
   take: (chunk: Buffer) => Promise<void>,
   clock: Clock,
 ): Promise<void> {
-  const client = peerClient(url, certificates);
+  const client = peerClient(target);
   const request = encodeMessage(FetchStateRequest, { hello });
   const call = client.makeServerStreamRequest(FETCH_PATH, passBytes, passBytes, request);
   // The loop below receives errors. This listener only absorbs those that arrive after the loop has ended.

@@ -1,12 +1,9 @@
-/**
- * Converts the member's results to session replies. Large results are encoded later, when the client can accept them.
- */
+/** Converts the member's results to session replies. Large results are encoded later, when the client can take them. */
 import type { Reply } from '@quorate/proto/quorate/v1/session.js';
-import type { LeaseGrantReply } from '../../member/lease-member.js';
 import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
 import type { WriteReply } from '../../member/session-member.js';
 import { acquireToWire } from '../coordination/grant-response.js';
-import { deleteRangeToWire, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-response.js';
+import { deleteRangeToWire, headerOnly, headerToWire, putToWire, rangeToWire, txnToWire } from '../kv/kv-response.js';
 import {
   bytesOf,
   bytesOfOps,
@@ -16,6 +13,7 @@ import {
   needsSlices,
   type Reader,
 } from '../kv/large-response.js';
+import { leaseGrantToWire } from '../lease/lease-service.js';
 import { isPlainRange, type PlainResponse } from './plain-response.js';
 import { responseField } from './session-frames.js';
 
@@ -63,10 +61,6 @@ function deleteRangeContent(answer: DeleteRangeReply): Content {
   };
 }
 
-function leaseGrantContent({ header, id, ttl }: LeaseGrantReply): Content {
-  return small({ $case: 'leaseGrant', value: { header: headerToWire(header), ID: id, TTL: ttl, error: '' } });
-}
-
 /** Converts the result of a write to a reply payload. Throws RESPONSE_TOO_LARGE. */
 export function writeContent(written: WriteReply): Content {
   switch (written.kind) {
@@ -80,19 +74,17 @@ export function writeContent(written: WriteReply): Content {
     case 'txn':
       return txnContent(written.answer);
     case 'leaseGrant':
-      return leaseGrantContent(written.answer);
+      return small({ $case: 'leaseGrant', value: leaseGrantToWire(written.answer) });
     case 'compact':
-      return small({ $case: 'compact', value: { header: headerToWire(written.header) } });
     case 'leaseRevoke':
-      return small({ $case: 'leaseRevoke', value: { header: headerToWire(written.header) } });
+    case 'grantProclaim':
+      return small({ $case: written.kind, value: headerOnly(written) });
     case 'grantAcquire':
       return small({ $case: 'grantAcquire', value: acquireToWire(written.answer) });
     case 'grantRelease': {
       const { header, released } = written;
       return small({ $case: 'grantRelease', value: { header: headerToWire(header), released } });
     }
-    case 'grantProclaim':
-      return small({ $case: 'grantProclaim', value: { header: headerToWire(written.header) } });
     case 'void':
       return small({ $case: 'void', value: {} });
   }

@@ -24,30 +24,11 @@ const KINDS: Readonly<Record<Exclude<RequestCase, 'cancel'>, string>> = {
   grantAwait: 'grant_await',
 };
 
-export class SessionRequestStats {
-  readonly #stats: CallStats;
-  readonly #byCase: Readonly<Record<string, MethodStats>>;
-  readonly #unknown: MethodStats;
-  readonly #waits: MethodStats;
+/** Returns the stats of a kind of request. `name` is undefined for a kind that this release does not know. */
+export type RequestStats = (name: RequestCase | undefined) => MethodStats;
 
-  constructor(stats: CallStats) {
-    this.#stats = stats;
-    this.#byCase = Object.fromEntries(Object.entries(KINDS).map(([name, kind]) => [name, stats.request(kind)]));
-    this.#unknown = stats.request('unknown');
-    this.#waits = stats.request(KINDS.grantAwait);
-  }
-
-  /** Returns the stats for a kind of request. `name` is undefined for a kind that this release does not know. */
-  of(name: RequestCase | undefined): MethodStats {
-    return (name === undefined ? undefined : this.#byCase[name]) ?? this.#unknown;
-  }
-
-  /** Returns true for `grant_await`, which blocks until a lock is acquired and is left out of the latency metrics. */
-  waitsByDesign(methodStats: MethodStats): boolean {
-    return methodStats === this.#waits;
-  }
-
-  refused(code: string): void {
-    this.#stats.refused(code);
-  }
+export function requestStats(stats: CallStats): RequestStats {
+  const byCase = Object.fromEntries(Object.entries(KINDS).map(([name, kind]) => [name, stats.request(kind)]));
+  const unknown = stats.request('unknown');
+  return (name) => (name === undefined ? undefined : byCase[name]) ?? unknown;
 }

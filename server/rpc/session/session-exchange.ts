@@ -18,7 +18,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
-import type { MethodStats, Origin } from '../../stats/call-stats.js';
+import type { CallStats, MethodStats, Origin } from '../../stats/call-stats.js';
 import type { Member, RequestOptions } from '../../member/member.js';
 import type { Leadership, SessionMember } from '../../member/session-member.js';
 import type { SessionInfo } from '../../state/model/result.js';
@@ -27,12 +27,12 @@ import { MalformedMessage } from '../framing/codec.js';
 import { wireErrors } from '../call/errors.js';
 import type { LongCalls } from '../call/long-calls.js';
 import type { RequestLimiter } from '../call/request-limiter.js';
-import type { SessionRequestStats } from './request-stats.js';
-import type { Content } from './reply-content.js';
+import type { RequestStats } from './request-stats.js';
+import { type Content, small } from './reply-content.js';
 import { failureOf } from './session-failure.js';
-import { goodbyeFrame, leadershipFrame, readClientFrame, type SizedRequest, welcomeFrame } from './session-frames.js';
+import { readClientFrame, serverFrame, type SizedRequest } from './session-frames.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
-import { failureContent, SessionReplies } from './session-replies.js';
+import { SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
 
 export const protocolVersion = 1;
@@ -47,7 +47,8 @@ export interface ExchangeParts {
   readonly longCalls: LongCalls;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly stats: SessionRequestStats;
+  readonly stats: CallStats;
+  readonly statsOf: RequestStats;
 }
 
 /** A batch of requests that arrived in one message from the client. */
@@ -60,10 +61,7 @@ interface Frame {
   readonly settled: number;
   /** Set if the request limiter rejected the frame. All its requests then fail with this error. */
   readonly refusal: QuorateError | undefined;
-  /**
-   * The size of this batch of requests, which counts against the memory limit until its last reply is written. 0 if the
-   * batch was rejected.
-   */
+  /** The encoded size. Unless the frame was rejected, it counts against the memory limit until the last reply. */
   readonly bytes: number;
   /**
    * The number of requests in this batch whose reply is not written yet, plus one until all of them have started, so
@@ -79,6 +77,8 @@ interface InFlight {
   /** The request's W3C trace context, or '' if the client sent none. */
   readonly traceparent: string;
   readonly methodStats: MethodStats;
+  /** True for a wait for a lock, which is left out of the latency metrics. */
+  readonly isWait: boolean;
   readonly startedAt: number;
   abandon: () => void;
   /** True once the reply is queued for writing. */
@@ -133,10 +133,11 @@ export class Exchange implements SessionExchange {
       const frame = readClientFrame(bytes);
       if (frame.kind === 'open') this.#open(frame.open);
       else if (frame.kind === 'requests') this.#take(frame.requests, Number(frame.settled), bytes.length);
-      else this.#end(new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of frame'));
+      else throw new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of frame');
     } catch (error) {
-      if (!(error instanceof MalformedMessage)) throw error;
-      this.#end(new QuorateError('INVALID_FRAME', error.message));
+      if (error instanceof MalformedMessage) this.#end(new QuorateError('INVALID_FRAME', error.message));
+      else if (error instanceof QuorateError) this.#end(error);
+      else throw error;
     }
   }
 
@@ -157,7 +158,7 @@ export class Exchange implements SessionExchange {
     this.#replies.close();
     for (const { abandon } of this.#inFlight.values()) abandon();
     const open = [...this.#inFlight.values()].map(({ frame }) => frame);
-    for (const frame of new Set([...open, ...this.#unread])) this.#leaveGate(frame);
+    for (const frame of new Set([...open, ...this.#unread])) this.#leaveLimiter(frame);
     this.#inFlight.clear();
     this.#unread.length = 0;
   }
@@ -165,15 +166,11 @@ export class Exchange implements SessionExchange {
   // The handshake that opens the stream.
 
   #open({ protocolVersion: version, sessionId, clientName }: Open): void {
-    if (this.#stage !== 'first') {
-      this.#end(new QuorateError('INVALID_FRAME', 'the exchange is already open'));
-      return;
+    if (this.#stage !== 'first') throw new QuorateError('INVALID_FRAME', 'the exchange is already open');
+    if (version !== protocolVersion) {
+      throw new QuorateError('UNSUPPORTED_VERSION', `${version}, this member speaks ${protocolVersion}`);
     }
-    const refusal = this.#checkOpen(version);
-    if (refusal !== undefined) {
-      this.#end(refusal);
-      return;
-    }
+    if (this.#parts.member.isLearner) throw new QuorateError('NOT_ON_LEARNER');
     this.#stage = 'opening';
     this.#flow();
     const { sessions } = this.#parts;
@@ -202,13 +199,6 @@ export class Exchange implements SessionExchange {
     return (predatesAuth ? isNamed && isSame : !isNamed || isSame) ? session : undefined;
   }
 
-  #checkOpen(version: number): QuorateError | undefined {
-    if (version !== protocolVersion) {
-      return new QuorateError('UNSUPPORTED_VERSION', `${version}, this member speaks ${protocolVersion}`);
-    }
-    return this.#parts.member.isLearner ? new QuorateError('NOT_ON_LEARNER') : undefined;
-  }
-
   #welcome({ id, ttlMs, applied, settled }: SessionInfo): void {
     if (this.#stage !== 'opening') return;
     const { sessions } = this.#parts;
@@ -217,7 +207,7 @@ export class Exchange implements SessionExchange {
     this.#settled = settled;
     const leadership = leadershipToWire(sessions.leadership);
     this.#lastLeadership = textOf(leadership);
-    const frame = welcomeFrame({
+    const value = {
       protocolVersion,
       sessionId: BigInt(id),
       clusterId: sessions.clusterId,
@@ -229,8 +219,8 @@ export class Exchange implements SessionExchange {
       requestsInFlight: requestsInFlightMax,
       appliedSequence: BigInt(applied),
       requestBytesMax: this.#parts.requests.bytesMax,
-    });
-    this.#replies.begin(frame);
+    };
+    this.#replies.begin(serverFrame({ $case: 'welcome', value }));
     this.#stopListening = sessions.onLeadershipChange((changed) => this.#notifyLeadership(changed));
     this.#proceed();
   }
@@ -240,35 +230,23 @@ export class Exchange implements SessionExchange {
     const text = textOf(leadership);
     if (text === this.#lastLeadership) return;
     this.#lastLeadership = text;
-    this.#replies.notify(leadershipFrame(leadership));
+    this.#replies.notify(serverFrame({ $case: 'leadership', value: leadership }));
   }
 
   // Requests
 
   #take(requests: readonly SizedRequest[], settled: number, bytes: number): void {
-    if (this.#stage === 'first') {
-      this.#end(new QuorateError('INVALID_FRAME', 'requests before the exchange is opened'));
-      return;
-    }
-    if (!Number.isSafeInteger(settled)) {
-      this.#end(new QuorateError('INVALID_FRAME', `settled up to ${settled}`));
-      return;
-    }
-    const refusal = this.#enterGate(bytes);
-    const counted = refusal === undefined ? bytes : 0;
-    const unstarted = [...requests].reverse();
-    this.#unread.push({ unstarted, settled, refusal, bytes: counted, unanswered: requests.length + 1 });
-    this.#proceed();
-  }
-
-  #enterGate(bytes: number): QuorateError | undefined {
+    if (this.#stage === 'first') throw new QuorateError('INVALID_FRAME', 'requests before the exchange is opened');
+    if (!Number.isSafeInteger(settled)) throw new QuorateError('INVALID_FRAME', `settled up to ${settled}`);
+    let refusal: QuorateError | undefined;
     try {
       this.#parts.limiter.enter(bytes);
-      return undefined;
     } catch (error) {
-      if (error instanceof QuorateError) return error;
-      throw error;
+      if (!(error instanceof QuorateError)) throw error;
+      refusal = error;
     }
+    this.#unread.push({ unstarted: requests.toReversed(), settled, refusal, bytes, unanswered: requests.length + 1 });
+    this.#proceed();
   }
 
   /** Starts queued requests until the in-flight limit is reached. */
@@ -329,7 +307,8 @@ export class Exchange implements SessionExchange {
       frame,
       isWrite: request.sequence !== 0n,
       traceparent: request.traceparent,
-      methodStats: this.#parts.stats.of(request.request?.$case),
+      methodStats: this.#parts.statsOf(request.request?.$case),
+      isWait: request.request?.$case === 'grantAwait',
       startedAt: this.#parts.clock.now(),
       abandon: noop,
       isAnswered: false,
@@ -338,10 +317,9 @@ export class Exchange implements SessionExchange {
     return entry;
   }
 
-  #record({ methodStats, startedAt, traceparent }: InFlight, code: status): void {
-    const { clock, stats } = this.#parts;
+  #record({ methodStats, isWait, startedAt, traceparent }: InFlight, code: status): void {
     const origin = traceparent === '' ? this.#origin : { address: () => this.#address, traceparent: () => traceparent };
-    methodStats.end(code, clock.now() - startedAt, stats.waitsByDesign(methodStats), 0, origin);
+    methodStats.end(code, this.#parts.clock.now() - startedAt, isWait, 0, origin);
   }
 
   /** Cancels a request in flight. If its reply is already queued, the client still receives the reply. */
@@ -369,7 +347,7 @@ export class Exchange implements SessionExchange {
     if (LOGIN_CODES.has(known.code)) return this.#end(known);
     this.#parts.stats.refused(known.code);
     const failure = failureOf(known, entry.isWrite, this.#parts.sessions.revision);
-    this.#reply(entry, failureContent(failure), wireErrors[known.code].status);
+    this.#reply(entry, small({ $case: 'failure', value: failure }), wireErrors[known.code].status);
   }
 
   #unexpected(error: unknown, traceparent?: string): QuorateError {
@@ -387,10 +365,10 @@ export class Exchange implements SessionExchange {
 
   #answered(frame: Frame): void {
     frame.unanswered -= 1;
-    if (frame.unanswered === 0) this.#leaveGate(frame);
+    if (frame.unanswered === 0) this.#leaveLimiter(frame);
   }
 
-  #leaveGate({ refusal, bytes }: Frame): void {
+  #leaveLimiter({ refusal, bytes }: Frame): void {
     if (refusal === undefined) this.#parts.limiter.leave(bytes);
   }
 
@@ -449,7 +427,8 @@ export class Exchange implements SessionExchange {
   /** Ends the stream at once, sending the error `goodbye` first if given. Requests in flight get no reply. */
   #end(goodbye: QuorateError | undefined): void {
     if (this.#stage === 'over') return;
-    if (goodbye !== undefined) this.#sink.write(goodbyeFrame({ failure: failureOf(goodbye, false) }));
+    if (goodbye !== undefined)
+      this.#sink.write(serverFrame({ $case: 'goodbye', value: { failure: failureOf(goodbye, false) } }));
     this.close();
     this.#sink.end();
   }

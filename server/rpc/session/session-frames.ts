@@ -3,18 +3,11 @@
  * returns the size of each request, because the request size limit applies to each one.
  */
 import { BinaryReader } from '@bufbuild/protobuf/wire';
-import {
-  Open,
-  type Goodbye,
-  type Leadership,
-  Reply,
-  Request,
-  ServerFrame,
-  type Welcome,
-} from '@quorate/proto/quorate/v1/session.js';
+import { Open, Reply, Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
+import { messageOf } from '../../lib/quorate-error.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
 import { encodeMessage, MalformedMessage } from '../framing/codec.js';
-import { txnRequestShape } from '../kv/kv-shapes.js';
+import { txnRequestShape } from '../kv/kv-request.js';
 import { type PlainResponse, plainReplySize, writePlainReply } from './plain-response.js';
 import { type PlainPut, readPlainPuts } from './plain-puts.js';
 import { FLAT, type MessageShape, wireFault } from '../framing/wire-check.js';
@@ -59,7 +52,7 @@ function readFrame(bytes: Buffer): DecodedClientFrame {
     }
     return frame;
   } catch (error) {
-    throw new MalformedMessage(error instanceof Error ? error.message : String(error), { cause: error });
+    throw new MalformedMessage(messageOf(error), { cause: error });
   }
 }
 
@@ -78,22 +71,11 @@ function readRequests(reader: BinaryReader, length: number): DecodedClientFrame 
   return { kind: 'requests', requests, settled };
 }
 
-export function welcomeFrame(value: Welcome): Buffer {
-  return encodeMessage(ServerFrame, { frame: { $case: 'welcome', value } });
+export function serverFrame(frame: ServerFrame['frame']): Buffer {
+  return encodeMessage(ServerFrame, { frame });
 }
 
-export function leadershipFrame(value: Leadership): Buffer {
-  return encodeMessage(ServerFrame, { frame: { $case: 'leadership', value } });
-}
-
-export function goodbyeFrame(value: Goodbye): Buffer {
-  return encodeMessage(ServerFrame, { frame: { $case: 'goodbye', value } });
-}
-
-/**
- * A reply that is yet to be encoded: a `Reply` for the generated protobuf encoder, or a `plain` response for the faster
- * hand-written one.
- */
+/** A reply to encode: a `Reply` for the generated encoder, or a `plain` response for the faster hand-written one. */
 export type FramedReply = Reply | { readonly number: number; readonly plain: PlainResponse };
 
 /** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */

@@ -1,14 +1,12 @@
 /**
  * The reply queue of one session stream. Small replies that are ready together share a message. Large replies are
- * encoded incrementally, one at a time, and small ones may overtake them. Encoding waits while the client does not
- * read.
+ * encoded incrementally, one at a time, and small ones may overtake them. Encoding waits under backpressure.
  */
-import type { Failure } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { soon } from '../../lib/soon.js';
 import { countedBytesMin, type RequestLimiter } from '../call/request-limiter.js';
-import { type Content, small } from './reply-content.js';
+import type { Content } from './reply-content.js';
 import { type FramedReply, largeReplyFrame, repliesFrame } from './session-frames.js';
 import type { SessionSink } from './session-port.js';
 
@@ -34,10 +32,6 @@ export interface SessionRepliesParts {
   readonly failed: (error: unknown) => void;
 }
 
-export function failureContent(failure: Failure): Content {
-  return small({ $case: 'failure', value: failure });
-}
-
 export class SessionReplies {
   readonly #parts: SessionRepliesParts;
   #small: PendingReply[] = [];
@@ -49,7 +43,8 @@ export class SessionReplies {
   #encoding: PendingReply | undefined;
   #isBlocked = false;
   #isScheduled = false;
-  #isOver = false;
+  /** True after `close`. It also stops the encoding of a large reply. */
+  isGone = false;
   /**
    * `#held` is the reply bytes counted against the memory limit. `#unsent` is the part of them that was written under
    * backpressure, and is released when the transport drains.
@@ -61,17 +56,13 @@ export class SessionReplies {
     this.#parts = parts;
   }
 
-  get isGone(): boolean {
-    return this.#isOver;
-  }
-
   get isIdle(): boolean {
     return this.#small.length + this.#large.length === 0 && this.#encoding === undefined && this.#encoded === undefined;
   }
 
   /** Queues a reply. It is written in a microtask, together with the other replies that are ready by then. */
   add(reply: PendingReply): void {
-    if (this.#isOver) return;
+    if (this.isGone) return;
     (reply.content.kind === 'large' ? this.#large : this.#small).push(reply);
     this.#hold(reply);
     this.#schedule();
@@ -90,7 +81,7 @@ export class SessionReplies {
 
   drained(): void {
     // The transport may report a drain after this queue has been closed.
-    if (this.#isOver) return;
+    if (this.isGone) return;
     this.#isBlocked = false;
     this.#release(this.#unsent);
     this.#unsent = 0;
@@ -99,8 +90,8 @@ export class SessionReplies {
 
   /** Drops all queued replies. The memory of a reply that is being encoded is released when the encoding stops. */
   close(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
+    if (this.isGone) return;
+    this.isGone = true;
     this.#small = [];
     this.#large.length = 0;
     this.#encoded = undefined;
@@ -108,14 +99,14 @@ export class SessionReplies {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#isOver) return;
+    if (this.#isScheduled || this.isGone) return;
     this.#isScheduled = true;
     soon(() => this.#flush());
   }
 
   #flush(): void {
     this.#isScheduled = false;
-    if (this.#isOver) return;
+    if (this.isGone) return;
     try {
       this.#writeSome();
     } catch (error) {
@@ -140,7 +131,7 @@ export class SessionReplies {
     let bytes = 0;
     while (this.#small.length > 0 && !this.#isBlocked && bytes < turnBytesTarget) bytes += this.#writeFrame();
     this.#encodeNext();
-    if (this.#small.length === 0 || this.#isBlocked || this.#isScheduled || this.#isOver) return;
+    if (this.#small.length === 0 || this.#isBlocked || this.#isScheduled || this.isGone) return;
     this.#isScheduled = true;
     this.#parts.clock.defer(() => this.#flush());
   }
@@ -167,18 +158,18 @@ export class SessionReplies {
     this.#encoding = reply;
     const done = (): void => {
       this.#encoding = undefined;
-      if (this.#isOver) this.#release(this.#held);
+      if (this.isGone) this.#release(this.#held);
     };
     encode(this).then(
       (response) => {
         done();
-        if (this.#isOver) return;
+        if (this.isGone) return;
         this.#encoded = { reply, field, response };
         this.#schedule();
       },
       (error: unknown) => {
         done();
-        if (!(this.#isOver && error instanceof QuorateError)) this.#parts.failed(error);
+        if (!(this.isGone && error instanceof QuorateError)) this.#parts.failed(error);
       },
     );
   }

@@ -1,13 +1,12 @@
 /** Executes individual session requests: validates and converts each one, calls the member, and converts the result. */
 import { RangeRequest } from '@quorate/proto/etcd/kv.js';
 import type { GrantAwaitRequest } from '@quorate/proto/quorate/v1/coordination.js';
-import type { Read, Request } from '@quorate/proto/quorate/v1/session.js';
-import { bytesFrom } from '../../lib/bytes.js';
+import type { Read } from '@quorate/proto/quorate/v1/session.js';
 import { clampedInteger } from '../../lib/integers.js';
 import { type ErrorCode, QuorateError } from '../../lib/quorate-error.js';
 import type { GrantMember } from '../../member/grant-member.js';
 import type { LeaseMember } from '../../member/lease-member.js';
-import type { Consistency, Member, RequestOptions } from '../../member/member.js';
+import { type Consistency, LINEARIZABLE, type Member, type RequestOptions, SERIALIZABLE } from '../../member/member.js';
 import {
   type PendingWrite,
   type SessionMember,
@@ -22,8 +21,8 @@ import { acquireFrom, placeFrom, proclaimFrom, releaseFrom } from '../coordinati
 import { headerToWire } from '../kv/kv-response.js';
 import { checkedPut, compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
+import { timeToLiveToWire } from '../lease/lease-service.js';
 import { type Content, rangeContent, small, txnContent, writeContent } from './reply-content.js';
-import type { PlainPut } from './plain-puts.js';
 import type { SizedRequest } from './session-frames.js';
 
 export interface SessionRequestsParts {
@@ -37,9 +36,11 @@ export interface SessionRequestsParts {
 /** For deduplicating a write: its session ID, and the sequence number up to which stored replies may be dropped. */
 export type Writer = Pick<Stamp, 'session' | 'settled'>;
 
-type WriteRequest =
-  | Extract<NonNullable<Request['request']>, { $case: SessionWrite['kind'] | 'keepSession' }>
-  | PlainPut['request'];
+/** A request that takes a sequence number. A kind that this release does not know (undefined) counts as a write. */
+type WriteRequest = Exclude<
+  SizedRequest['request']['request'],
+  { $case: 'read' | 'leaseKeepAlive' | 'leaseTimeToLive' | 'grantAwait' }
+>;
 
 const VOID = { kind: 'void' } as const;
 /**
@@ -62,37 +63,21 @@ export class SessionRequests {
   }
 
   /** Starts any request except a cancel. Never throws: an invalid request rejects the returned promise. */
-  start({ request, bytes }: SizedRequest, writer: Writer, options: RequestOptions): PendingWrite<Content> {
-    const { request: operation, sequence } = request;
-    if (operation === undefined || operation.$case === 'cancel') {
-      return this.#write(sequence, writer, options, () => {
-        throw new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of request');
-      });
-    }
-    switch (operation.$case) {
+  start(sized: SizedRequest, writer: Writer, options: RequestOptions): PendingWrite<Content> {
+    const { request: operation, sequence } = sized.request;
+    switch (operation?.$case) {
       case 'read':
-        return this.#reading(sequence, () => this.#read(operation.value, options));
+        return reading(sequence, () => this.#read(operation.value, options));
       case 'leaseKeepAlive':
-        return this.#reading(sequence, () => this.#keepAlive(operation.value.ID, options));
+        return reading(sequence, () => this.#keepAlive(operation.value.ID, options));
       case 'leaseTimeToLive':
-        return this.#reading(sequence, () => this.#timeToLive(operation.value, options));
+        return reading(sequence, () => this.#timeToLive(operation.value, options));
       case 'grantAwait':
         return this.#awaiting(sequence, operation.value, options);
-      case 'txn':
-        if (sequence === 0n) return this.#reading(sequence, () => this.#readTxn(operation.value, options));
-        return this.#write(sequence, writer, options, () => this.#commandOf(operation, bytes));
       default:
-        return this.#write(sequence, writer, options, () => this.#commandOf(operation, bytes));
-    }
-  }
-
-  #reading(sequence: bigint, read: () => Promise<Content>): PendingWrite<Content> {
-    if (sequence !== 0n)
-      return refused(new QuorateError('INVALID_SEQUENCE', `a read must have sequence number 0, not ${sequence}`));
-    try {
-      return { answer: read(), abandon: noop };
-    } catch (error) {
-      return refused(error);
+        if (operation?.$case === 'txn' && sequence === 0n)
+          return reading(sequence, () => this.#readTxn(operation.value, options));
+        return this.#write(operation, sized, writer, options);
     }
   }
 
@@ -116,39 +101,39 @@ export class SessionRequests {
 
   async #timeToLive(request: { readonly ID: bigint; readonly keys: boolean }, options: RequestOptions) {
     const answer = await this.#parts.leases.timeToLive({ id: request.ID, keys: request.keys }, options);
-    const { header, id, ttl, grantedTtl, keys } = answer;
-    const value = { header: headerToWire(header), ID: id, TTL: ttl, grantedTTL: grantedTtl, keys: keys.map(bytesFrom) };
-    const bytes = keys.reduce((sum, key) => sum + key.length, 64);
-    return small({ $case: 'leaseTimeToLive', value }, bytes);
+    const bytes = answer.keys.reduce((sum, key) => sum + key.length, 64);
+    return small({ $case: 'leaseTimeToLive', value: timeToLiveToWire(answer) }, bytes);
   }
 
   #awaiting(sequence: bigint, request: GrantAwaitRequest, options: RequestOptions): PendingWrite<Content> {
     const aborter = new AbortController();
-    const { answer } = this.#reading(sequence, async () => {
+    const { answer } = reading(sequence, async () => {
       const granted = await this.#parts.grants.granted(placeFrom(request), { ...options, signal: aborter.signal });
       return small({ $case: 'grantAwait', value: awaitToWire(granted) });
     });
     return { answer, abandon: () => aborter.abort(new QuorateError('CANCELED')) };
   }
 
-  #write(sequence: bigint, writer: Writer, options: RequestOptions, command: () => Converted): PendingWrite<Content> {
+  #write(operation: WriteRequest, sized: SizedRequest, writer: Writer, options: RequestOptions): PendingWrite<Content> {
+    const { sequence } = sized.request;
     // No object spread here or below: in V8 it costs more than all the other work for a request.
     const stamp = { session: writer.session, sequence: Number(sequence), settled: writer.settled };
     if (stamp.sequence < 1 || !Number.isSafeInteger(stamp.sequence)) {
       return refused(new QuorateError('INVALID_SEQUENCE', `a write cannot have sequence number ${sequence}`));
     }
-    let converted: Converted;
+    let command: SessionWrite;
     try {
-      converted = command();
+      command = this.#commandOf(operation);
+      assertFits({ requestBytes: sized.bytes }, this.#parts.limits);
     } catch (error) {
       return error instanceof QuorateError ? this.#consumeSequence(error, stamp, options) : refused(error);
     }
-    const writing = { command: converted.command, stamp, physical: converted.physical ?? false };
-    const { answer, abandon } = this.#parts.sessions.write(writing, options);
+    const physical = operation?.$case === 'compact' && operation.value.physical;
+    const { answer, abandon } = this.#parts.sessions.write({ command, stamp, physical }, options);
     const failed = (error: unknown): Content | Promise<Content> => {
       // Closing a session discards all its stored replies, including the reply to the close. So for a close,
       // SEQUENCE_SETTLED (the reply was discarded) means success.
-      const isClose = stamp.settled === SETTLED_WHEN_CLOSED && writing.command.kind === 'void';
+      const isClose = stamp.settled === SETTLED_WHEN_CLOSED && command.kind === 'void';
       if (isClose && error instanceof QuorateError && error.code === 'SEQUENCE_SETTLED') return writeContent(VOID);
       if (!(error instanceof QuorateError) || !NOT_PROPOSED.has(error.code)) throw error;
       return this.#consumeSequence(error, stamp, options).answer;
@@ -156,10 +141,10 @@ export class SessionRequests {
     const toContent = (written: WriteReply): Content => {
       // This write is a retry, and its first attempt was rejected: a no-op (`void`) took its sequence number in the
       // log. So the write was not applied and never will be.
-      if (written.kind === 'void' && writing.command.kind !== 'void') {
+      if (written.kind === 'void' && command.kind !== 'void') {
         throw new QuorateError('SEQUENCE_SETTLED', 'the write was refused when it was sent before');
       }
-      return writeContent(this.#withHolder(written, writing.command, options));
+      return writeContent(this.#withHolder(written, command, options));
     };
     return { answer: answer.then(toContent, failed), abandon };
   }
@@ -190,44 +175,41 @@ export class SessionRequests {
     return { answer: outcome, abandon };
   }
 
-  #commandOf(operation: WriteRequest, bytes: number): Converted {
-    const command = this.#converted(operation);
-    assertFits({ requestBytes: bytes }, this.#parts.limits);
-    return command;
-  }
-
-  #converted(operation: WriteRequest): Converted {
-    switch (operation.$case) {
+  #commandOf(operation: WriteRequest): SessionWrite {
+    switch (operation?.$case) {
       case 'plainPut':
-        return { command: checkedPut(operation.value) };
+        return checkedPut(operation.value);
       case 'put':
-        return { command: putFrom(operation.value) };
+        return putFrom(operation.value);
       case 'deleteRange':
-        return { command: deleteRangeFrom(operation.value) };
+        return deleteRangeFrom(operation.value);
       case 'txn':
-        return { command: txnFrom(operation.value, this.#parts.limits.maxTxnOps) };
+        return txnFrom(operation.value, this.#parts.limits.maxTxnOps);
       case 'compact':
-        return { command: compactFrom(operation.value), physical: operation.value.physical };
+        return compactFrom(operation.value);
       case 'leaseGrant':
-        return { command: this.#parts.sessions.grantCommand({ id: operation.value.ID, ttl: operation.value.TTL }) };
+        return this.#parts.sessions.grantCommand({ id: operation.value.ID, ttl: operation.value.TTL });
       case 'leaseRevoke':
-        return { command: { kind: 'leaseRevoke', id: operation.value.ID } };
+        return { kind: 'leaseRevoke', id: operation.value.ID };
       case 'grantAcquire':
-        return { command: acquireFrom(operation.value) };
+        return acquireFrom(operation.value);
       case 'grantRelease':
-        return { command: releaseFrom(operation.value) };
+        return releaseFrom(operation.value);
       case 'grantProclaim':
-        return { command: proclaimFrom(operation.value) };
+        return proclaimFrom(operation.value);
       case 'void':
       case 'keepSession':
-        return { command: VOID };
+        return VOID;
+      case 'cancel':
+      case undefined:
+        throw new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of request');
     }
   }
 }
 
-interface Converted {
-  readonly command: SessionWrite;
-  readonly physical?: boolean;
+function reading(sequence: bigint, read: () => Promise<Content>): PendingWrite<Content> {
+  if (sequence === 0n) return { answer: read(), abandon: noop };
+  return refused(new QuorateError('INVALID_SEQUENCE', `a read must have sequence number 0, not ${sequence}`));
 }
 
 function refused(error: unknown): PendingWrite<Content> {
@@ -238,9 +220,9 @@ function consistencyFrom(consistency: Read['consistency']): Consistency {
   switch (consistency?.$case) {
     case undefined:
     case 'linearizable':
-      return { kind: 'linearizable' };
+      return LINEARIZABLE;
     case 'serializable':
-      return { kind: 'serializable' };
+      return SERIALIZABLE;
     case 'session':
       return { kind: 'session', seenRevision: clampedInteger(consistency.value.seenRevision) };
     case 'maxStalenessMs':

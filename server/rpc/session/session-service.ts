@@ -2,11 +2,29 @@
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
-import type { Caller } from '../../state/model/caller.js';
+import { type Caller, NOBODY } from '../../state/model/caller.js';
+import type { Origin } from '../../stats/call-stats.js';
+import { HERE } from '../call/credentials.js';
 import { wireStatusOf } from '../call/errors.js';
 import { IGNORING_READER } from '../call/message-stream.js';
 import type { StreamCalls } from '../call/registry.js';
-import type { SessionSource } from './session-port.js';
+import { requestStats } from './request-stats.js';
+import { Exchange, type ExchangeParts } from './session-exchange.js';
+import type { SessionExchange, SessionSink, SessionSource } from './session-port.js';
+import { SessionRequests, type SessionRequestsParts } from './session-requests.js';
+
+/** Creates the Exchange of each client's session stream. All share the request limits and metrics. */
+export class MemberSessions implements SessionSource {
+  readonly #parts: ExchangeParts;
+
+  constructor(parts: Omit<ExchangeParts, 'requests' | 'statsOf'> & SessionRequestsParts) {
+    this.#parts = { ...parts, requests: new SessionRequests(parts), statsOf: requestStats(parts.stats) };
+  }
+
+  open(sink: SessionSink, caller = NOBODY, origin: Origin = { address: () => HERE }): SessionExchange {
+    return new Exchange(sink, this.#parts, caller, origin);
+  }
+}
 
 export function serveSessions(
   streams: StreamCalls,

@@ -2,19 +2,21 @@
  * Serves one Watch stream with bounded memory. While the client does not read, events and responses stay queued in the
  * member, and once too many are queued, no further requests are read.
  */
-import { WatchRequest } from '@quorate/proto/etcd/watch.js';
+import { type WatchCreateRequest, WatchCreateRequest_FilterType, WatchRequest } from '@quorate/proto/etcd/watch.js';
+import { byteStringFrom } from '../../lib/bytes.js';
+import { clampedInteger } from '../../lib/integers.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Random } from '../../lib/random.js';
 import type { CallStats } from '../../stats/call-stats.js';
-import type { WatchOutput, WatchSource, WatchStream } from '../../member/member.js';
+import type { WatchOutput, WatchSource, WatchSpec, WatchStream } from '../../member/member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { decodeMessage } from '../framing/codec.js';
 import { wireStatusOf } from '../call/errors.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { type Message, MessageBundle } from '../framing/message-bundle.js';
 import { eventBytes, type WatchEncoder } from './watch-response.js';
-import { handleRequest, watchRequestShape } from './watch-request.js';
+import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 export interface WatchCallParts {
   readonly source: WatchSource;
@@ -22,6 +24,7 @@ export interface WatchCallParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly stats: Pick<CallStats, 'refused'>;
+  /** The interval of progress notifications for idle watchers that requested them. Up to 10 % of jitter is added. */
   readonly progressIntervalMs: number;
   readonly encoder: WatchEncoder;
   /** Called once when the call ends, whichever side ends it. */
@@ -32,6 +35,7 @@ export interface WatchCallParts {
 const outputsMax = 8_192;
 /** The number of events encoded in one event loop iteration. */
 const sliceEvents = 512;
+const requestShape: MessageShape = { 1: FLAT, 2: FLAT, 3: FLAT };
 
 export class WatchCall implements StreamReader {
   readonly #call: MessageStream;
@@ -58,7 +62,7 @@ export class WatchCall implements StreamReader {
   /** Ends the call with an error. Outputs that have not been written yet are dropped. */
   end(error: unknown): void {
     if (this.#isOver) return;
-    this.#finish();
+    this.closed();
     this.#call.end(wireStatusOf(error));
   }
 
@@ -71,14 +75,13 @@ export class WatchCall implements StreamReader {
     this.#pump();
   }
 
-  closed(): void {
-    this.#finish();
-  }
-
   message(bytes: Buffer): void {
     if (this.#isOver) return;
     try {
-      handleRequest(this.#stream, decodeMessage(WatchRequest, bytes, watchRequestShape));
+      const { requestUnion: request } = decodeMessage(WatchRequest, bytes, requestShape);
+      if (request?.$case === 'createRequest') this.#stream.create(specFrom(request.value), request.value.watchId);
+      else if (request?.$case === 'cancelRequest') this.#stream.cancel(request.value.watchId);
+      else if (request?.$case === 'progressRequest') this.#stream.requestProgress();
     } catch (error) {
       this.end(error);
       return;
@@ -158,11 +161,26 @@ export class WatchCall implements StreamReader {
     }, progressIntervalMs + jitterMs);
   }
 
-  #finish(): void {
+  closed(): void {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#timer?.cancel();
     this.#stream.close();
     this.#parts.over();
   }
+}
+
+function specFrom(request: WatchCreateRequest): WatchSpec {
+  const { filters } = request;
+  return {
+    // An empty key means the smallest key, so with an open range end it watches all keys.
+    key: byteStringFrom(request.key) || '\0',
+    rangeEnd: byteStringFrom(request.rangeEnd),
+    startRevision: clampedInteger(request.startRevision),
+    noPut: filters.includes(WatchCreateRequest_FilterType.NOPUT),
+    noDelete: filters.includes(WatchCreateRequest_FilterType.NODELETE),
+    prevKv: request.prevKv,
+    progressNotify: request.progressNotify,
+    fragment: request.fragment,
+  };
 }

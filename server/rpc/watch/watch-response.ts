@@ -165,16 +165,7 @@ function fragmentsOf(events: readonly Buffer[], bytesMax: number): readonly (rea
   return [...fragments, current];
 }
 
-const emptyResponse: WatchResponse = {
-  header: undefined,
-  watchId: 0n,
-  created: false,
-  canceled: false,
-  compactRevision: 0n,
-  cancelReason: '',
-  fragment: false,
-  events: [],
-};
+const emptyResponse = WatchResponse.create();
 
 function encodeFields(fields: Partial<WatchResponse>): Buffer {
   return encodeWith((to) => WatchResponse.encode({ ...emptyResponse, ...fields }, to));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { errorCodes, knownCode } from '../../../client/core/error-code.js';
 import { isQuorateError, QuorateError } from '../../../client/core/quorate-error.js';
-import { failures } from '../../../server/rpc/session/session-failure.js';
+import { wireErrors } from '../../../server/rpc/call/errors.js';
 
 describe('QuorateError', () => {
   it('says of every failure whether the write happened, by what its code tells', () => {
@@ -42,7 +42,7 @@ describe('the table of codes', () => {
   });
 
   it('has every code that a member can send', () => {
-    expect(Object.keys(failures).filter((code) => knownCode(code) === undefined)).toEqual([]);
+    expect(Object.keys(wireErrors).filter((code) => knownCode(code) === undefined)).toEqual([]);
   });
 
   it('knows its own codes and no names that objects inherit', () => {

@@ -9,7 +9,7 @@ import { MEMBER } from '../../../server/state/model/caller.js';
 import { LongCalls } from '../../../server/rpc/call/long-calls.js';
 import { RequestLimiter } from '../../../server/rpc/call/request-limiter.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
-import { MemberSessions } from '../../../server/rpc/session/session-source.js';
+import { MemberSessions } from '../../../server/rpc/session/session-service.js';
 import type { ServedStream, StreamMember, StreamOutlet } from './client-stream.js';
 import type { SimProcess } from './member-clock.js';
 import { SdkStreams, type SdkStreamsOptions } from './sdk-streams.js';

@@ -1,7 +1,7 @@
 import { PutRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { txnRequestShape } from '../../../../server/rpc/kv/kv-shapes.js';
+import { txnRequestShape } from '../../../../server/rpc/kv/kv-request.js';
 import { FLAT, wireFault } from '../../../../server/rpc/framing/wire-check.js';
 
 const put = Buffer.from(PutRequest.encode(PutRequest.fromPartial({ key: Buffer.from('k'), lease: -1n })).finish());

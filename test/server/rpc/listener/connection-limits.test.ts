@@ -1,6 +1,6 @@
 /** The connection limits leave file descriptors free for the storage engine. */
 import { expect, test } from 'vitest';
-import { connectionsMaxOf, peerConnectionsMaxOf } from '../../../../server/rpc/listener/connection-limits.js';
+import { connectionsMax, peerConnectionsMax } from '../../../../server/rpc/listener/connection-limits.js';
 
 test.each([
   ['256', 128, 16],
@@ -12,6 +12,6 @@ test.each([
   const limits = `Max processes             96355                96355                processes
 Max open files            ${descriptors.padEnd(20)} ${descriptors.padEnd(20)} files
 `;
-  expect(connectionsMaxOf(limits)).toBe(connections);
-  expect(peerConnectionsMaxOf(limits)).toBe(inner);
+  expect(connectionsMax(limits)).toBe(connections);
+  expect(peerConnectionsMax(limits)).toBe(inner);
 });

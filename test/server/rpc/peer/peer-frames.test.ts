@@ -5,7 +5,6 @@ import { PeerFrame, StateCheckPurpose } from '@quorate/proto/quorate/internal/pe
 import type { ForwardRefusal, PeerMessage } from '../../../../server/node/ports.js';
 import { message } from '../../node/arbitraries.js';
 import {
-  decodeFrame,
   encodeFrames as encodePieces,
   channelOf,
   messagesFrom,
@@ -74,7 +73,7 @@ describe('frames with proposals', () => {
         const [frame = Buffer.alloc(0)] = encodeFrames([sent]);
         expect(messagesFrom(frame)).toEqual([sent]);
         const isKnownToAll = sent.kind !== 'forward' || sent.level === 0;
-        expect(decodeFrame(frame).frame?.$case === 'leveledForward').toBe(!isKnownToAll);
+        expect(PeerFrame.decode(frame).frame?.$case === 'leveledForward').toBe(!isKnownToAll);
       }),
     );
   });

@@ -16,7 +16,7 @@ import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
 import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.js';
-import { MemberSessions } from '../../../../server/rpc/session/session-source.js';
+import { MemberSessions } from '../../../../server/rpc/session/session-service.js';
 import type { KeyValue } from '../../../../server/state/model/result.js';
 import { VirtualClock } from '../../node/virtual-clock.js';
 import { NO_GRANTS } from '../fake-grants.js';

@@ -1,10 +1,11 @@
 import { Outcome } from '@quorate/proto/quorate/v1/session.js';
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, QuorateError } from '../../../../server/lib/quorate-error.js';
-import { failureOf, failures } from '../../../../server/rpc/session/session-failure.js';
+import { wireErrors } from '../../../../server/rpc/call/errors.js';
+import { failureOf } from '../../../../server/rpc/session/session-failure.js';
 
 function codesOf(outcome: Outcome): string[] {
-  return Object.entries(failures)
+  return Object.entries(wireErrors)
     .filter(([, meaning]) => meaning.outcome === outcome)
     .map(([code]) => code)
     .sort();
