@@ -1,23 +1,25 @@
 import type { Admin } from './admin/admin.js';
 import type { Caller, CallerStats } from './calls/caller.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
-import type { ObserveOptions } from './calls/stream/observe-stream.js';
+import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
 import type { CronJob } from './cron/run.js';
 import type { Schedule } from './cron/schedule.js';
 import { Schedules } from './cron/schedules.js';
 import type { CronOptions } from './cron/spec.js';
 import { Barrier } from './recipes/barrier.js';
-import type { Election } from './recipes/election.js';
-import { NamedRecipes } from './recipes/named-recipes.js';
+import { Election } from './recipes/election.js';
 import { Latch } from './recipes/latch.js';
+import type { GrantPorts } from './grant/acquire.js';
+import type { GrantKind } from './grant/grant-trace.js';
+import { ActiveTerms } from './grant/terms.js';
 import { LeasePool } from './grant/lease-pool.js';
-import type { Mutex, MutexOptions } from './recipes/mutex.js';
-import type { RwLock } from './recipes/rw-lock.js';
-import type { Semaphore } from './recipes/semaphore.js';
+import { drainRuns, Mutex, type MutexOptions } from './recipes/mutex.js';
+import { RwLock } from './recipes/rw-lock.js';
+import { Semaphore } from './recipes/semaphore.js';
 import { backoffMs } from './core/backoff.js';
-import { checkOptions, unknownOptionsWarning } from './core/option-names.js';
+import { checkOptions, checkOptionsAndWarn } from './core/option-names.js';
 import type { Clock } from './lib/clock.js';
-import { type Logger, warnOnce } from './lib/logger.js';
+import type { Logger } from './lib/logger.js';
 import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
@@ -28,7 +30,9 @@ import { pause } from './calls/waiting.js';
 import type { Requests } from './api/requests.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
-import { Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
+import { type OpenWatch, Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
+import type { RecipePorts } from './grant/range-mirror.js';
+import { invalidArgument } from './core/quorate-error.js';
 
 /** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientParts {
@@ -87,7 +91,8 @@ export class Client implements AsyncDisposable {
   readonly schedules: Schedules;
   readonly #parts: ClientParts;
   readonly #pool: LeasePool;
-  readonly #grants: NamedRecipes;
+  readonly #grants: GrantPorts;
+  readonly #recipePorts: RecipePorts;
   readonly #watches = new Set<Watch>();
   readonly #watchPorts: WatchPorts;
   #closing: Promise<void> | undefined;
@@ -101,25 +106,20 @@ export class Client implements AsyncDisposable {
     this.kv = new Kv(caller, requests, parts, timeoutMs);
     this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts.clock, parts.onLeaseEvent);
     this.#pool = new LeasePool(this.lease, parts, timeoutMs);
-    this.#grants = new NamedRecipes({ ...parts, pool: this.#pool, namespace: requests.namespace });
-    this.schedules = new Schedules({
-      ...parts,
-      kv: this.kv,
-      txn: () => this.txn(),
-      watch: (range, options) => this.watch(range, options),
-      leases: this.lease,
-      pool: this.#pool,
-      lock: (name) => this.#grants.cronLock(name),
-    });
+    this.#grants = { ...parts, pool: this.#pool, kept: { count: 0 }, bodies: new Map(), terms: new ActiveTerms() };
+    const watch: OpenWatch = (range, options) => this.watch(range, options);
+    this.#recipePorts = { ...parts, kv: this.kv, txn: () => this.txn(), watch, pool: this.#pool };
+    const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
+    this.schedules = new Schedules({ ...parts, ...this.#recipePorts, leases: this.lease, lock });
     this.#watchPorts = {
       open: parts.openWatch,
-      read: (range, consistency, limit, signal) => this.kv.list(range, { consistency, limit, signal }),
+      read: (range, options) => this.kv.list(range, options),
       pause: (failures, signal) => pause(parts.clock, backoffMs(failures, parts.random), signal),
-      onBegin: (watch) => {
-        this.#watches.add(watch);
+      onBegin: (begun) => {
+        this.#watches.add(begun);
         return this.#closing === undefined;
       },
-      onOver: (watch) => this.#watches.delete(watch),
+      onOver: (ended) => this.#watches.delete(ended),
     };
   }
 
@@ -141,42 +141,40 @@ export class Client implements AsyncDisposable {
    * await client.mutex('report').run(async () => writeReport());
    */
   mutex(name: string, options?: MutexOptions): Mutex {
-    return this.#grants.mutex([name], options);
+    return new Mutex(this.#grants, [this.#nameOf('mutex', name)], options);
   }
 
   /** Returns a mutex that acquires all `names` atomically. It cannot deadlock, whatever the order of the names. */
   multiLock(names: readonly string[], options?: Pick<MutexOptions, 'queue'>): Mutex {
-    return this.#grants.mutex(names, options);
+    const stored = names.map((name) => this.#nameOf('mutex', name));
+    return new Mutex(this.#grants, stored, options);
   }
 
   /** Returns a read-write lock, which admits many readers or one writer. */
   rwLock(name: string): RwLock {
-    return this.#grants.rwLock(name);
+    return new RwLock(this.#grants, this.#nameOf('rwLock', name));
   }
 
   /** Returns a counting semaphore. Every client must use the same `permits` for a name. */
   semaphore(name: string, options: { readonly permits: number }): Semaphore {
     checkOptions('client.semaphore', options, { permits: true });
-    return this.#grants.semaphore(name, options.permits);
+    return new Semaphore(this.#grants, this.#nameOf('semaphore', name), options.permits);
   }
 
   /** Returns a barrier: `enter` blocks until `count` participants have entered. */
   barrier(name: string): Barrier {
-    const { clock, random } = this.#parts;
-    const watch = this.watch.bind(this);
-    return new Barrier({ kv: this.kv, txn: () => this.txn(), watch, pool: this.#pool, clock, random }, name);
+    return new Barrier(this.#recipePorts, name);
   }
 
   /** Returns a latch that opens when all participants have counted down. Clients must list the same participants. */
   latch(name: string, participants: readonly string[]): Latch {
-    const { clock, random } = this.#parts;
-    const watch = this.watch.bind(this);
-    return new Latch({ txn: () => this.txn(), watch, clock, random }, name, participants);
+    return new Latch(this.#recipePorts, name, participants);
   }
 
   /** Returns a leader election, in which one candidate leads at a time. */
   election(name: string): Election {
-    return this.#grants.election(name);
+    const stored = this.#nameOf('election', name);
+    return new Election(this.#grants, stored, () => new ObserveStream(stored, this.#parts.observe));
   }
 
   /**
@@ -199,9 +197,7 @@ export class Client implements AsyncDisposable {
    */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
-    checkOptions('client.watch', options, WATCH_OPTIONS, ['revision']);
-    const unread = unknownOptionsWarning('client.watch', options, WATCH_OPTIONS);
-    if (unread !== undefined) warnOnce(this.#parts.logger, unread);
+    checkOptionsAndWarn(this.#parts.logger, 'client.watch', options, WATCH_OPTIONS, ['revision']);
     return new Watch(range, options, this.#watchPorts);
   }
 
@@ -211,7 +207,7 @@ export class Client implements AsyncDisposable {
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
     checkOptions('client.keyspace', options, { value: true, key: true, codec: true }, ['ttl', 'lease']);
-    return new Keyspace(this.kv, (range, watchOptions) => this.watch(range, watchOptions), prefix, options);
+    return new Keyspace(this.kv, this.#recipePorts.watch, prefix, options);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
@@ -243,6 +239,13 @@ export class Client implements AsyncDisposable {
     return this.close();
   }
 
+  /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
+  #nameOf(kind: GrantKind, name: string): Buffer {
+    if (typeof name !== 'string' || name === '') throw invalidArgument(`a ${kind} needs a name`);
+    const { namespace = Buffer.alloc(0) } = this.#parts.requests;
+    return Buffer.concat([namespace, Buffer.from(`${kind}/${name}`)]);
+  }
+
   async #close(timeoutMs: number): Promise<void> {
     const { caller, clock, board, memberEnded, end } = this.#parts;
     const deadlineAt = clock.now() + timeoutMs;
@@ -250,8 +253,8 @@ export class Client implements AsyncDisposable {
     void memberEnded?.then(() => caller.close(0));
     for (const watch of this.#watches) watch.close();
     // Locks stay held until their `Mutex.run` callbacks finish, even callbacks that start while a cron job finishes.
-    await Promise.all([this.schedules.close(timeoutMs), this.#grants.resign(timeoutMs)]);
-    await this.#grants.drainRuns(Math.max(0, deadlineAt - clock.now()));
+    await Promise.all([this.schedules.close(timeoutMs), this.#grants.terms.end(clock, timeoutMs)]);
+    await drainRuns(this.#grants, Math.max(0, deadlineAt - clock.now()));
     this.#pool.close();
     // Submit the lease revocations first, because closing `caller` makes it reject new requests.
     const leftMs = Math.max(deadlineAt - clock.now(), Math.min(timeoutMs, LEAVE_MS));

@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { Admin, type AdminClient } from './admin/admin.js';
-import { Client } from './client.js';
+import type { AdminRpcParts } from './admin/rpc.js';
+import { Client, type ClientParts } from './client.js';
 import {
   ADMIN_OPTIONS,
   type AdminOptions,
@@ -13,18 +14,19 @@ import {
   proxyOf,
   tlsOf,
   tlsWarnings,
+  usesWorker,
 } from './api/connect-options.js';
 import { leaseWarning } from './api/lease-event.js';
 import { Requests } from './api/requests.js';
 import { StatusEmitter } from './api/status.js';
-import { TracedCaller, traceHistory, traceLease, traceRetry } from './api/tracing.js';
+import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
-import type { Caller, CallerEvent, CallerStats, CallOptions } from './calls/caller.js';
+import type { Caller, CallOptions } from './calls/caller.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
 import { LeaseKeeper } from './calls/stream/lease-keeper.js';
 import { OpenStreams } from './calls/stream/member-stream.js';
-import { SessionCaller } from './calls/session/session-caller.js';
-import { type Tokens, UnaryCaller } from './calls/unary-caller.js';
+import { SessionCaller, type SessionCallerOptions } from './calls/session/session-caller.js';
+import { UnaryCaller } from './calls/unary-caller.js';
 import { WatchStream } from './calls/stream/watch-stream.js';
 import { canceled, orAborted, pause, withTimeout } from './calls/waiting.js';
 import { backoffMs } from './core/backoff.js';
@@ -37,9 +39,9 @@ import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
 import { checkOptions, unknownOptionsWarning } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
-import { type Clock, systemClock } from './lib/clock.js';
-import { createWarningLogger, type Logger, silentLogger } from './lib/logger.js';
-import { type Random, randomId, systemRandom } from './lib/random.js';
+import { systemClock } from './lib/clock.js';
+import { createWarningLogger, silentLogger } from './lib/logger.js';
+import { randomId, systemRandom } from './lib/random.js';
 import { decodeSavedSecret } from './lib/saved-text.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
@@ -48,8 +50,6 @@ import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-
 import type { Connection } from './transport/transport.js';
 import { namespaceFrom } from './wire/key-range.js';
 import { WorkerKeeper } from './worker/worker-keeper.js';
-
-export type { ConnectOptions };
 
 const TIMEOUT_MS = 5_000;
 /** The limit of the `name` option. Members accept 128 bytes, and the client appends a space and a random suffix. */
@@ -145,32 +145,16 @@ function textOf(path: string): string {
 }
 
 /** The state and services that all parts of a client share. */
-interface Basis {
-  readonly rotation: MemberRotation;
+interface Basis
+  extends Omit<SessionCallerOptions, 'clientName'>,
+    AdminRpcParts,
+    Pick<ClientParts, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end'> {
   readonly watchRotation: StreamRotation;
   readonly leaseRotation: StreamRotation;
-  readonly connectionTo: (address: string) => Connection;
   readonly leaseConnectionTo: (address: string) => Connection;
-  readonly tokens: Tokens;
-  readonly hasCredentials: boolean;
-  readonly closed: AbortSignal;
-  readonly requests: Requests;
-  readonly namespaceLength: number;
-  readonly timeoutMs: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly instance: string;
-  readonly stats: CallerStats;
-  readonly history: History;
-  readonly memberTime: MemberTime;
   readonly openStreams: OpenStreams;
-  readonly board: StatusEmitter;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
-  readonly onEvent: (event: CallerEvent) => void;
-  readonly memberEnded?: Promise<unknown> | undefined;
-  readonly end: () => void;
 }
 
 /**
@@ -211,6 +195,8 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   const discovered: DiscoveredMembers = { addresses: [] };
   const rotation = new MemberRotation(addresses, random, discovered);
   const connectionTo = (address: string): Connection => connections.to(address);
+  const authenticator =
+    options.auth === undefined ? undefined : new Authenticator(options.auth, rotation, connectionTo);
   const requests = new Requests(namespaceFrom(options.namespace));
   const board = new StatusEmitter();
   const closing = new AbortController();
@@ -218,18 +204,19 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   const stats = { inFlight: 0, waiting: 0, sent: 0, retries: 0, frames: 0, reconnects: 0, seenRevision: 0 };
   const onReplaced = (change: HistoryChange): void => {
     logger.warn(historyWarning(change), change);
-    traceHistory(change);
+    historyChannel.publish(change);
     board.emit(change);
     openStreams.resetHistory(change.revision);
   };
+  const renewerData = { addresses, tls, auth: options.auth, proxy: options.proxy };
   return {
     rotation,
     watchRotation: new StreamRotation(addresses, random, discovered),
     leaseRotation: new StreamRotation(addresses, random, discovered),
     connectionTo,
     leaseConnectionTo: (address) => leaseConnections.to(address),
-    tokens: options.auth === undefined ? noTokens : new Authenticator(options.auth, rotation, connectionTo),
-    hasCredentials: options.auth !== undefined,
+    tokens: authenticator ?? noTokens,
+    authenticator,
     closed: closing.signal,
     requests,
     namespaceLength: requests.namespace?.length ?? 0,
@@ -243,9 +230,9 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
     memberTime: new MemberTime(),
     openStreams,
     board,
-    renewer: renewerOf(addresses, discovered, tls, { ...options, logger }),
+    renewer: usesWorker(options) ? new WorkerKeeper(renewerData, discovered, clock, logger) : undefined,
     onEvent(event) {
-      if (event.kind === 'retry') return traceRetry(event);
+      if (event.kind === 'retry') return retryChannel.publish(event);
       logger.debug(event.kind, event);
       board.emit(event);
     },
@@ -256,31 +243,6 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
       leaseConnections.close();
     },
   };
-}
-
-function renewerOf(
-  addresses: readonly string[],
-  discovered: DiscoveredMembers,
-  tls: TlsOptions | undefined,
-  {
-    leaseRenewer = 'loop',
-    auth,
-    proxy,
-    transport,
-    clock = systemClock,
-    logger,
-  }: ConnectOptions & { readonly logger: Logger },
-): WorkerKeeper | undefined {
-  if (leaseRenewer === 'loop') return undefined;
-  if (leaseRenewer !== 'worker') {
-    throw invalidArgument(`leaseRenewer must be 'loop' or 'worker', not ${String(leaseRenewer)}`);
-  }
-  if (transport !== undefined) {
-    const detail =
-      "leaseRenewer 'worker' needs a network connection: it cannot be used with a custom transport or an in-process member";
-    throw invalidArgument(detail);
-  }
-  return new WorkerKeeper({ addresses, tls, auth, proxy }, discovered, clock, logger);
 }
 
 /** Logs in, retrying for up to `timeoutMs` because the members may still be starting. Returns the remaining time. */
@@ -363,13 +325,12 @@ async function newestRevision(caller: Caller, requests: Requests): Promise<Revis
 
 function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
   const { leaseRotation, leaseConnectionTo, watchRotation, requests, board, logger, stats } = basis;
-  const namespace = requests.namespace;
   const onReconnect = (member: string, reason: string): void => {
     basis.onEvent({ kind: 'reconnecting', member, reason });
   };
   const streams = { ...basis, rotation: watchRotation, onReconnect };
   basis.history.begin(() => newestRevision(caller, requests));
-  const watches = new WatchStream({ ...streams, namespace });
+  const watches = new WatchStream({ ...streams, namespace: requests.namespace });
   return new Client({
     ...basis,
     admin: new Admin(basis),
@@ -378,15 +339,14 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
     leaseKeeper:
       basis.renewer ?? new LeaseKeeper({ ...basis, rotation: leaseRotation, connectionTo: leaseConnectionTo }),
     onLeaseEvent(event) {
-      traceLease(event);
+      leaseChannel.publish(event);
       const warning = leaseWarning(event);
       if (warning !== undefined) logger.warn(warning, event);
       if (event.kind === 'leaseAtRisk' || event.kind === 'leaseLost') board.emit(event);
     },
     observe: streams,
     memberTime: () => basis.memberTime.wallTime(basis.clock.now()),
-    openWatch: (range, from, prevKv, isKnown, onBehind, allowFuture) =>
-      watches.open({ range, from, prevKv, isKnown, allowFuture }, onBehind),
+    openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     stats() {
       caller.count();
       return { ...stats };

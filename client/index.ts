@@ -6,7 +6,7 @@ export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } fr
 export type { Member, Members } from './admin/members.js';
 export type { AdminCallOptions, AdminRpc, RpcService, UnaryRpc } from './admin/rpc.js';
 export type { ResponseHeader } from './admin/values.js';
-export type { AdminOptions } from './api/connect-options.js';
+export type { AdminOptions, ConnectOptions } from './api/connect-options.js';
 export { Client, type ClientStats } from './client.js';
 export type {
   Codec,
@@ -36,8 +36,7 @@ export type {
   SwapResult,
   UpdateResult,
 } from './api/kv.js';
-export type { GrantOptions, Lease, LeaseInfo, Leases } from './api/lease.js';
-export type { LeaseLike } from './api/lease-like.js';
+export type { GrantOptions, Lease, Leases } from './api/lease.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
 export type { Status } from './api/status.js';
 export type { RequestTrace, WatchTrace } from './api/tracing.js';
@@ -49,6 +48,7 @@ export {
   fence,
   get,
   type GetOptions,
+  type LeaseLike,
   type Op,
   type Property,
   put,
@@ -68,7 +68,7 @@ export type { RunState } from './cron/records.js';
 export type { Schedule } from './cron/schedule.js';
 export type { PastRun, ScheduleInfo, Schedules } from './cron/schedules.js';
 export type { CronOptions } from './cron/spec.js';
-export { connect, type ConnectOptions, createAdmin, type InProcessServer } from './connect.js';
+export { connect, createAdmin, type InProcessServer } from './connect.js';
 export { type Endpoints, parseEndpoints } from './core/endpoints.js';
 export type { ErrorCode } from './core/error-code.js';
 export type { AcquireOptions } from './grant/acquire.js';
@@ -106,6 +106,7 @@ export type { KeyRange } from './wire/key-range.js';
 export type { KeyValue } from './wire/key-value.js';
 export type { CompactResult, DeleteResult, PutResult, RangeResult } from './wire/kv-responses.js';
 export type { Sort, SortTarget } from './wire/kv-requests.js';
+export type { LeaseInfo } from './wire/lease-wire.js';
 export type { Consistency, RequestKind } from './wire/request.js';
 export type { RequestOperation } from './wire/request-subject.js';
 export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';

@@ -1,9 +1,9 @@
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { invalid } from '../core/numbers.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import { bufferOf } from '../wire/generated-message.js';
 import { boundsOf, type KeyRange } from '../wire/key-range.js';
 import type { AdminCallOptions, AdminRpc } from './rpc.js';
+import { bufferFrom } from '../wire/bytes.js';
 
 /** The access levels of a permission, indexed by etcd's `Permission.Type` enum. */
 const ACCESS: readonly Access[] = ['read', 'write', 'readwrite'];
@@ -157,7 +157,7 @@ function strings<Fields extends Record<string, string>>(fields: Fields): Fields 
 function checkedBounds(range: KeyRange): { key: Buffer; rangeEnd: Buffer } {
   try {
     const { key, rangeEnd } = boundsOf(undefined, range);
-    return { key: bufferOf(key), rangeEnd: bufferOf(rangeEnd) };
+    return { key: bufferFrom(key), rangeEnd: bufferFrom(rangeEnd) };
   } catch {
     throw invalid('range must be a key, { prefix } or { start, end }', range);
   }

@@ -1,18 +1,15 @@
 /** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
-import { callError, faultOf } from '../calls/call-faults.js';
-import type { CallOptions } from '../calls/caller.js';
-import type { Tokens } from '../calls/unary-caller.js';
+import { callError, failoverCodes } from '../calls/call-faults.js';
+import type { CallerOptions, CallOptions } from '../calls/caller.js';
 import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { addressOf } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
-import type { MemberRotation } from '../core/member-rotation.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
-import { createDeferred, type Deferred } from '../lib/deferred.js';
 import { onAbort } from '../lib/on-abort.js';
-import type { CallStatus, Connection, Stream } from '../transport/transport.js';
+import type { CallStatus, Stream } from '../transport/transport.js';
+import type { Authenticator } from '../calls/authenticator.js';
 
 /** Options of every admin call. */
 export interface AdminCallOptions extends CallOptions {
@@ -45,13 +42,9 @@ export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
   options?: AdminCallOptions,
 ) => Promise<{ readonly response: ResponseOf<Service['methods'][Name]>; readonly endpoint: string }>;
 
-export interface AdminRpcParts {
-  readonly rotation: MemberRotation;
-  readonly connectionTo: (address: string) => Connection;
-  readonly tokens: Tokens;
-  readonly hasCredentials: boolean;
-  readonly timeoutMs: number;
-  readonly clock: Clock;
+export interface AdminRpcParts extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
+  /** Undefined for a client without credentials. */
+  readonly authenticator: Authenticator | undefined;
   /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
 }
@@ -82,13 +75,11 @@ const PREFERRED_CODES: readonly ErrorCode[] = ['NO_LEADER', 'TIMEOUT', 'NOT_ON_L
 export class AdminRpc {
   readonly #parts: AdminRpcParts;
   #needsLogin: boolean;
-  /** The calls that wait for a token. The first login that succeeds, at any member, resolves all of them. */
-  readonly #loginWaiters = new Set<Deferred<void>>();
 
   /** @internal Use `admin.rpc`. */
   constructor(parts: AdminRpcParts) {
     this.#parts = parts;
-    this.#needsLogin = parts.hasCredentials && Object.keys(parts.tokens.metadata()).length === 0;
+    this.#needsLogin = parts.authenticator !== undefined && !('token' in parts.authenticator.metadata());
   }
 
   /** Makes a call that changes nothing. Without `endpoint`, it retries transient failures until the timeout. */
@@ -171,12 +162,16 @@ export class AdminRpc {
       try {
         return await this.#attempt(call);
       } catch (error) {
-        if (!isQuorateError(error) || call.signal.aborted || error.outcome !== 'notApplied' || !error.retryable)
-          throw error;
-        errors.set(error.member, error);
-        round.add(error.member);
+        if (!isQuorateError(error) || call.signal.aborted) throw error;
+        const { member, code, detail } = error;
+        const mayRetry = error.outcome === 'notApplied' && error.retryable;
+        // After a failed login, the Authenticator has already recorded the reason of each member.
+        const reason = failoverCodes.has(code) && !this.#needsLogin ? detail : undefined;
         // Move on after every retryable error: another member may not be overloaded or lagging.
-        if (error.member !== undefined) rotation.failed(error.member);
+        if (member !== undefined && (mayRetry || reason !== undefined)) rotation.failed(member, reason);
+        if (!mayRetry) throw error;
+        errors.set(member, error);
+        round.add(member);
       }
       if (round.has(rotation.current) || this.#needsLogin) {
         round.clear();
@@ -200,16 +195,12 @@ export class AdminRpc {
         if (endpoint === undefined) rotation.answered(member);
         return [bytes, member];
       }
-      const isTimeout =
-        status.quorateCode === undefined &&
-        (status.name === 'DEADLINE_EXCEEDED' || /no connection in time/.test(status.text));
+      const isTimeout = status.name === 'DEADLINE_EXCEEDED' && status.quorateCode === undefined;
       const error = callError(status, {
         member,
         ...(!call.isWrite && { outcome: 'notApplied' }),
         ...(isTimeout && { detail: `no response within ${Math.ceil(timeoutMs / 100) / 10}s` }),
       });
-      if (endpoint === undefined && !call.signal.aborted && faultOf(status).shouldFailOver)
-        rotation.failed(member, error.detail);
       if (!mayRetry || !this.#invalidatesToken(error)) throw error;
     }
   }
@@ -218,7 +209,7 @@ export class AdminRpc {
     const { path, body, signal } = call;
     this.#throwIfAborted(signal);
     return new Promise((resolve) => {
-      const metadata = this.#parts.tokens.metadata();
+      const metadata = this.#parts.authenticator?.metadata() ?? {};
       const cancel = this.#parts.connectionTo(member).unary(path, body, { timeoutMs, metadata }, (status, bytes) => {
         forget();
         resolve([status, bytes]);
@@ -236,7 +227,7 @@ export class AdminRpc {
     const buffered: Uint8Array[] = [];
     let end: CallStatus | undefined;
     let wake = (): void => undefined;
-    const stream = this.#parts.connectionTo(member).stream(path, this.#parts.tokens.metadata(), {
+    const stream = this.#parts.connectionTo(member).stream(path, this.#parts.authenticator?.metadata() ?? {}, {
       onMessage(bytes) {
         if (buffered.push(bytes) >= BUFFERED_MAX) stream.pause();
         wake();
@@ -268,22 +259,16 @@ export class AdminRpc {
   }
 
   async #login(signal: AbortSignal, deadlineAt: number, endpoint: string | undefined): Promise<void> {
-    if (!this.#needsLogin) return;
-    const { clock, tokens } = this.#parts;
+    const { clock, authenticator } = this.#parts;
+    if (!this.#needsLogin || authenticator === undefined) return;
     const timeout = this.#msUntil(deadlineAt);
-    const waiter = createDeferred<void>();
-    this.#loginWaiters.add(waiter);
-    const login = Promise.race([tokens.refresh(endpoint), waiter.promise]);
-    await withTimeout(clock, { signal, timeout }, login, 'no response to the login').finally(() =>
-      this.#loginWaiters.delete(waiter),
-    );
+    await withTimeout(clock, { signal, timeout }, authenticator.login(endpoint), 'no response to the login');
     this.#needsLogin = false;
-    for (const other of this.#loginWaiters) other.resolve();
   }
 
   /** Returns whether a new login can cure `error`. If so, the next attempt logs in first. */
   #invalidatesToken(error: unknown): boolean {
-    if (!this.#parts.hasCredentials || !isQuorateError(error, 'INVALID_AUTH_TOKEN')) return false;
+    if (this.#parts.authenticator === undefined || !isQuorateError(error, 'INVALID_AUTH_TOKEN')) return false;
     this.#needsLogin = true;
     return true;
   }

@@ -102,6 +102,18 @@ export function proxyOf(proxy: string | undefined): string | undefined {
   throw invalidArgument("proxy must be a URL such as 'http://proxy:3128'");
 }
 
+/** Validates `leaseRenewer`, and returns whether a worker thread renews the leases. */
+export function usesWorker({ leaseRenewer = 'loop', transport }: ConnectOptions): boolean {
+  if (leaseRenewer === 'loop') return false;
+  if (leaseRenewer !== 'worker') {
+    throw invalidArgument(`leaseRenewer must be 'loop' or 'worker', not ${String(leaseRenewer)}`);
+  }
+  if (transport === undefined) return true;
+  throw invalidArgument(
+    "leaseRenewer 'worker' needs a network connection: it cannot be used with a custom transport or an in-process member",
+  );
+}
+
 const TLS_OPTIONS: NamesOf<TlsOptions> = {
   ca: true,
   cert: true,

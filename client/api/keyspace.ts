@@ -10,7 +10,7 @@ import { closableIterator } from './closable-iterator.js';
 import type { Kv, LeaseOptions, ListOptions, ReadOptions, ScanOptions, UpdateResult } from './kv.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 import type { PutOptions } from './txn.js';
-import type { Watch, WatchBatch, WatchOptions } from './watch.js';
+import type { OpenWatch, Watch, WatchBatch, WatchOptions } from './watch.js';
 
 /** Serializes the values of a keyspace. */
 export interface Codec {
@@ -131,19 +131,15 @@ const text: KeyCodec<string> = { encode: (key) => key, decode: (key) => key };
  */
 export class Keyspace<Input, Output, Key> {
   readonly #kv: Kv;
-  readonly #watch: (range: { readonly prefix: string }, options: WatchOptions) => Watch;
+  readonly #watch: OpenWatch;
   readonly #prefix: string;
   readonly #schema: StandardSchema<Input, Output>;
   readonly #keys: KeyCodec<Key>;
   readonly #codec: Codec;
 
   /** @internal */
-  constructor(
-    kv: Kv,
-    watch: (range: { readonly prefix: string }, options: WatchOptions) => Watch,
-    prefix: string,
-    { value, key, codec = json }: KeyspaceOptions<Input, Output, Key>,
-  ) {
+  constructor(kv: Kv, watch: OpenWatch, prefix: string, options: KeyspaceOptions<Input, Output, Key>) {
+    const { value, key, codec = json } = options;
     this.#kv = kv;
     this.#watch = watch;
     this.#prefix = prefix;
@@ -288,11 +284,7 @@ export class Keyspace<Input, Output, Key> {
   }
 
   #key(path: string): Key {
-    try {
-      return this.#keys.decode(path.slice(this.#prefix.length));
-    } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `cannot decode the key ${path}`, cause: error });
-    }
+    return orInvalid(`cannot decode the key ${path}`, () => this.#keys.decode(path.slice(this.#prefix.length)));
   }
 
   async #entries(
@@ -321,39 +313,35 @@ export class Keyspace<Input, Output, Key> {
   async #entry(kv: KeyValue): Promise<Entry<Key, Output>> {
     const { createRevision, modRevision, version, lease } = kv;
     const key = this.#key(kv.key);
-    const value = await this.#checked(this.#decoded(kv), kv.key);
+    const decoded = orInvalid(`cannot decode the value of ${kv.key}`, () => this.#codec.decode(kv.value));
+    const value = await this.#checked(decoded, kv.key);
     return { key, value, createRevision, modRevision, version, lease };
-  }
-
-  #decoded({ key, value }: KeyValue): unknown {
-    try {
-      return this.#codec.decode(value);
-    } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `cannot decode the value of ${key}`, cause: error });
-    }
   }
 
   async #encoded(value: Input): Promise<Bytes> {
     await this.#checked(value, 'the value to write');
-    try {
-      return this.#codec.encode(value);
-    } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: 'the codec cannot encode the value', cause: error });
-    }
+    return orInvalid('the codec cannot encode the value', () => this.#codec.encode(value));
   }
 
   async #checked(value: unknown, what: string): Promise<Output> {
-    const result = await this.#validated(value, what);
+    let result: SchemaResult<Output>;
+    try {
+      result = await this.#schema['~standard'].validate(value);
+    } catch (error) {
+      throw new QuorateError('INVALID_VALUE', { detail: `${what}: the schema threw an error`, cause: error });
+    }
     if (result.issues === undefined) return result.value;
     const issues: readonly SchemaIssue[] = result.issues;
     const detail = `${what}: ${issues.map(({ message }) => message).join('; ')}`;
     throw new QuorateError('INVALID_VALUE', { detail, cause: issues });
   }
-  async #validated(value: unknown, what: string): Promise<SchemaResult<Output>> {
-    try {
-      return await this.#schema['~standard'].validate(value);
-    } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `${what}: the schema threw an error`, cause: error });
-    }
+}
+
+/** Runs a user's codec, and reports its exception as INVALID_VALUE. */
+function orInvalid<Result>(detail: string, convert: () => Result): Result {
+  try {
+    return convert();
+  } catch (error) {
+    throw new QuorateError('INVALID_VALUE', { detail, cause: error });
   }
 }

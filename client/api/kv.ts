@@ -5,17 +5,15 @@ import { checkInteger, deadlineAfter } from '../core/numbers.js';
 import {
   CALL_OPTIONS,
   checkOptions,
+  checkOptionsAndWarn,
   MISLEADING_IN_WRITES,
   type NamesOf,
-  unknownOptionsWarning,
 } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
 import { pause, withTimeout } from '../calls/waiting.js';
-import type { Clock } from '../lib/clock.js';
-import { type Logger, warnOnce } from '../lib/logger.js';
-import type { Random } from '../lib/random.js';
+import type { Logger } from '../lib/logger.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
@@ -25,6 +23,7 @@ import type { Consistency, Request } from '../wire/request.js';
 import { checkKey, type Requests } from './requests.js';
 import { CallContext } from './call-context.js';
 import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from './txn.js';
+import type { RetryPorts } from '../grant/retry.js';
 
 /** Options of a key-value read. */
 export interface ReadOptions extends CallOptions {
@@ -96,9 +95,7 @@ const UPDATES_WAITING_MAX = 65_536;
  */
 const changing = new CallContext<Update>();
 
-interface KvPorts {
-  readonly clock: Clock;
-  readonly random: Random;
+interface KvPorts extends RetryPorts {
   readonly logger: Logger;
 }
 
@@ -106,9 +103,7 @@ interface KvPorts {
 export class Kv {
   readonly #caller: Caller;
   readonly #requests: Requests;
-  readonly #clock: Clock;
-  readonly #random: Random;
-  readonly #logger: Logger;
+  readonly #ports: KvPorts;
   readonly #timeoutMs: number;
   readonly #updates: KeyedQueue;
 
@@ -116,9 +111,7 @@ export class Kv {
   constructor(caller: Caller, requests: Requests, ports: KvPorts, timeoutMs: number) {
     this.#caller = caller;
     this.#requests = requests;
-    this.#clock = ports.clock;
-    this.#random = ports.random;
-    this.#logger = ports.logger;
+    this.#ports = ports;
     this.#timeoutMs = timeoutMs;
     this.#updates = new KeyedQueue(ports.clock, UPDATES_WAITING_MAX);
   }
@@ -145,12 +138,8 @@ export class Kv {
   /** Returns the number of keys in a range. */
   async count(range: KeyRange, options: ReadOptions = NONE): Promise<number> {
     this.#checkOptions('count', options, READ_OPTIONS);
-    const rangeOptions = { countOnly: true };
-    const { count } = await this.#call(
-      () => this.#requests.range(range, consistencyOf(options), rangeOptions),
-      options,
-    );
-    return count;
+    const request = this.#requests.range(range, consistencyOf(options), { countOnly: true });
+    return (await this.#caller.call(request, options)).count;
   }
 
   /**
@@ -243,8 +232,8 @@ export class Kv {
     const { signal, timeout = this.#timeoutMs, lease, keepLease = lease === undefined } = options;
     checkKey(key);
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
-    const deadlineAt = deadlineAfter(this.#clock.now(), timeout);
-    const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - this.#clock.now()) });
+    const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
+    const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - this.#ports.clock.now()) });
     const write = { key, change, lease: lease === undefined ? { keepLease } : { lease } };
     const attempts = async (): Promise<UpdateResult> => {
       for (let count = 1; ; count += 1) {
@@ -264,7 +253,7 @@ export class Kv {
     const { entries, revision } = await this.list(key, left());
     const current = entries[0] ?? null;
     const changed = changing.run(update, () => change(current));
-    const next = await withTimeout(this.#clock, left(), changed, '`change` did not return in time');
+    const next = await withTimeout(this.#ports.clock, left(), changed, '`change` did not return in time');
     if (next === undefined) return { revision, isWritten: false };
     const expected: Expected = current === null ? 'absent' : { modRevision: current.modRevision };
     // A key that does not exist, for example because its lease has expired, has no lease to keep.
@@ -274,12 +263,12 @@ export class Kv {
   }
 
   async #pause(attempts: number, deadlineAt: number, signal: AbortSignal | undefined): Promise<void> {
-    const pauseMs = backoffMs(attempts, this.#random);
-    if (this.#clock.now() + pauseMs >= deadlineAt) {
+    const pauseMs = backoffMs(attempts, this.#ports.random);
+    if (this.#ports.clock.now() + pauseMs >= deadlineAt) {
       const detail = `the update conflicted with other writes ${attempts} times`;
       throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, attempts, detail });
     }
-    await pause(this.#clock, pauseMs, signal);
+    await pause(this.#ports.clock, pauseMs, signal);
   }
 
   /** Discards the history before `revision`. With `physical`, also waits until it is removed from storage. */
@@ -297,20 +286,16 @@ export class Kv {
     misleading?: readonly string[],
   ): void {
     if (options === NONE) return;
-    checkOptions(`client.kv.${method}`, options, known, misleading);
-    const unread = unknownOptionsWarning(`client.kv.${method}`, options, known);
-    if (unread !== undefined) warnOnce(this.#logger, unread);
+    checkOptionsAndWarn(this.#ports.logger, `client.kv.${method}`, options, known, misleading);
   }
 
   /** Builds and sends a request. A validation error from `make` becomes a rejection instead of a synchronous throw. */
   #call<Answer>(make: () => Request<Answer>, options: CallOptions): Promise<Answer> {
-    let request: Request<Answer>;
     try {
-      request = make();
+      return this.#caller.call(make(), options);
     } catch (error) {
       return Promise.reject(error as QuorateError);
     }
-    return this.#caller.call(request, options);
   }
 }
 

@@ -10,23 +10,13 @@ import { type HeldLease, type Keeper, momentOf } from '../calls/stream/lease-kee
 import type { Clock } from '../lib/clock.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
 import type { Namespace } from '../wire/key-range.js';
-import { leaseGrant, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
+import { leaseGrant, type LeaseInfo, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
 import type { LeaseEvent } from './lease-event.js';
 
 /** Options of {@link Leases.grant}. */
 export interface GrantOptions extends CallOptions {
   /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
   readonly ttl: number;
-}
-
-/** The result of {@link Leases.timeToLive}. */
-export interface LeaseInfo {
-  /** The time until the lease expires, or undefined if the lease does not exist. */
-  readonly remainingMs: number | undefined;
-  /** The TTL that the lease was granted with. */
-  readonly grantedMs: number;
-  /** The attached keys within the client's namespace, unordered. Empty unless the call passed `keys: true`. */
-  readonly keys: readonly Uint8Array[];
 }
 
 /** A lease that the client keeps alive until it is revoked or lost, or the client closes. */

@@ -11,7 +11,6 @@ import {
   type DeleteResult,
   type PutResult,
   type RangeResult,
-  readCompaction,
   readDelete,
   readOne,
   readPut,
@@ -39,13 +38,6 @@ import {
   writeTxnRequest,
 } from '../wire/txn-wire.js';
 
-export interface RangeOptions {
-  readonly limit?: number | undefined;
-  readonly keysOnly?: boolean | undefined;
-  readonly countOnly?: boolean | undefined;
-  readonly sort?: RangeFields['sort'];
-}
-
 /** Builds key-value requests. Each method throws INVALID_ARGUMENT or EMPTY_KEY for an invalid argument. */
 export class Requests {
   readonly namespace: Namespace;
@@ -68,7 +60,7 @@ export class Requests {
     return { kind: 'range', isWrite: false, consistency, body, decode: readOne };
   }
 
-  range(range: KeyRange, consistency: Consistency, options: RangeOptions): Request<RangeResult> {
+  range(range: KeyRange, consistency: Consistency, options: RangeFields): Request<RangeResult> {
     checkRange(range);
     checkCount('limit', options.limit);
     checkSort(options.sort);
@@ -82,33 +74,26 @@ export class Requests {
     checkBytes('value', value);
     const body = this.#written((writer) => writePutRequest(writer, this.namespace, key, value, fields));
     const decode = fields.prevKv === true ? readPutWithPrev : readPut;
-    return { kind: 'put', isWrite: true, consistency: undefined, body, decode };
+    return { kind: 'put', isWrite: true, body, decode };
   }
 
   delete(range: KeyRange, prevKv: boolean): Request<DeleteResult> {
     checkDeleted(range);
     const body = this.#written((writer) => writeDeleteRequest(writer, this.namespace, range, prevKv));
-    const decode = prevKv ? readDeleteWithPrev : readDeleteAlone;
-    return { kind: 'deleteRange', isWrite: true, consistency: undefined, body, decode };
+    return { kind: 'deleteRange', isWrite: true, body, decode: (reader) => readDelete(reader, prevKv) };
   }
 
   compact(revision: Revision, isPhysical: boolean): Request<CompactResult> {
     checkCount('revision', revision);
     const body = this.#written((writer) => writeCompactionRequest(writer, revision, isPhysical));
-    return { kind: 'compact', isWrite: true, consistency: undefined, body, decode: readCompaction };
+    return { kind: 'compact', isWrite: true, body, decode: readPut };
   }
 
   txn(conditions: readonly Condition[], success: readonly TxnOp[], failure: readonly TxnOp[]): Request<DecodedTxn> {
     checkTxn(conditions, success, failure);
     const body = this.#written((writer) => writeTxnRequest(writer, this.namespace, conditions, success, failure));
     const isWrite = [...success, ...failure].some(({ kind }) => kind !== 'getOne' && kind !== 'getRange');
-    return {
-      kind: 'txn',
-      isWrite,
-      consistency: undefined,
-      body,
-      decode: (reader) => readTxn(reader, success, failure),
-    };
+    return { kind: 'txn', isWrite, body, decode: (reader) => readTxn(reader, success, failure) };
   }
 
   /**
@@ -125,13 +110,7 @@ export class Requests {
     const body = this.#written((writer) =>
       writeGuardedTxn(writer, guards, () => writeTxnRequest(writer, this.namespace, conditions, success, failure)),
     );
-    return {
-      kind: 'txn',
-      isWrite: true,
-      consistency: undefined,
-      body,
-      decode: (reader) => readGuardedTxn(reader, success, failure),
-    };
+    return { kind: 'txn', isWrite: true, body, decode: (reader) => readGuardedTxn(reader, success, failure) };
   }
 
   #written(write: (writer: ByteWriter) => void): Buffer {
@@ -146,10 +125,7 @@ export class Requests {
   }
 }
 
-const readDeleteAlone = (reader: Parameters<typeof readDelete>[0]): DeleteResult => readDelete(reader, false);
-const readDeleteWithPrev = (reader: Parameters<typeof readDelete>[0]): DeleteResult => readDelete(reader, true);
-
-function fieldsOf(consistency: Consistency, options: RangeOptions): RangeFields {
+function fieldsOf(consistency: Consistency, options: RangeFields): RangeFields {
   if (consistency === 'linearizable' || consistency === 'session') return options;
   if (consistency === 'serializable') return { ...options, isSerializable: true };
   if ('revision' in consistency) {

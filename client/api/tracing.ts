@@ -1,16 +1,14 @@
 /**
  * Publishes to Node's diagnostics channels: `tracing:quorate:request:*` around every request, and single events on
  * `quorate:retry`, `quorate:lease`, `quorate:history` and `quorate:watch`. For `quorate:grant`, see grant-trace.ts.
- * Messages contain no keys or values, and are built only if the channel has a subscriber.
+ * Messages contain no keys or values.
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
-import type { Caller, CallerEvent, CallOptions, Writes } from '../calls/caller.js';
-import type { HistoryChange } from '../calls/history.js';
+import type { Caller, CallOptions, Writes } from '../calls/caller.js';
 import type { Revision } from '../core/ids.js';
 import { checkedTraceparent } from '../core/trace-context.js';
 import type { CallTrace, Request, RequestKind } from '../wire/request.js';
 import { type RequestSubject, subjectOf } from '../wire/request-subject.js';
-import type { LeaseEvent } from './lease-event.js';
 
 /**
  * The message of the `quorate:request` tracing channel, to which Node adds `result` or `error`. `attempts`, `member`,
@@ -43,9 +41,9 @@ export interface WatchTrace {
 }
 
 const requests = tracingChannel<unknown, RequestTrace>('quorate:request');
-const retries = channel('quorate:retry');
-const leases = channel('quorate:lease');
-const histories = channel('quorate:history');
+export const retryChannel = channel('quorate:retry');
+export const leaseChannel = channel('quorate:lease');
+export const historyChannel = channel('quorate:history');
 const watches = channel('quorate:watch');
 
 export class TracedCaller implements Caller {
@@ -77,18 +75,6 @@ function traceOf(request: Request<unknown>): RequestTrace {
   const { kind, isWrite, body, traceparent } = request;
   const result = { attempts: 0, member: undefined, revision: undefined, outcome: 'notApplied' } as const;
   return { kind, isWrite, bytes: body.length, ...subjectOf(request), traceparent, ...result };
-}
-
-export function traceRetry(event: Extract<CallerEvent, { readonly kind: 'retry' }>): void {
-  if (retries.hasSubscribers) retries.publish(event);
-}
-
-export function traceLease(event: LeaseEvent): void {
-  if (leases.hasSubscribers) leases.publish(event);
-}
-
-export function traceHistory(change: HistoryChange): void {
-  if (histories.hasSubscribers) histories.publish(change);
 }
 
 export function traceWatch(kind: WatchTrace['kind'], watch: number, revision: Revision): void {

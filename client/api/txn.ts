@@ -7,9 +7,8 @@ import type { Bytes } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
-import type { Sort } from '../wire/kv-requests.js';
-import type { Condition as WireCondition, Guard, Relation, DecodedTxn, TxnOp } from '../wire/txn-wire.js';
-import { type LeaseLike, leaseIdOf } from './lease-like.js';
+import type { PutFields, Sort } from '../wire/kv-requests.js';
+import type { Condition as WireCondition, Guard, Relation, TxnOp } from '../wire/txn-wire.js';
 import type { Requests } from './requests.js';
 
 declare const resultType: unique symbol;
@@ -33,6 +32,16 @@ export class Op<Result> {
   }
 }
 
+/** A lease argument: a {@link Lease} of this client, or the ID of any lease. */
+export type LeaseLike = LeaseId | { readonly id: LeaseId; assertAlive(): void };
+
+/** Returns the ID of a lease argument. Throws LEASE_LOST or LEASE_AT_RISK if the lease may have expired. */
+function leaseIdOf(lease: LeaseLike | undefined): LeaseId | undefined {
+  if (typeof lease !== 'object') return lease;
+  lease.assertAlive();
+  return lease.id;
+}
+
 /** Options of a write. */
 export interface PutOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. Default: no lease. */
@@ -53,11 +62,7 @@ export function put(
   return new Op({ kind: 'put', key, value, options: { ...putFields(options), keepValue: options.keepValue } });
 }
 
-export function putFields({ lease, prevKv, keepLease }: PutOptions): {
-  readonly lease: LeaseId | undefined;
-  readonly prevKv: boolean | undefined;
-  readonly keepLease: boolean | undefined;
-} {
+export function putFields({ lease, prevKv, keepLease }: PutOptions): PutFields {
   return { lease: leaseIdOf(lease), prevKv, keepLease };
 }
 
@@ -246,30 +251,18 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   /** Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
     checkOptions('txn.commit', options, CALL_OPTIONS, ['revision']);
-    const { required } = this.#parts;
+    const { required, conditions, success, failure } = this.#parts;
     for (const grant of required) grant.assertHeld();
-    const answer = await (required.length === 0 ? this.#plain(options) : this.#guarded(options));
+    const lists = [conditions.map(wireOf), success.map(wireOf), failure.map(wireOf)] as const;
+    const guards = required.flatMap((grant) => grant.guards);
+    const request = required.length === 0 ? this.#requests.txn(...lists) : this.#requests.guardedTxn(guards, ...lists);
+    const answer = await this.#caller.call(request, options);
     if (answer === undefined) {
       throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
     }
     const { succeeded, revision, results } = answer;
     // The cast is safe because the decoder produced one result of the matching type for each operation.
     return { ok: succeeded, revision, results } as TxnResult<Then, Else>;
-  }
-
-  #plain(options: CallOptions): Promise<DecodedTxn> {
-    const { conditions, success, failure } = this.#parts;
-    return this.#caller.call(
-      this.#requests.txn(conditions.map(wireOf), success.map(wireOf), failure.map(wireOf)),
-      options,
-    );
-  }
-
-  #guarded(options: CallOptions): Promise<DecodedTxn | undefined> {
-    const { required, conditions, success, failure } = this.#parts;
-    const guards = required.flatMap((grant) => grant.guards);
-    const lists = [conditions.map(wireOf), success.map(wireOf), failure.map(wireOf)] as const;
-    return this.#caller.call(this.#requests.guardedTxn(guards, ...lists), options);
   }
 
   #with<NewThen extends Ops, NewElse extends Ops>(parts: Partial<Parts>): Txn<NewThen, NewElse> {

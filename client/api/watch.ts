@@ -3,15 +3,16 @@ import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
-import type { WatchNotification } from '../calls/stream/watch-feed.js';
+import type { WatchFeed } from '../calls/stream/watch-feed.js';
 import { onAbort } from '../lib/on-abort.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { RangeResult } from '../wire/kv-responses.js';
 import type { Consistency } from '../wire/request.js';
-import type { WatchEvent } from '../wire/watch-wire.js';
+import type { WatchEvent, WatchSpec } from '../wire/watch-wire.js';
 import { closableIterator } from './closable-iterator.js';
 import { traceWatch, type WatchTrace } from './tracing.js';
+import type { ListOptions } from './kv.js';
 
 /** Options of `client.watch`. */
 export interface WatchOptions {
@@ -58,37 +59,24 @@ export type WatchBatch =
   | { readonly kind: 'resync'; readonly revision: Revision };
 
 /** The stream of events that feeds a watch. */
-export interface WatchSource {
-  next(): Promise<WatchNotification | undefined>;
-  end(): void;
-}
+export type WatchSource = Pick<WatchFeed, 'next' | 'end'>;
+
+/** `client.watch`, as a dependency of the recipes. */
+export type OpenWatch = (range: KeyRange, options: WatchOptions) => Watch;
 
 export interface WatchPorts {
-  /**
-   * Opens an event stream. `isKnown` is true if `from` is one above the revision of a range read by this client, and so
-   * cannot be in the future. `onBehind` receives the last fetched revision when a slow consumer makes the stream pause.
-   */
-  readonly open: (
-    range: KeyRange,
-    from: number | undefined,
-    prevKv: boolean,
-    isKnown: boolean,
-    onBehind: (revision: Revision) => void,
-    allowFuture: boolean,
-  ) => WatchSource;
+  /** Opens an event stream. `onBehind` receives the last fetched revision when a slow consumer pauses the stream. */
+  readonly open: (spec: WatchSpec, onBehind: (revision: Revision) => void) => WatchSource;
   /** Reads one page of the range. */
-  readonly read: (
-    range: KeyRange,
-    consistency: Consistency,
-    limit: number,
-    signal: AbortSignal,
-  ) => Promise<RangeResult>;
+  readonly read: (range: KeyRange, options: ListOptions) => Promise<RangeResult>;
   /** Waits for the retry backoff after `failures` consecutive failures. Rejects if the signal aborts first. */
   readonly pause: (failures: number, signal: AbortSignal) => Promise<void>;
   /** Registers the watch with its client. Returns false if the client is closed. */
   readonly onBegin: (watch: Watch) => boolean;
   readonly onOver: (watch: Watch) => void;
 }
+
+type SnapshotEnd = { readonly revision: Revision; readonly isComplete: boolean };
 
 const PAGE_SIZE = 1_000;
 /** The last watch ID assigned in this process, for tracing. */
@@ -176,11 +164,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  async *#snapshot(): AsyncGenerator<
-    WatchBatch,
-    { readonly revision: Revision; readonly isComplete: boolean },
-    undefined
-  > {
+  async *#snapshot(): AsyncGenerator<WatchBatch, SnapshotEnd, undefined> {
     let page = await this.#page(this.#range, 'linearizable');
     const { revision } = page;
     for (;;) {
@@ -207,7 +191,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     let failures = 0;
     for (;;) {
       try {
-        const page = await this.#ports.read(range, consistency, this.#pageSize, signal);
+        const page = await this.#ports.read(range, { consistency, limit: this.#pageSize, signal });
         this.#pageSize = Math.min(this.#largestPage, 2 * this.#pageSize);
         return page;
       } catch (error) {
@@ -224,21 +208,14 @@ export class Watch implements AsyncIterable<WatchBatch> {
     }
   }
 
-  /** Yields events. With `endsAtCompaction`, it ends if events were lost, and returns the revision to continue at. */
+  /** Yields events. With `followsSnapshot`, it ends if events were lost, and returns the revision to continue at. */
   async *#events(
     from: number | undefined,
-    endsAtCompaction: boolean,
+    followsSnapshot: boolean,
   ): AsyncGenerator<WatchBatch, Revision | undefined, undefined> {
-    const onBehind = (revision: Revision): void => this.#trace('behind', revision);
-    const { prevKv, allowFuture } = this.#options;
-    const source = this.#ports.open(
-      this.#range,
-      from,
-      prevKv ?? false,
-      endsAtCompaction,
-      onBehind,
-      allowFuture ?? false,
-    );
+    const { prevKv = false, allowFuture = false } = this.#options;
+    const spec = { range: this.#range, from, prevKv, isKnown: followsSnapshot, allowFuture };
+    const source = this.#ports.open(spec, (revision) => this.#trace('behind', revision));
     this.#source = source;
     try {
       if (this.#ending.signal.aborted) return undefined;
@@ -254,7 +231,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
             yield notification;
             break;
           case 'compacted':
-            if (endsAtCompaction) return notification.revision;
+            if (followsSnapshot) return notification.revision;
             yield this.#resync(notification.revision);
             break;
         }

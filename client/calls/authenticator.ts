@@ -18,6 +18,13 @@ export interface Credentials {
   readonly password: string;
 }
 
+/** Supplies the auth token as gRPC metadata. */
+export interface Tokens {
+  metadata(): Metadata;
+  /** Fetches a new token after a member rejected the current one. Rejects with QuorateError. */
+  refresh(preferredMember?: string): Promise<void>;
+}
+
 /** The token source of a client without credentials. */
 export const noTokens: Tokens = {
   metadata: () => ({}),
@@ -31,6 +38,8 @@ export class Authenticator implements Tokens {
   #metadata: Metadata = {};
   /** The logins in flight, by preferred member. */
   readonly #logins = new Map<string | undefined, Promise<void>>();
+  /** The `resolve` functions of the pending `login` calls. */
+  readonly #waiters = new Set<() => void>();
 
   constructor(credentials: Credentials, rotation: MemberRotation, connectionTo: (address: string) => Connection) {
     this.#credentials = credentials;
@@ -49,6 +58,16 @@ export class Authenticator implements Tokens {
       this.#fetch(preferredMember).finally(() => this.#logins.delete(preferredMember));
     this.#logins.set(preferredMember, login);
     return login;
+  }
+
+  /** Like `refresh`, but also resolves as soon as a concurrent `login` call succeeds at another member. */
+  login(preferredMember: string | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#waiters.add(resolve);
+      void this.refresh(preferredMember)
+        .then(() => this.#waiters.forEach((wake) => wake()), reject)
+        .finally(() => this.#waiters.delete(resolve));
+    });
   }
 
   /** False if `user` or `password` is missing at run time, for example because of an unset environment variable. */

@@ -77,7 +77,7 @@ const statuses: Readonly<Partial<Record<StatusName, ErrorCode>>> = {
 };
 
 /** Error codes after which the client moves to another member. */
-const failoverCodes: ReadonlySet<ErrorCode> = new Set([
+export const failoverCodes: ReadonlySet<ErrorCode> = new Set([
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
   'STOPPED',
@@ -129,10 +129,7 @@ export function faultOfText(text: string): Pick<Fault, 'code' | 'retryable'> | u
 }
 
 /** Returns the error code and detail for a Failure message from a session stream. */
-export function codeOfFailure({ code, message, detail }: Refusal): {
-  readonly code: ErrorCode;
-  readonly detail: string;
-} {
+export function codeOfFailure({ code, message, detail }: Refusal): Pick<Fault, 'code' | 'detail'> {
   const known = knownCode(code) ?? texts[message];
   if (known !== undefined) return { code: known, detail };
   return { code: 'UNRECOGNIZED', detail: `${code}: ${detail === '' ? message : detail}` };

@@ -1,7 +1,12 @@
-/** Options that every request accepts. */
-import type { ResponseReader } from '../wire/response-reader.js';
+import type { MemberRotation } from '../core/member-rotation.js';
+import type { Clock } from '../lib/clock.js';
+import type { Random } from '../lib/random.js';
+import type { Connection } from '../transport/transport.js';
+import type { History } from './history.js';
 import type { Request } from '../wire/request.js';
+import type { Tokens } from './authenticator.js';
 
+/** Options that every request accepts. */
 export interface CallOptions {
   /** Cancels the call when it is aborted. The call then rejects with `CANCELED`. */
   readonly signal?: AbortSignal | undefined;
@@ -29,7 +34,19 @@ export interface Caller {
   close(timeoutMs: number): Promise<void>;
 }
 
-export type Decode = (reader: ResponseReader) => unknown;
+/** The parts of a client that both kinds of Caller use. */
+export interface CallerOptions {
+  readonly rotation: MemberRotation;
+  readonly connectionTo: (address: string) => Connection;
+  readonly tokens: Tokens;
+  readonly namespaceLength: number;
+  readonly timeoutMs: number;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly stats: CallerStats;
+  readonly history: Pick<History, 'saw'>;
+  readonly onEvent: (event: CallerEvent) => void;
+}
 
 /** An event about the client's connection or session. A `member` or `leader` is an address. */
 export type CallerEvent =

@@ -14,7 +14,6 @@ import {
   requestFields,
 } from '../wire/client-frames.js';
 import type { CallTrace, Request } from '../wire/request.js';
-import type { Decode } from './caller.js';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -23,7 +22,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   override readonly isLongPoll: boolean;
   override readonly isLowPriority: boolean;
   readonly frameBytesMax: number;
-  readonly decode: Decode;
+  readonly decode: Request<unknown>['decode'];
   freshness: Buffer | undefined;
   field: number;
   body: Buffer;
@@ -93,19 +92,15 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
 
   /** Resolves the call. `revision` is from the response header, or 0 if there is none. */
   resolve(response: unknown, revision: Revision): void {
-    this.#unwatch();
-    if (this.#trace !== undefined) {
-      if (revision > 0) this.#trace.revision = revision;
-      this.#note(this.#trace, this.isWrite ? 'applied' : 'notApplied');
-    }
+    if (this.#trace !== undefined && revision > 0) this.#trace.revision = revision;
+    this.#end(this.isWrite ? 'applied' : 'notApplied');
     this.#resolve(response);
   }
 
   reject(code: ErrorCode, detail: string, cause?: unknown): void {
-    this.#unwatch();
     const { attempts, member } = this;
     const outcome = this.isWrite ? this.outcome : 'notApplied';
-    if (this.#trace !== undefined) this.#note(this.#trace, outcome);
+    this.#end(outcome);
     // A call that timed out without any effect is retryable.
     const isLate = code === 'DEADLINE_EXCEEDED' && outcome === 'notApplied';
     const retryable = isLate || (errorCodes[code].retryable && outcome !== 'applied');
@@ -113,14 +108,11 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.#reject(new QuorateError(code, cause === undefined ? facts : { ...facts, cause }));
   }
 
-  #note(trace: CallTrace, outcome: Outcome): void {
-    trace.attempts = this.attempts;
-    trace.member = this.member;
-    trace.outcome = outcome;
-  }
-
-  #unwatch(): void {
+  #end(outcome: Outcome): void {
     this.#forgetSignal?.();
-    this.#forgetSignal = undefined;
+    if (this.#trace === undefined) return;
+    this.#trace.attempts = this.attempts;
+    this.#trace.member = this.member;
+    this.#trace.outcome = outcome;
   }
 }

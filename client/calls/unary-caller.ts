@@ -4,26 +4,18 @@
  */
 import { backoffMs } from '../core/backoff.js';
 import type { ErrorCode } from '../core/error-code.js';
-import type { MemberRotation } from '../core/member-rotation.js';
 import { outcomeAfter } from '../core/outcome.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { RetryBudget } from '../core/retry-budget.js';
 import type { Clock, Timer } from '../lib/clock.js';
-import { createDeferred, type Deferred } from '../lib/deferred.js';
-import type { Random } from '../lib/random.js';
-import type { CallStatus, Connection, Metadata } from '../transport/transport.js';
+import type { CallStatus } from '../transport/transport.js';
 import { ResponseReader } from '../wire/response-reader.js';
-import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Request, RequestKind } from '../wire/request.js';
-import { admissionError } from './admission.js';
 import { faultOf } from './call-faults.js';
-import type { Caller, CallerEvent, CallerStats, CallOptions } from './caller.js';
-import { Deadlines } from './deadlines.js';
-import type { History } from './history.js';
+import type { Caller, CallerOptions, CallerStats, CallOptions, Writes } from './caller.js';
 import { PendingCall } from './pending-call.js';
-import { PendingWrites } from './pending-writes.js';
-import { withTimeout } from './waiting.js';
+import { PendingCalls } from './pending-calls.js';
 
 /** The gRPC method for each request kind, or undefined if the request needs a session. */
 const methods: Readonly<Record<RequestKind, string | undefined>> = {
@@ -44,29 +36,8 @@ const methods: Readonly<Record<RequestKind, string | undefined>> = {
 /** The timeout for one attempt of a read, after which the read is retried on the next member. */
 const READ_ATTEMPT_MS = 2_000;
 
-/** Supplies the auth token as gRPC metadata. */
-export interface Tokens {
-  metadata(): Metadata;
-  /** Fetches a new token after a member rejected the current one. Rejects with QuorateError. */
-  refresh(preferredMember?: string): Promise<void>;
-}
-
-export interface UnaryCallerOptions {
-  readonly rotation: MemberRotation;
-  readonly connectionTo: (address: string) => Connection;
-  readonly tokens: Tokens;
-  readonly namespaceLength: number;
-  readonly timeoutMs: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly stats: CallerStats;
-  readonly history: Pick<History, 'saw'>;
-  readonly onEvent: (event: CallerEvent) => void;
-}
-
 /** A pending unary call, with the state of its current attempt. */
 class UnaryCall extends PendingCall {
-  readonly method: string;
   /** Cancels the attempt in flight. Undefined between attempts. */
   cancel: (() => void) | undefined;
   timer: Timer | undefined;
@@ -74,45 +45,28 @@ class UnaryCall extends PendingCall {
   failures = 0;
   /** The error for a call that is being canceled. It is reported once the transport knows if the request was sent. */
   ending: { readonly code: ErrorCode; readonly detail: string; readonly cause: unknown } | undefined;
-  isOver = false;
-
-  constructor(
-    method: string,
-    request: Request<unknown>,
-    resolve: (response: unknown) => void,
-    reject: (error: QuorateError) => void,
-  ) {
-    super(request, undefined, resolve, reject);
-    this.method = method;
-  }
 }
 
 export class UnaryCaller implements Caller {
-  readonly #options: UnaryCallerOptions;
+  readonly #options: CallerOptions;
   readonly #clock: Clock;
   readonly #stats: CallerStats;
-  readonly #deadlines: Deadlines<UnaryCall>;
+  readonly #pending: PendingCalls<UnaryCall>;
   readonly #budget = new RetryBudget();
-  readonly #calls = new Set<UnaryCall>();
-  readonly writes = new PendingWrites<UnaryCall>();
-  #isClosing = false;
-  #idle: Deferred<void> | undefined;
+  /** The gRPC method of each pending call. */
+  readonly #calls = new Map<UnaryCall, string>();
+  readonly writes: Writes;
 
-  constructor(options: UnaryCallerOptions) {
+  constructor(options: CallerOptions) {
     this.#options = options;
     this.#clock = options.clock;
     this.#stats = options.stats;
-    this.#deadlines = new Deadlines(options.clock, (call) => this.#expire(call));
+    this.#pending = new PendingCalls(options, (call) => this.#expire(call));
+    this.writes = this.#pending.writes;
   }
 
   call<Result>(request: Request<Result>, { signal, timeout = this.#options.timeoutMs }: CallOptions): Promise<Result> {
-    const admission = {
-      isClosing: this.#isClosing,
-      waiting: this.#calls.size,
-      requestBytes: request.body.length,
-      requestBytesMax: Infinity,
-    };
-    const refusal = admissionError(admission, signal);
+    const refusal = this.#pending.admissionError(request, signal);
     if (refusal !== undefined) return Promise.reject(refusal);
     const method = methods[request.kind];
     if (method === undefined) {
@@ -121,24 +75,21 @@ export class UnaryCaller implements Caller {
     }
     this.#budget.deposit();
     return new Promise((resolve, reject) => {
-      const call = new UnaryCall(method, request, resolve as (response: unknown) => void, reject);
+      const call = new UnaryCall(request, undefined, resolve as (response: unknown) => void, reject);
       call.deadlineAt = deadlineAfter(this.#clock.now(), timeout);
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
-      this.#calls.add(call);
-      this.writes.begin(call);
-      this.#deadlines.add(call);
+      this.#calls.set(call, method);
+      this.#pending.add(call);
       this.#attempt(call);
     });
   }
 
   async close(timeoutMs: number): Promise<void> {
-    this.#isClosing = true;
-    if (this.#calls.size > 0) {
-      this.#idle ??= createDeferred();
-      await withTimeout(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
-    }
-    for (const call of this.#calls) this.#giveUp(call, 'CLOSED', 'the client was closed before the call finished');
-    this.#deadlines.stop();
+    this.#pending.isClosing = true;
+    if (this.#calls.size > 0) await this.#pending.drained(timeoutMs);
+    for (const call of this.#calls.keys())
+      this.#giveUp(call, 'CLOSED', 'the client was closed before the call finished');
+    this.#pending.stop();
   }
 
   /** Updates `inFlight` and `waiting` in the statistics. */
@@ -148,7 +99,8 @@ export class UnaryCaller implements Caller {
   }
 
   #attempt(call: UnaryCall): void {
-    if (call.isOver) return;
+    const method = this.#calls.get(call);
+    if (method === undefined) return;
     const { rotation, connectionTo, tokens, namespaceLength } = this.#options;
     const member = rotation.current;
     call.member = member;
@@ -161,10 +113,10 @@ export class UnaryCaller implements Caller {
     const { traceparent } = call;
     const metadata = traceparent === undefined ? tokens.metadata() : { ...tokens.metadata(), traceparent };
     const options = { timeoutMs: Math.min(attemptMs, 2 ** 31), metadata };
-    const cancel = connectionTo(member).unary(call.method, call.body, options, (status, response) => {
+    const cancel = connectionTo(member).unary(method, call.body, options, (status, response) => {
       if (call.cancel !== cancel) return;
       call.cancel = undefined;
-      if (call.isOver) return;
+      if (!this.#calls.has(call)) return;
       if (status.name === 'OK' && response !== undefined)
         this.#answered(call, member, new ResponseReader(response, namespaceLength));
       else this.#failed(call, member, status);
@@ -173,19 +125,8 @@ export class UnaryCaller implements Caller {
   }
 
   #answered(call: UnaryCall, member: string, reader: ResponseReader): void {
-    let response: unknown;
-    try {
-      response = call.decode(reader);
-    } catch (error) {
-      if (!(error instanceof MalformedMessage)) throw error;
-      call.outcome = 'applied';
-      return this.#reject(call, 'UNRECOGNIZED', error.message);
-    }
-    this.#options.history.saw(reader.revision);
-    this.#options.rotation.answered(member);
-    this.#finish(call);
-    this.writes.answered(call);
-    call.resolve(response, reader.revision);
+    this.#calls.delete(call);
+    if (this.#pending.resolve(call, reader)) this.#options.rotation.answered(member);
   }
 
   #failed(call: UnaryCall, member: string, status: CallStatus): void {
@@ -221,7 +162,7 @@ export class UnaryCaller implements Caller {
     this.#options.tokens.refresh().then(
       () => this.#attempt(call),
       (error: QuorateError) => {
-        if (!call.isOver) this.#reject(call, error.code, error.detail);
+        if (this.#calls.has(call)) this.#reject(call, error.code, error.detail);
       },
     );
   }
@@ -240,16 +181,8 @@ export class UnaryCaller implements Caller {
   }
 
   #reject(call: UnaryCall, code: ErrorCode, detail: string, cause?: unknown): void {
-    this.#finish(call);
-    this.writes.rejected(call);
-    call.reject(code, detail, cause);
-  }
-
-  #finish(call: UnaryCall): void {
-    call.isOver = true;
     call.timer?.cancel();
-    this.#deadlines.remove(call);
     this.#calls.delete(call);
-    if (this.#calls.size === 0) this.#idle?.resolve();
+    this.#pending.reject(call, code, detail, cause);
   }
 }

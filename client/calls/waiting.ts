@@ -33,6 +33,11 @@ export async function withTimeout<T>(
   }
 }
 
+/** Resolves when `work` settles or after `timeout`, whichever is first. Never rejects. */
+export function waitAtMost(clock: Clock, timeout: number, work: Promise<unknown>): Promise<unknown> {
+  return withTimeout(clock, { timeout }, work).catch(() => undefined);
+}
+
 /** Settles like `work`, unless `signal` is aborted first: then it calls `abandon` and rejects with CANCELED. */
 export function orAborted<T>(
   work: Promise<T>,

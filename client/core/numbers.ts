@@ -1,5 +1,5 @@
 /** Validates numeric arguments at run time. Each check throws INVALID_ARGUMENT and names the value. */
-import { invalidArgument, type QuorateError } from './quorate-error.js';
+import { type ErrorFacts, invalidArgument, type QuorateError } from './quorate-error.js';
 
 export const UINT32_MAX = 2 ** 32 - 1;
 export const INT32_MIN = -(2 ** 31);
@@ -23,7 +23,7 @@ export function deadlineAfter(now: number, timeout: unknown): number {
 }
 
 /** Returns an INVALID_ARGUMENT error that states the broken `rule` and shows the value. */
-export function invalid(rule: string, value: unknown): QuorateError {
+export function invalid(rule: string, value: unknown, facts?: ErrorFacts): QuorateError {
   const shown = typeof value === 'string' ? JSON.stringify(value) : String(value);
-  return invalidArgument(`${rule}, not ${shown}`);
+  return invalidArgument(`${rule}, not ${shown}`, facts);
 }

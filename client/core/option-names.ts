@@ -1,4 +1,5 @@
 /** Detects unknown options at run time, such as typos. TypeScript only catches them in object literals. */
+import { type Logger, warnOnce } from '../lib/logger.js';
 import { invalidArgument } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
@@ -64,4 +65,14 @@ export function checkOptions(
     const detail = `${method} has no option ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ') || 'none'}`;
     throw invalidArgument(detail);
   }
+}
+
+/** Like `checkOptions`, and also logs one warning about the tolerated options that the method ignores. */
+export function checkOptionsAndWarn(
+  logger: Logger,
+  ...[method, given, known, misleading]: Parameters<typeof checkOptions>
+): void {
+  checkOptions(method, given, known, misleading);
+  const warning = unknownOptionsWarning(method, given, known);
+  if (warning !== undefined) warnOnce(logger, warning);
 }

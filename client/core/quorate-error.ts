@@ -80,6 +80,11 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Returns a property of any thrown value, such as a driver's error `code`. Undefined if the value has none. */
+export function propertyOf(error: unknown, name: string): unknown {
+  return typeof error === 'object' && error !== null ? Reflect.get(error, name) : undefined;
+}
+
 /** Error codes of a temporary outage, as opposed to a rejected request. Callers without a deadline keep retrying. */
 const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'DEADLINE_EXCEEDED',

@@ -91,6 +91,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
    * at most a quarter of the in-flight limit.
    */
   readonly #lowPriorityPolls = new Queue<Entry>();
+  /** Every send queue except `#writeRetries`. */
+  readonly #queues = [this.#readRetries, this.#longPolls, this.#lowPriorityPolls, this.#freshWrites, this.#freshReads];
   /** Maps request numbers to unanswered requests. A write that a no-op replaced appears under both numbers. */
   readonly #inFlight = new Map<number, Entry>();
   /** Sent writes without a final result, indexed by sequence number modulo `SessionLimits.windowReplies`. */
@@ -125,9 +127,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
 
   /** The number of requests that are queued to be sent or resent. */
   get waitingCount(): number {
-    const reads =
-      this.#freshReads.length + this.#readRetries.length + this.#longPolls.length + this.#lowPriorityPolls.length;
-    return this.#freshWrites.length + this.#writeRetries.length + reads;
+    return this.#queues.reduce((count, { length }) => count + length, this.#writeRetries.length);
   }
 
   /** The end of the current backoff. Failed requests are not resent before this time. */
@@ -161,8 +161,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     let bytes = 0;
     const send = (entry: Entry): void => {
       bytes += entry.frameBytesMax;
-      this.#number += 1;
-      entry.number = this.#number;
+      entry.number = this.nextNumber();
       if (!entry.isVoid) entry.attempts += 1;
       entry.place = 'inFlight';
       this.#inFlight.set(entry.number, entry);
@@ -176,11 +175,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
       this.#open[entry.sequence % this.#open.length] = entry;
       send(entry);
     }
-    while (hasRoom()) {
-      const entry = this.#freshReads.shift();
-      if (entry === undefined) break;
-      if (entry.place !== 'over') send(entry);
-    }
+    this.#takeFrom(this.#freshReads, Infinity, hasRoom, send);
     this.#takeLongPolls(hasRoom, send);
     return taken;
   }
@@ -195,13 +190,11 @@ export class SessionLedger<Entry extends LedgerEntry> {
 
   /** Returns all unfinished requests, except no-ops that no caller waits for. */
   pendingEntries(): readonly Entry[] {
-    const again = [
+    const all = [
+      ...this.#inFlight.values(),
       ...this.#writeRetries,
-      ...this.#readRetries.toArray(),
-      ...this.#longPolls.toArray(),
-      ...this.#lowPriorityPolls.toArray(),
+      ...this.#queues.flatMap((queue) => queue.toArray()),
     ];
-    const all = [...this.#inFlight.values(), ...again, ...this.#freshWrites.toArray(), ...this.#freshReads.toArray()];
     return [...new Set(all)].filter(
       ({ place, isVoid, refusal }) => place !== 'over' && (!isVoid || refusal !== undefined),
     );
@@ -287,8 +280,11 @@ export class SessionLedger<Entry extends LedgerEntry> {
     if (entry.place === 'over') return entry.outcome;
     entry.refusal = undefined;
     if (entry.sequence === 0) {
-      if (entry.place === 'inFlight') this.#cancel(entry.number);
-      else this.#abandoned += 1;
+      if (entry.place !== 'inFlight') this.#abandoned += 1;
+      else {
+        this.#cancels.push(entry.number);
+        this.#inFlight.delete(entry.number);
+      }
       entry.place = 'over';
       if (this.#abandoned > ABANDONED_MAX) this.#sweep();
       return NOTHING_SENT;
@@ -304,13 +300,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   }
 
   #sweep(): void {
-    for (const queue of [
-      this.#freshWrites,
-      this.#freshReads,
-      this.#readRetries,
-      this.#longPolls,
-      this.#lowPriorityPolls,
-    ]) {
+    for (const queue of this.#queues) {
       queue.unshift(queue.drain().filter(({ place }) => place !== 'over'));
     }
     this.#abandoned = 0;
@@ -324,11 +314,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
       count += 1;
     }
     this.#writeRetries.splice(0, count);
-    while (hasRoom()) {
-      const entry = this.#readRetries.shift();
-      if (entry === undefined) break;
-      if (entry.place !== 'over') send(entry);
-    }
+    this.#takeFrom(this.#readRetries, Infinity, hasRoom, send);
   }
 
   #takeLongPolls(hasRoom: () => boolean, send: (entry: Entry) => void): void {
@@ -440,7 +426,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
 
   #replace(entry: Entry): void {
     if (entry.place === 'inFlight') {
-      this.#cancel(entry.number, true);
+      this.#cancels.push(entry.number);
       entry.replacedNumber = entry.number;
       entry.number = 0;
     } else {
@@ -448,11 +434,6 @@ export class SessionLedger<Entry extends LedgerEntry> {
     }
     entry.becomeVoid();
     this.#retryWrite(entry);
-  }
-
-  #cancel(number: number, isWatched = false): void {
-    this.#cancels.push(number);
-    if (!isWatched) this.#inFlight.delete(number);
   }
 
   #finish(entry: Entry, isApplied: boolean): void {

@@ -3,16 +3,15 @@
  * key to the newest of them, so later claims for the same or older slots fail. A resent transaction recognizes its
  * claim ID in `last`, so a lost response does not lose the slots.
  */
-import { cmp, type Condition, del, get, type Op, put } from '../api/txn.js';
-import type { LeaseLike } from '../api/lease-like.js';
-import { withRetries } from '../grant/retry.js';
+import { cmp, type Condition, del, get, type LeaseLike, type Op, put } from '../api/txn.js';
+import { commitWithRetries } from '../grant/retry.js';
 import { type Random, randomId } from '../lib/random.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { Attempt } from './schedule-state.js';
 import type { CronPorts } from './cron-ports.js';
 import { DELETES_MAX, spansOf } from './ownership.js';
-import { lastFrom, lastText, type RunRecord, runText } from './records.js';
+import { lastFrom, lastText, type RunRecord } from './records.js';
 import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 
 export interface ClaimParts {
@@ -105,7 +104,7 @@ export class Claim {
       .txn()
       .if(cmp(run).value.equals(this.#record(attempt)))
       .then(put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old);
-    await withRetries(ports, { signal, retriesWhenBusy: true }, (options) => txn.commit(options));
+    await commitWithRetries(ports, { signal, retriesWhenBusy: true }, txn);
   }
 
   /**
@@ -117,7 +116,7 @@ export class Claim {
     const read = ports
       .txn()
       .then(get({ prefix: keys.runs }, { keysOnly: true }), get({ prefix: keys.live }, { keysOnly: true }));
-    const { results } = await withRetries(ports, { signal }, (options) => read.commit(options));
+    const { results } = await commitWithRetries(ports, { signal }, read);
     const [runs, lives] = results;
     const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
     const kept = runs?.entries.filter(isRun).at(-keep)?.key;
@@ -134,7 +133,7 @@ export class Claim {
   }
 
   #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {
-    return runText({ claim: this.id, attempt, by: this.#parts.ports.instance, ...end });
+    return JSON.stringify({ claim: this.id, attempt, by: this.#parts.ports.instance, ...end } satisfies RunRecord);
   }
 
   async #commit(
@@ -148,9 +147,7 @@ export class Claim {
       .if(...conditions)
       .then(...ops)
       .else(get(keys.last));
-    const { ok, results } = await withRetries(ports, { signal, retriesWhenBusy: true }, (options) =>
-      txn.commit(options),
-    );
+    const { ok, results } = await commitWithRetries(ports, { signal, retriesWhenBusy: true }, txn);
     return { ok, found: ok ? null : (results[0] ?? null) };
   }
 }

@@ -4,9 +4,9 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { get } from '../api/txn.js';
-import { orAborted, pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
+import { orAborted, pause, waitAtMost, withLinkedSignal } from '../calls/waiting.js';
 import { invalidArgument } from '../core/quorate-error.js';
-import { withRetries } from '../grant/retry.js';
+import { commitWithRetries } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
 import { LATE_MS } from './calendar.js';
@@ -124,7 +124,7 @@ export class ClusterCron implements AsyncDisposable {
     this.#onClosed();
     const context = jobContext.getStore();
     if (context?.of === this && this.#jobs.isRunning(context.slot)) return;
-    await withTimeout(this.#ports.clock, { timeout }, Promise.allSettled(this.#runs)).catch(() => undefined);
+    await waitAtMost(this.#ports.clock, timeout, Promise.allSettled(this.#runs));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -180,7 +180,7 @@ export class ClusterCron implements AsyncDisposable {
     if (this.#isFirst) return true;
     await pause(clock, claimDelayMs(random), signal);
     const read = txn().then(get(this.#keys.spec), get(this.#keys.last));
-    const { results } = await withRetries(this.#ports, { signal }, (options) => read.commit(options));
+    const { results } = await commitWithRetries(this.#ports, { signal }, read);
     const [spec, entry] = results;
     checkUnoccupied(spec, entry, undefined);
     const last = lastFrom(entry?.text() ?? '');

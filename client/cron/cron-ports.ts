@@ -1,15 +1,10 @@
 /** The parts of the client that schedules depend on. */
-import type { Kv } from '../api/kv.js';
 import type { Leases } from '../api/lease.js';
-import type { Txn } from '../api/txn.js';
 import type { Mutex } from '../recipes/mutex.js';
-import type { SharedLeasePorts } from '../grant/under-lease.js';
-import type { RangeWait } from '../grant/range-mirror.js';
+import type { RecipePorts } from '../grant/range-mirror.js';
 import type { Logger } from '../lib/logger.js';
 
-export interface CronPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {
-  readonly kv: Kv;
-  readonly txn: () => Txn;
+export interface CronPorts extends RecipePorts {
   readonly leases: Pick<Leases, 'timeToLive'>;
   /**
    * Returns the mutex with this name, which a run holds while it executes. All runs of a schedule share one mutex,

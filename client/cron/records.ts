@@ -66,10 +66,6 @@ export function lastFrom(text: string): Last | undefined {
   };
 }
 
-export function runText(record: RunRecord): string {
-  return JSON.stringify(record);
-}
-
 export function runFrom(text: string): RunRecord | undefined {
   const record = objectFrom(text);
   if (record === undefined || !STATES.has(record['state']) || !Number.isSafeInteger(record['attempt']))

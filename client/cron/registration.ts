@@ -2,7 +2,7 @@
 import { cmp, get, put } from '../api/txn.js';
 import { revision } from '../core/ids.js';
 import { isQuorateError } from '../core/quorate-error.js';
-import { withRetries } from '../grant/retry.js';
+import { commitWithRetries } from '../grant/retry.js';
 import type { CronPorts } from './cron-ports.js';
 import { ruleSlots } from './crontab.js';
 import { checkUnoccupied } from './ownership.js';
@@ -39,7 +39,7 @@ export async function register(
 ): Promise<void> {
   for (;;) {
     const read = ports.txn().then(get(keys.spec), get(keys.last), get(keys.triggered));
-    const { results } = await withRetries(ports, { signal }, (options) => read.commit(options));
+    const { results } = await commitWithRetries(ports, { signal }, read);
     const [specEntry = null, lastEntry = null, triggerEntry = null] = results;
     checkUnoccupied(specEntry, lastEntry, triggerEntry);
     const stored = storedSpecFrom(specEntry?.text() ?? '');
@@ -70,7 +70,7 @@ export async function register(
         ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }))]),
         ...(isTriggered && !isKnown && !isSameRule ? [put(keys.triggered, slotText(since + 1))] : []),
       );
-    if ((await withRetries(ports, { signal }, (options) => txn.commit(options))).ok) return;
+    if ((await commitWithRetries(ports, { signal }, txn)).ok) return;
   }
 }
 

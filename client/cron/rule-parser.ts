@@ -1,5 +1,5 @@
 /** Parses cron rules with `node-cron`, an optional peer dependency that is loaded on first use. */
-import { invalidArgument, messageOf, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, messageOf, propertyOf, QuorateError } from '../core/quorate-error.js';
 import type { RuleFields } from './days.js';
 
 /** Parses a cron rule. Throws INVALID_ARGUMENT with node-cron's message if the rule is invalid. */
@@ -34,7 +34,10 @@ export async function loadNodeCron(load: () => Promise<AnyNodeCron> = () => impo
   try {
     nodeCron = await load();
   } catch (error) {
-    throw new QuorateError('UNSUPPORTED', { detail: isMissing(error) ? INSTALL : notLoaded(error), cause: error });
+    const isMissing = ['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'].includes(String(propertyOf(error, 'code')));
+    // On load, node-cron locates its own files, which fails in a CommonJS bundle.
+    const notLoaded = `node-cron failed to load (${messageOf(error)}): exclude it from your bundle, for example with esbuild --external:node-cron`;
+    throw new QuorateError('UNSUPPORTED', { detail: isMissing ? INSTALL : notLoaded, cause: error });
   }
   const { parse, setRunCoordinator } = nodeCron;
   // A node-cron release without run coordinators would silently run the task on every instance.
@@ -42,14 +45,4 @@ export async function loadNodeCron(load: () => Promise<AnyNodeCron> = () => impo
     throw new QuorateError('UNSUPPORTED', { detail: `the node-cron that is installed is too old; ${INSTALL}` });
   }
   return { parse };
-}
-
-function isMissing(error: unknown): boolean {
-  const code = error instanceof Error && 'code' in error ? error.code : undefined;
-  return code === 'ERR_MODULE_NOT_FOUND' || code === 'MODULE_NOT_FOUND';
-}
-
-/** Returns the message for a failed import. On load, node-cron locates its files, which fails in a CommonJS bundle. */
-function notLoaded(error: unknown): string {
-  return `node-cron failed to load (${messageOf(error)}): exclude it from your bundle, for example with esbuild --external:node-cron`;
 }

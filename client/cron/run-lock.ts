@@ -4,11 +4,11 @@ import { withLinkedSignal } from '../calls/waiting.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
-import { withRetries } from '../grant/retry.js';
+import { commitWithRetries, withRetries } from '../grant/retry.js';
 import { untilRange } from '../grant/range-mirror.js';
 import type { CronPorts } from './cron-ports.js';
 import { lastFrom, runFrom } from './records.js';
-import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
+import { keysAfter, type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
 import type { Spec } from './spec.js';
 
 export interface RunLockParts {
@@ -69,8 +69,8 @@ async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | 
  * so if it counted, every run would be skipped for the next one and no job would ever start.
  */
 async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): Promise<boolean> {
-  const read = ports.txn().then(get(keys.runsAfter(newestSlot)), get(keys.livesAfter(newestSlot)));
-  const { results } = await withRetries(ports, { signal }, (options) => read.commit(options));
+  const read = ports.txn().then(get(keysAfter(keys.runs, newestSlot)), get(keysAfter(keys.live, newestSlot)));
+  const { results } = await commitWithRetries(ports, { signal }, read);
   const [runs, lives] = results;
   const living = new Set(lives?.entries.map(({ key }) => slotOfKey(keys.live, key)));
   return (runs?.entries ?? []).some((entry) => {
@@ -94,7 +94,7 @@ async function whileNewest(
   const done = new AbortController();
   const isPassed = (entries: ReadonlyMap<string, { text(): string }>): true | undefined =>
     (lastFrom(entries.get(keys.last)?.text() ?? '')?.slot ?? 0) > newestSlot || undefined;
-  untilRange({ ...ports, range: keys.last, timeout: Infinity, signal: done.signal }, isPassed).then(
+  untilRange(ports, keys.last, { signal: done.signal }, isPassed).then(
     () => over.abort(),
     () => undefined,
   );

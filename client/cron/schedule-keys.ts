@@ -16,11 +16,6 @@ export const END = afterAll(ROOT);
 const SLOT_LENGTH = '2026-01-01T00:00:00.000Z'.length;
 const NAME_BYTES_MAX = 512;
 
-interface KeySpan {
-  readonly start: string;
-  readonly end: string;
-}
-
 export class ScheduleKeys {
   readonly prefix: string;
   readonly spec: string;
@@ -31,7 +26,7 @@ export class ScheduleKeys {
 
   constructor(name: string) {
     // Slashes in the name are escaped, so no schedule's prefix lies inside another's.
-    this.prefix = `${ROOT}${escaped(name)}/`;
+    this.prefix = `${ROOT}${name.replaceAll('%', '%25').replaceAll('/', '%2F')}/`;
     this.spec = `${this.prefix}spec`;
     this.last = `${this.prefix}last`;
     this.triggered = `${this.prefix}asked`;
@@ -43,16 +38,8 @@ export class ScheduleKeys {
     return `${this.live}${slotText(slot)}`;
   }
 
-  livesAfter(slot: number): KeySpan {
-    return after(this.live, slot);
-  }
-
   runAt(slot: number): string {
     return `${this.runs}${slotText(slot)}`;
-  }
-
-  runsAfter(slot: number): KeySpan {
-    return after(this.runs, slot);
   }
 }
 
@@ -102,10 +89,7 @@ function afterAll(prefix: string): string {
   return `${prefix.slice(0, -1)}0`;
 }
 
-function after(prefix: string, slot: number): KeySpan {
+/** Returns the range of the keys `PREFIX/TIME` whose time is later than `slot`. */
+export function keysAfter(prefix: string, slot: number): { readonly start: string; readonly end: string } {
   return { start: `${prefix}${slotText(slot)}\0`, end: afterAll(prefix) };
-}
-
-function escaped(name: string): string {
-  return name.replaceAll('%', '%25').replaceAll('/', '%2F');
 }

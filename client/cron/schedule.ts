@@ -1,7 +1,7 @@
 /** The scheduler loop of one instance: watches a schedule's keys, sleeps until a run is due, and competes for it. */
 import { cmp, type Condition } from '../api/txn.js';
 import { CallContext } from '../api/call-context.js';
-import { pause, withTimeout } from '../calls/waiting.js';
+import { pause, waitAtMost } from '../calls/waiting.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import { randomId } from '../lib/random.js';
@@ -105,8 +105,7 @@ export class Schedule implements AsyncDisposable {
     this.#parts.onClosed();
     this.#registration.resolve();
     if (running.active.includes(this)) return;
-    const ended = Promise.allSettled([this.#work, ...this.#runs]);
-    await withTimeout(this.#parts.ports.clock, { timeout }, ended).catch(() => undefined);
+    await waitAtMost(this.#parts.ports.clock, timeout, Promise.allSettled([this.#work, ...this.#runs]));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -157,17 +156,12 @@ export class Schedule implements AsyncDisposable {
 
   /** Registers the schedule or claims its due runs. Returns the milliseconds to sleep before the next step. */
   async #step(signal: AbortSignal): Promise<number> {
-    const { ports, spec: own } = this.#parts;
+    const { ports, spec: own, parse } = this.#parts;
     if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
     const { spec, last, triggered, retries } = scheduleStateOf(this.#mirror.keys, this.#keys);
     if (!this.#isRegistered || spec === undefined || last === undefined) {
-      const registration = {
-        spec: own,
-        claim: this.#claim,
-        now: () => ports.memberTime() ?? ports.clock.wallTime(),
-        parse: this.#parts.parse,
-      };
-      await register(ports, this.#keys, registration, signal);
+      const memberNow = (): number => ports.memberTime() ?? ports.clock.wallTime();
+      await register(ports, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
       this.#isRegistered = true;
       this.#registration.resolve();
       return spec === undefined || last === undefined ? OWN_EVENT_MS : 0;

@@ -3,6 +3,7 @@ import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../core/quorate-error.js';
 import { checkTimezone } from './zone.js';
+import { DAY_MS } from './days.js';
 
 /** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
 export interface CronOptions {
@@ -59,7 +60,6 @@ const START_WITHIN_MS_MIN = 10_000;
 export const MISSED_MAX = 50;
 const KEEP_MAX = 1_000;
 const RETRIES_MAX = 100;
-const DAY_MS = 86_400_000;
 const RULE_LENGTH_MAX = 1_000;
 
 /** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */
@@ -102,7 +102,7 @@ function missedFrom(missed: unknown, keep: number): Spec['missed'] {
   return { all: missed.all as number };
 }
 
-export function overlapFrom(overlap: unknown): Spec['overlap'] {
+function overlapFrom(overlap: unknown): Spec['overlap'] {
   if (overlap === 'forbid' || overlap === 'queue' || overlap === 'allow') return overlap;
   throw invalid("overlap must be 'forbid', 'queue' or 'allow'", overlap);
 }

@@ -1,5 +1,6 @@
 /** Converts between instants and the local times of a time zone. See local-times.ts for their representation. */
-import { QuorateError } from '../core/quorate-error.js';
+import { invalid } from '../core/numbers.js';
+import type { QuorateError } from '../core/quorate-error.js';
 import { assert } from '../lib/assert.js';
 import { DAY_MS } from './days.js';
 import { SECOND_MS } from './local-times.js';
@@ -102,7 +103,5 @@ export function timezoneWarning(timezone: string): string | undefined {
 }
 
 function noTimezone(value: unknown, cause?: RangeError): QuorateError {
-  const shown = typeof value === 'string' ? JSON.stringify(value) : String(value);
-  const detail = `timezone must be a name such as 'UTC' or 'Europe/Berlin', not ${shown}`;
-  return new QuorateError('INVALID_ARGUMENT', cause === undefined ? { detail } : { detail, cause });
+  return invalid("timezone must be a name such as 'UTC' or 'Europe/Berlin'", value, cause && { cause });
 }

@@ -2,7 +2,7 @@
  * Defines and validates a claim: the resource name and fencing token that a lock holder presents to an external
  * resource.
  */
-import { invalidArgument, QuorateError } from '../core/quorate-error.js';
+import { type ErrorFacts, invalidArgument, QuorateError } from '../core/quorate-error.js';
 
 /** The part of a held lock that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
 export interface FencingGrant {
@@ -47,4 +47,9 @@ export function fencedOff({ name, grant }: Claim): QuorateError {
   return new QuorateError('FENCED', {
     detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token`,
   });
+}
+
+/** Returns the error for a write to the external resource that may or may not have happened. */
+export function outcomeUnknown(detail: string, facts?: ErrorFacts): QuorateError {
+  return new QuorateError('OUTCOME_UNKNOWN', { ...facts, detail, retryable: false });
 }

@@ -1,5 +1,6 @@
 /** Fencing for MySQL and MariaDB. The `mysql2/promise` driver is typed structurally and never imported. */
 import { type SqlTransaction, endedEarly } from './sql-transaction.js';
+import { propertyOf } from '../core/quorate-error.js';
 
 /** A connection checked out of a `mysql2/promise` pool. */
 export interface MysqlConnection {
@@ -81,7 +82,7 @@ export class MysqlTransaction implements SqlTransaction {
       await this.#connection.query({ sql: 'RELEASE SAVEPOINT quorate_fence' });
     } catch (error) {
       // Pass other errors through unchanged, such as a broken connection.
-      throw isNoSavepoint(error) ? endedEarly(error) : error;
+      throw propertyOf(error, 'errno') === SAVEPOINT_NOT_FOUND ? endedEarly(error) : error;
     }
   }
 
@@ -105,8 +106,4 @@ export class MysqlTransaction implements SqlTransaction {
   discard(): void {
     this.#connection.destroy();
   }
-}
-
-function isNoSavepoint(error: unknown): boolean {
-  return typeof error === 'object' && error !== null && 'errno' in error && error.errno === SAVEPOINT_NOT_FOUND;
 }

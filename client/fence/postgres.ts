@@ -1,5 +1,5 @@
 /** Fencing for PostgreSQL. The `pg` driver is typed structurally and never imported. */
-import { QuorateError } from '../core/quorate-error.js';
+import { propertyOf, QuorateError } from '../core/quorate-error.js';
 import { type SqlTransaction, endedEarly } from './sql-transaction.js';
 
 /** A client checked out of a `pg` pool. */
@@ -87,7 +87,7 @@ export class PgTransaction implements SqlTransaction {
     try {
       await this.#connection.query(COMMIT);
     } catch (error) {
-      const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
+      const code = propertyOf(error, 'code');
       if (code === FAILED) throw new QuorateError('ROLLED_BACK', { cause: error });
       throw OVER.includes(code) ? endedEarly(error) : error;
     }

@@ -1,6 +1,6 @@
 /** Fencing for Redis: one Lua script compares the token, stores it and runs the commands. */
-import { type ErrorFacts, invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
-import { assertClaim, type Claim, fencedOff } from './claim.js';
+import { invalidArgument, isQuorateError, messageOf } from '../core/quorate-error.js';
+import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import { evaluate, type RedisClient, type RedisCluster, type RedisSentinel } from './redis-client.js';
 
 /** A Redis command in redis-cli order: the command name, its key, and the remaining arguments. */
@@ -67,7 +67,8 @@ export async function fencedRedis(
   });
   claim.grant.assertHeld();
   const reply = await evaluate(redis, SCRIPT, keys, [String(claim.grant.token), mark, ...words]).catch(failed);
-  if (!Array.isArray(reply)) throw unknown('the Redis client returned no reply: use a client that returns promises');
+  if (!Array.isArray(reply))
+    throw outcomeUnknown('the Redis client returned no reply: use a client that returns promises');
   const [verdict, ...replies]: readonly unknown[] = reply;
   // Convert with Number, because some Redis clients are configured to return integers as strings.
   if (Number(verdict) === 1) return replies;
@@ -96,10 +97,6 @@ function failed(cause: unknown): never {
   if (isQuorateError(cause)) throw cause;
   const detail = messageOf(cause);
   // Redis Cluster returns CROSSSLOT before it runs the script, so nothing was written.
-  if (!detail.startsWith('CROSSSLOT')) throw unknown(detail, { cause });
+  if (!detail.startsWith('CROSSSLOT')) throw outcomeUnknown(detail, { cause });
   throw invalidArgument('on a Redis Cluster the fence and all keys need one hash tag, as in {order-17}', { cause });
-}
-
-function unknown(detail: string, facts?: ErrorFacts): QuorateError {
-  return new QuorateError('OUTCOME_UNKNOWN', { ...facts, detail, retryable: false });
 }

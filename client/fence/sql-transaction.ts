@@ -1,5 +1,6 @@
 /** The driver-independent transaction interface that `fenced` uses. */
-import { QuorateError } from '../core/quorate-error.js';
+import type { QuorateError } from '../core/quorate-error.js';
+import { outcomeUnknown } from './claim.js';
 
 /** Call `begin`, `claim`, the user's callback, `assertOpen` and `commit` in this order, or `rollback` at any point. */
 export interface SqlTransaction {
@@ -22,5 +23,5 @@ export interface SqlTransaction {
 /** Returns the error for a transaction that ended inside the user's callback and so lost the fence's row lock. */
 export function endedEarly(cause: unknown): QuorateError {
   const detail = 'the fenced transaction ended early, through a COMMIT in its callback, DDL in MySQL, or a deadlock';
-  return new QuorateError('OUTCOME_UNKNOWN', { detail, retryable: false, cause });
+  return outcomeUnknown(detail, { cause });
 }

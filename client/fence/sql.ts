@@ -2,8 +2,8 @@
  * SQL transactions guarded by a lock. Each stores its fencing token before it reads, so no earlier lock holder can
  * change what it has read.
  */
-import { invalidArgument, isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
-import { assertClaim, type Claim, fencedOff } from './claim.js';
+import { invalidArgument, isQuorateError, messageOf, propertyOf, QuorateError } from '../core/quorate-error.js';
+import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import { lend } from './lent-connection.js';
 import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.js';
 import { createPgFences, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
@@ -140,11 +140,7 @@ async function commit(transaction: SqlTransaction): Promise<void> {
     transaction.discard();
     if (isQuorateError(error)) throw error;
     if (provesRollback(error)) throw new QuorateError('ROLLED_BACK', { detail: messageOf(error), cause: error });
-    throw new QuorateError('OUTCOME_UNKNOWN', {
-      detail: `COMMIT: ${messageOf(error)}`,
-      retryable: false,
-      cause: error,
-    });
+    throw outcomeUnknown(`COMMIT: ${messageOf(error)}`, { cause: error });
   }
   await transaction.release();
 }
@@ -160,13 +156,11 @@ function provesRollback(error: unknown): boolean {
 
 /** Returns whether the database aborted the transaction because of a serialization conflict or a deadlock. */
 function isConflict(error: unknown): boolean {
-  if (['40001', '40P01'].includes(sqlStateOf(error))) return true;
-  return typeof error === 'object' && error !== null && 'errno' in error && error.errno === RECORD_CHANGED;
+  return ['40001', '40P01'].includes(sqlStateOf(error)) || propertyOf(error, 'errno') === RECORD_CHANGED;
 }
 
 /** Returns an error's SQLSTATE, or '' if it has no code. `mysql2` stores it in `sqlState`, and `pg` in `code`. */
 function sqlStateOf(error: unknown): string {
-  if (typeof error !== 'object' || error === null) return '';
-  const state = 'sqlState' in error ? error.sqlState : 'code' in error ? error.code : undefined;
+  const state = propertyOf(error, 'sqlState') ?? propertyOf(error, 'code');
   return typeof state === 'string' ? state : '';
 }

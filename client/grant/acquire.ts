@@ -4,29 +4,23 @@
  * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
 import type { Lease } from '../api/lease.js';
-import type { Caller } from '../calls/caller.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../core/numbers.js';
-import { checkOptions, type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
+import { checkOptionsAndWarn, type NamesOf } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { tracedAttempt } from '../core/trace-context.js';
-import type { Clock } from '../lib/clock.js';
-import { type Logger, warnOnce } from '../lib/logger.js';
-import { type Random, randomId } from '../lib/random.js';
+import type { Logger } from '../lib/logger.js';
+import { randomId } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../wire/grant-wire.js';
-import { releaseAbandoned } from './release.js';
+import { type ReleasePorts, releaseAbandoned } from './release.js';
 import { Grant, type GrantParts } from './grant.js';
 import { type GrantKind, type GrantTracer, inSpanOf, traceGrant } from './grant-trace.js';
-import type { LeasePool, LeaseUse } from './lease-pool.js';
+import type { LeaseUse } from './lease-pool.js';
 import type { ActiveTerms } from './terms.js';
-import { underLease, underSharedLease } from './under-lease.js';
+import { type SharedLeasePorts, underLease, underSharedLease } from './under-lease.js';
 import { withRetries } from './retry.js';
 
-export interface GrantPorts {
-  readonly caller: Caller;
-  readonly pool: LeasePool;
-  readonly clock: Clock;
-  readonly random: Random;
+export interface GrantPorts extends ReleasePorts, SharedLeasePorts {
   readonly logger: Logger;
   /** The client's default call timeout. */
   readonly timeoutMs: number;
@@ -35,8 +29,6 @@ export interface GrantPorts {
   /** The running callbacks of `Mutex.run`, each under a unique key object. */
   readonly bodies: Map<object, Promise<unknown>>;
   readonly terms: ActiveTerms;
-  /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
-  readonly nameOf: (kind: GrantKind, name: string) => Buffer;
 }
 
 /** Options for acquiring a lock or semaphore permits. */
@@ -57,7 +49,10 @@ export interface AcquireOptions {
   readonly metadata?: Bytes;
 }
 
-export interface GrantSpec extends Pick<AcquireFields, 'names' | 'mode' | 'weight' | 'capacity' | 'value'> {
+/** What to acquire. Only a semaphore sets `weight` (default: 1) and `capacity`, and only an election sets `value`. */
+export interface GrantSpec
+  extends Pick<AcquireFields, 'names' | 'mode'>,
+    Partial<Pick<AcquireFields, 'weight' | 'capacity' | 'value'>> {
   readonly target: GrantKind;
   /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
   readonly keep?: (grant: GrantParts, options: AcquireOptions) => boolean;
@@ -84,49 +79,37 @@ const ATTEMPT_WORDS = 4;
 
 /** Acquires a lock, permits or leadership, waiting in the queue if necessary. */
 export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant> {
-  const grant = await attempted(ports, spec, true, options);
+  const grant = await tryGrant(ports, spec, options, true);
   if (grant === null)
     throw new QuorateError('UNRECOGNIZED', { detail: 'the member neither granted nor queued the request' });
   return grant;
 }
 
-/** Acquires a lock or permits without waiting. Returns null if they are held or have waiters. */
-export function tryGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant | null> {
-  return attempted(ports, spec, false, options);
-}
-
-function attempted(
+/** Acquires a lock or permits. Unless `mayWait` is set, returns null if they are held or have waiters. */
+export function tryGrant(
   ports: GrantPorts,
   spec: GrantSpec,
-  mayWait: boolean,
   options: AcquireOptions,
+  mayWait = false,
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
-  checkOptions(`the ${spec.target}`, options, ACQUIRE_OPTIONS);
-  const unread = unknownOptionsWarning(`the ${spec.target}`, options, ACQUIRE_OPTIONS);
-  if (unread !== undefined) warnOnce(ports.logger, unread);
+  checkOptionsAndWarn(ports.logger, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
   // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.
-  checkInteger('weight', spec.weight, 1, UINT32_MAX);
-  checkInteger('permits', spec.capacity, 0, UINT32_MAX);
+  if (spec.weight !== undefined) checkInteger('weight', spec.weight, 1, UINT32_MAX);
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
   checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
   const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
   const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
-    const id = attemptId(ports.random, tracer?.traceparent);
+    const id = tracedAttempt(randomId(ports.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
     return attemptOnce(ports, { id, spec, mayWait, options, deadlineAt, tracer }, use);
   };
   const grant =
     lease === undefined
       ? underSharedLease(ports, { ttl, timeout, signal }, attempt)
-      : attempt(useOf(lease), ports.clock.now() + timeout);
+      : attempt({ lease, isRetired: false, end: () => undefined }, ports.clock.now() + timeout);
   return tracer === undefined ? grant : traceRefusal(tracer, grant);
-}
-
-function attemptId(random: Random, traceparent: string | undefined): string {
-  const id = randomId(random, ATTEMPT_WORDS);
-  return traceparent === undefined ? id : tracedAttempt(id, traceparent);
 }
 
 async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>): Promise<Grant | null> {
@@ -212,7 +195,7 @@ async function queued(
 }
 
 function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease): AcquireFields {
-  const { names, mode, weight, capacity, value } = spec;
+  const { names, mode, weight = 1, capacity = 0, value = Buffer.alloc(0) } = spec;
   const { priority = 0, lockDelay: lockDelayMs = 0, metadata: description = '' } = options;
   lease.assertAlive();
   const metadata = bufferFrom(description);
@@ -266,8 +249,4 @@ async function awaitGrant(
       if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;
     }
   }
-}
-
-function useOf(lease: Lease): LeaseUse {
-  return { lease, isRetired: false, end: () => undefined };
 }

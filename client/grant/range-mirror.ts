@@ -1,9 +1,12 @@
-import type { Watch, WatchBatch, WatchOptions } from '../api/watch.js';
+import type { Kv } from '../api/kv.js';
+import type { Txn } from '../api/txn.js';
+import type { OpenWatch, Watch, WatchBatch } from '../api/watch.js';
 import { canceled, withLinkedSignal } from '../calls/waiting.js';
 import { QuorateError } from '../core/quorate-error.js';
-import type { Clock } from '../lib/clock.js';
 import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
+import type { SharedLeasePorts } from './under-lease.js';
+import type { CallOptions } from '../calls/caller.js';
 
 /** Keeps a local copy of a key range from the batches of a watch with `initial: true`. */
 export class RangeMirror {
@@ -42,14 +45,15 @@ export class RangeMirror {
   }
 }
 
-export interface RangeWait {
-  readonly watch: (range: KeyRange, options: WatchOptions) => Watch;
-  readonly clock: Clock;
-  readonly range: KeyRange;
-  /** The timeout in milliseconds, or Infinity. */
-  readonly timeout: number;
-  readonly signal: AbortSignal | undefined;
+/** The parts of the client that barriers, latches and schedules depend on. */
+export interface RecipePorts extends SharedLeasePorts {
+  readonly kv: Kv;
+  readonly txn: () => Txn;
+  readonly watch: OpenWatch;
 }
+
+/** Returns a result for the entries of a range, or undefined to keep waiting. */
+type Check<Result> = (keys: ReadonlyMap<string, KeyValue>) => Result | undefined;
 
 /**
  * Calls `check` with the entries of the range, initially and after each batch of changes, and returns its first defined
@@ -57,8 +61,10 @@ export interface RangeWait {
  * or of `check`.
  */
 export async function untilRange<Result>(
-  { watch, clock, range, timeout, signal }: RangeWait,
-  check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
+  { watch, clock }: RecipePorts,
+  range: KeyRange,
+  { timeout = Infinity, signal }: CallOptions,
+  check: Check<Result>,
 ): Promise<Result> {
   const late = new AbortController();
   const timer = timeout === Infinity ? undefined : clock.setTimer(() => late.abort(), timeout);
@@ -76,10 +82,7 @@ export async function untilRange<Result>(
 }
 
 /** Calls `check` on a local copy of the watched keys until it returns a result. Undefined if the watch ends first. */
-async function found<Result>(
-  batches: Watch,
-  check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
-): Promise<Result | undefined> {
+async function found<Result>(batches: Watch, check: Check<Result>): Promise<Result | undefined> {
   const mirror = new RangeMirror();
   for await (const batch of batches) {
     mirror.apply(batch);

@@ -13,7 +13,7 @@ export interface RetryPorts {
 }
 
 /** Sends one attempt of a request. `isInDoubt` is true if an earlier attempt may have been applied. */
-export type Send<Answer> = (options: CallOptions, isInDoubt: boolean) => Promise<Answer>;
+type Send<Answer> = (options: CallOptions, isInDoubt: boolean) => Promise<Answer>;
 
 export interface RetryOptions extends CallOptions {
   /** Also retries after TOO_MANY_WAITING, for background work that no caller would repeat. Default: false. */
@@ -45,6 +45,24 @@ export async function withRetries<Answer>(
       await pause(clock, pauseMs, signal);
     }
   }
+}
+
+/** Commits an idempotent transaction through `withRetries`. */
+export function commitWithRetries<Result>(
+  ports: RetryPorts,
+  options: RetryOptions,
+  txn: { commit(options: CallOptions): Promise<Result> },
+): Promise<Result> {
+  return withRetries(ports, options, (attempt) => txn.commit(attempt));
+}
+
+/** Returns the options for the next step of a call whose steps share one deadline. */
+export type TimeLeft = () => CallOptions;
+
+/** Starts the deadline of a call that has several steps. There is no default timeout. */
+export function timeLeft(clock: Clock, { timeout = Infinity, signal }: CallOptions): TimeLeft {
+  const deadlineAt = deadlineAfter(clock.now(), timeout);
+  return () => ({ timeout: deadlineAt - clock.now(), signal });
 }
 
 function late(cause: QuorateError, isInDoubt: boolean): QuorateError {

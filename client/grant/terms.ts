@@ -1,6 +1,6 @@
 /** Tracks a client's periods of leadership (terms), so that `close` stops their callbacks before it resigns. */
 import { CallContext } from '../api/call-context.js';
-import { withTimeout } from '../calls/waiting.js';
+import { waitAtMost } from '../calls/waiting.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 
@@ -46,6 +46,6 @@ export class ActiveTerms {
     for (const term of this.#working.keys()) term.stop();
     const around = inside.active;
     const others = [...this.#working].filter(([term]) => !around.includes(term)).map(([, working]) => working);
-    await withTimeout(clock, { timeout: timeoutMs }, Promise.allSettled(others)).catch(() => undefined);
+    await waitAtMost(clock, timeoutMs, Promise.allSettled(others));
   }
 }

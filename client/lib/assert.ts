@@ -6,8 +6,3 @@ export class InvariantError extends Error {
 export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
-
-/** Exhaustiveness check for a switch over a union: an unhandled case becomes a compile error. */
-export function assertNever(value: never): never {
-  throw new InvariantError(`unreachable case: ${JSON.stringify(value)}`);
-}

@@ -1,26 +1,19 @@
 /**
  * Each participant of a barrier has a key on its lease. Any participant that sees `count` such keys writes the `ready`
- * key, so the others proceed even if the last one to arrive dies.
+ * key, so the others proceed even if the last one to arrive dies. Every transaction is idempotent, and so is retried.
  */
-import type { Kv } from '../api/kv.js';
-import { cmp, del, get, put, type Txn } from '../api/txn.js';
+import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Revision } from '../core/ids.js';
-import { checkInteger, deadlineAfter } from '../core/numbers.js';
+import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import type { KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
 import { randomId } from '../lib/random.js';
-import { isLoss, type SharedLeasePorts, underLease, underSharedLease } from '../grant/under-lease.js';
-import { withRetries } from '../grant/retry.js';
-import { type RangeWait, untilRange } from '../grant/range-mirror.js';
-
-export interface BarrierPorts extends Pick<RangeWait, 'watch'>, SharedLeasePorts {
-  readonly kv: Kv;
-  readonly txn: () => Txn;
-}
+import { isLoss, underLease, underSharedLease } from '../grant/under-lease.js';
+import { commitWithRetries, timeLeft, type TimeLeft } from '../grant/retry.js';
+import { type RecipePorts, untilRange } from '../grant/range-mirror.js';
 
 /** Options of {@link Barrier.enter}. */
 export interface EnterOptions {
@@ -64,14 +57,6 @@ export class Presence implements AsyncDisposable {
   }
 }
 
-/** The state of one participant in the barrier. */
-interface Participant {
-  /** The participant's key. It stays the same when the lease is replaced, so the participant is never counted twice. */
-  readonly own: string;
-  readonly use: LeaseUse;
-  readonly deadlineAt: number;
-}
-
 /**
  * A double barrier: participants wait for each other on entering and again on leaving.
  *
@@ -83,12 +68,12 @@ interface Participant {
  * ```
  */
 export class Barrier {
-  readonly #ports: BarrierPorts;
+  readonly #ports: RecipePorts;
   readonly #members: string;
   readonly #ready: string;
 
   /** @internal */
-  constructor(ports: BarrierPorts, name: string) {
+  constructor(ports: RecipePorts, name: string) {
     this.#ports = ports;
     this.#members = `barrier/${name}/member/`;
     this.#ready = `barrier/${name}/ready`;
@@ -103,15 +88,16 @@ export class Barrier {
     checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     checkInteger('count', count, 1);
+    // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
     const own = `${this.#members}${randomId(this.#ports.random, 2)}`;
     return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {
-      const participant = { own, use, deadlineAt };
       try {
         const readyRevision = await underLease(use.lease, signal, async (either) => {
-          await this.#register(participant, either);
-          return this.#awaitGroup(participant, count, either);
+          const left: TimeLeft = () => ({ timeout: deadlineAt - this.#ports.clock.now(), signal: either });
+          await this.#register(own, use, left);
+          return this.#awaitGroup(own, count, left);
         });
-        return new Presence((leaving) => this.#leave(participant, readyRevision, leaving));
+        return new Presence((leaving) => this.#leave(own, use, readyRevision, leaving));
       } catch (error) {
         if (isLoss(error)) use.end(false);
         else void this.#withdraw(own, use);
@@ -130,22 +116,22 @@ export class Barrier {
     use.end(isGone);
   }
 
-  async #register({ own, use, deadlineAt }: Participant, signal: AbortSignal): Promise<void> {
+  async #register(own: string, use: LeaseUse, left: TimeLeft): Promise<void> {
     const present = put(own, '', { lease: use.lease });
     const begun = this.#ports.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
-    const first = await this.#commit(begun, deadlineAt, signal);
+    const first = await commitWithRetries(this.#ports, left(), begun);
     if (first.ok) return;
     checkMarker(first.results[0]);
     // The barrier has already opened. If this participant's key exists, the participant is in the group that passed,
     // and is only registering again after a lost response or a lost lease. Otherwise the barrier is full.
     const again = this.#ports.txn().if(cmp(own).exists()).then(present);
-    if (!(await this.#commit(again, deadlineAt, signal)).ok) throw full();
+    if (!(await commitWithRetries(this.#ports, left(), again)).ok) throw full();
   }
 
   /** Waits until `count` participants have arrived. Returns the revision at which the `ready` key was created. */
-  async #awaitGroup({ own, deadlineAt }: Participant, count: number, signal: AbortSignal): Promise<Revision> {
+  async #awaitGroup(own: string, count: number, left: TimeLeft): Promise<Revision> {
     const range = { prefix: this.#members.slice(0, -'member/'.length) };
-    const seen = await this.#until(range, deadlineAt, signal, (keys) => this.#checkGroup(keys, own, count));
+    const seen = await untilRange(this.#ports, range, left(), (keys) => this.#checkGroup(keys, own, count));
     if (seen !== 'enough') return seen;
     // Every participant that sees that `count` have entered tries to create the `ready` key. Any of them may succeed.
     const met = this.#ports
@@ -153,7 +139,7 @@ export class Barrier {
       .if(cmp(this.#ready).absent(), cmp(own).exists())
       .then(put(this.#ready, ''))
       .else(get(this.#ready));
-    const { ok, revision, results } = await this.#commit(met, deadlineAt, signal);
+    const { ok, revision, results } = await commitWithRetries(this.#ports, left(), met);
     if (ok) return revision;
     const [ready] = results;
     if (ready === null) throw gone();
@@ -175,14 +161,10 @@ export class Barrier {
    * Deletes the participant's key and waits for all participants that passed the barrier with it to leave. Then deletes
    * the `ready` key, which closes the barrier for the next group.
    */
-  async #leave(
-    { own, use }: Participant,
-    readyRevision: Revision,
-    { timeout = Infinity, signal }: CallOptions,
-  ): Promise<void> {
-    const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
+  async #leave(own: string, use: LeaseUse, readyRevision: Revision, options: CallOptions): Promise<void> {
+    const left = timeLeft(this.#ports.clock, options);
     try {
-      await this.#commit(this.#ports.txn().then(del(own)), deadlineAt, signal);
+      await commitWithRetries(this.#ports, left(), this.#ports.txn().then(del(own)));
       use.end(true);
     } catch (error) {
       // The participant's key may still exist. Stop reusing its lease, so that the key is deleted when the lease ends.
@@ -192,12 +174,12 @@ export class Barrier {
     // Ignore participants that entered after the barrier opened, because they belong to the next group.
     const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
       this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision) || undefined;
-    await this.#until({ prefix: this.#members }, deadlineAt, signal, isOver);
+    await untilRange(this.#ports, { prefix: this.#members }, left(), isOver);
     const over = this.#ports
       .txn()
       .if(cmp(this.#ready).createRevision.equals(readyRevision), cmp(this.#ready).value.equals(''))
       .then(del(this.#ready));
-    await this.#commit(over, deadlineAt, signal);
+    await commitWithRetries(this.#ports, left(), over);
   }
 
   /**
@@ -209,26 +191,6 @@ export class Barrier {
       ({ key, lease }) =>
         lease !== undefined && key.startsWith(this.#members) && PARTICIPANT_ID.test(key.slice(this.#members.length)),
     );
-  }
-
-  #until<Result>(
-    range: KeyRange,
-    deadlineAt: number,
-    signal: AbortSignal | undefined,
-    check: (keys: ReadonlyMap<string, KeyValue>) => Result | undefined,
-  ): Promise<Result> {
-    const timeout = deadlineAt - this.#ports.clock.now();
-    return untilRange({ ...this.#ports, range, timeout, signal }, check);
-  }
-
-  /** Commits a transaction with retries. All transactions of the barrier are idempotent. */
-  #commit<Result>(
-    txn: { commit(options: CallOptions): Promise<Result> },
-    deadlineAt: number,
-    signal: AbortSignal | undefined,
-  ): Promise<Result> {
-    const timeout = deadlineAt - this.#ports.clock.now();
-    return withRetries(this.#ports, { timeout, signal }, (options) => txn.commit(options));
   }
 }
 

@@ -25,6 +25,7 @@ export interface LeadOptions extends Omit<AcquireOptions, 'timeout'> {
 
 const STOP_MS = 5_000;
 
+type Body<Result> = (term: Term) => Promise<Result> | Result;
 type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { readonly kind: 'lost' };
 
 /** One period of leadership, passed to the callback of {@link Election.lead}. It is unrelated to Raft terms. */
@@ -95,16 +96,6 @@ export class Term {
   get isStopped(): boolean {
     return this.#isStopped;
   }
-  /**
-   * @internal Aborts when the leadership is lost. Unlike `signal`, it does not abort when the client starts closing.
-   */
-  get loss(): AbortSignal {
-    return this.#grant.signal;
-  }
-  /** @internal */
-  leave(timeout: number): Promise<void> {
-    return this.#grant.leave(timeout);
-  }
   /** @internal */
   get guards(): readonly Guard[] {
     return this.#grant.guards;
@@ -169,26 +160,23 @@ export class Election {
     }
   }
 
-  async #term<Result>(body: (term: Term) => Promise<Result> | Result, options: LeadOptions): Promise<Outcome<Result>> {
+  async #term<Result>(body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
     const { terms, timeoutMs } = this.#ports;
     terms.assertOpen();
-    const term = await this.#campaign(options);
-    if (!terms.areOver) return terms.lead(term, () => this.#work(term, body, options));
+    const grant = await this.#campaign(options);
+    const term = new Term(grant);
+    if (!terms.areOver) return terms.lead(term, () => this.#work(grant, term, body, options));
     // The client began closing during the campaign. Resign, because `close` would not wait for a callback started now.
-    await term.leave(timeoutMs).catch(() => undefined);
+    await grant.leave(timeoutMs).catch(() => undefined);
     return { kind: 'lost' };
   }
 
-  async #work<Result>(
-    term: Term,
-    body: (term: Term) => Promise<Result> | Result,
-    options: LeadOptions,
-  ): Promise<Outcome<Result>> {
+  async #work<Result>(grant: Grant, term: Term, body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
     const work = (async () => body(term))();
     try {
-      const result = await this.#settled(work, term, options);
+      const result = await this.#settled(work, grant, options);
       if (term.state === 'lost') return { kind: 'lost' };
-      await term.leave(this.#ports.timeoutMs);
+      await grant.leave(this.#ports.timeoutMs);
       // A callback that was stopped by `close` may have returned early, so its result does not count.
       return term.isStopped ? { kind: 'lost' } : { kind: 'done', result };
     } catch (error) {
@@ -196,24 +184,17 @@ export class Election {
       if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
         return { kind: 'lost' };
       }
-      await term.leave(this.#ports.timeoutMs).catch(() => undefined);
+      await grant.leave(this.#ports.timeoutMs).catch(() => undefined);
       if (term.isStopped && !isQuorateError(error, 'TERM_OVERRUN')) return { kind: 'lost' };
       throw error;
     }
   }
 
-  async #campaign({ value = '', ...options }: LeadOptions): Promise<Term> {
-    const spec = {
-      target: 'election',
-      names: [this.#name],
-      mode: 'exclusive',
-      weight: 1,
-      capacity: 0,
-      value: bufferFrom(value),
-    } as const;
+  async #campaign({ value = '', ...options }: LeadOptions): Promise<Grant> {
+    const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: bufferFrom(value) } as const;
     for (let failures = 1; ; failures += 1) {
       try {
-        return new Term(await acquireGrant(this.#ports, spec, options));
+        return await acquireGrant(this.#ports, spec, options);
       } catch (error) {
         // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
         if (!isQuorateError(error, 'TOO_MANY_WAITING')) throw error;
@@ -226,7 +207,7 @@ export class Election {
   /**
    * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after leadership is lost.
    */
-  #settled<Result>(work: Promise<Result>, term: Term, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
+  #settled<Result>(work: Promise<Result>, grant: Grant, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
     const { clock } = this.#ports;
     return new Promise((resolve, reject) => {
       const overrun = (): void => {
@@ -244,7 +225,7 @@ export class Election {
       const onLost = (): void => {
         timer = clock.setTimer(overrun, stopTimeout);
       };
-      const forgetLoss = onAbort(term.loss, onLost);
+      const forgetLoss = onAbort(grant.signal, onLost);
       work.then(resolve, reject).finally(() => {
         timer.cancel();
         forgetLoss();

@@ -1,17 +1,12 @@
 /** A latch stores its participant list and one empty key per participant, which `countDown` deletes. */
-import { cmp, del, get, put, type Txn } from '../api/txn.js';
+import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import { revision } from '../core/ids.js';
-import { deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
-import { type Send, type RetryPorts, withRetries } from '../grant/retry.js';
-import { type RangeWait, untilRange } from '../grant/range-mirror.js';
-
-export interface LatchPorts extends Pick<RangeWait, 'watch'>, RetryPorts {
-  readonly txn: () => Txn;
-}
+import { commitWithRetries, timeLeft, type TimeLeft, withRetries } from '../grant/retry.js';
+import { type RecipePorts, untilRange } from '../grant/range-mirror.js';
 
 /** The maximum number of participants, limited because a single transaction creates all their keys. */
 const PARTICIPANTS_MAX = 100;
@@ -27,13 +22,13 @@ const PARTICIPANTS_MAX = 100;
  * ```
  */
 export class Latch {
-  readonly #ports: LatchPorts;
+  readonly #ports: RecipePorts;
   readonly #root: string;
   readonly #prefix: string;
   readonly #ids: readonly string[];
 
   /** @internal */
-  constructor(ports: LatchPorts, name: string, ids: readonly string[]) {
+  constructor(ports: RecipePorts, name: string, ids: readonly string[]) {
     const distinct = [...new Set(ids)].sort();
     if (distinct.length === 0 || distinct.length > PARTICIPANTS_MAX) {
       throw invalidArgument(`a latch needs 1 to ${PARTICIPANTS_MAX} participants, not ${distinct.length}`);
@@ -50,44 +45,35 @@ export class Latch {
    */
   async countDown(id: string, options: CallOptions = {}): Promise<boolean> {
     checkOptions('latch.countDown', options, CALL_OPTIONS);
-    const { timeout = Infinity, signal } = options;
     if (!this.#ids.includes(id)) {
       throw invalidArgument(`${id} is not a participant of the latch`);
     }
-    const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
-    await this.#setUp(deadlineAt, signal);
+    const left = timeLeft(this.#ports.clock, options);
+    await this.#setUp(left);
     const key = `${this.#prefix}${id}`;
     const txn = this.#ports.txn().if(cmp(key).value.equals('')).then(del(key));
     // If the key is already gone and an earlier try of this call had an unknown outcome, assume that the earlier try
     // deleted the key, and return true.
-    return this.#withRetries(
-      deadlineAt,
-      signal,
-      async (callOptions, isInDoubt) => (await txn.commit(callOptions)).ok || isInDoubt,
-    );
+    return withRetries(this.#ports, left(), async (attempt, isInDoubt) => (await txn.commit(attempt)).ok || isInDoubt);
   }
 
   /** Resolves once all participants have counted down. Rejects with DEADLINE_EXCEEDED or CANCELED. */
   async wait(options: CallOptions = {}): Promise<void> {
     checkOptions('latch.wait', options, CALL_OPTIONS);
-    const { timeout = Infinity, signal } = options;
-    const { clock } = this.#ports;
-    const deadlineAt = deadlineAfter(clock.now(), timeout);
-    await this.#setUp(deadlineAt, signal);
-    const range = { prefix: this.#prefix };
+    const left = timeLeft(this.#ports.clock, options);
+    await this.#setUp(left);
     // Check only the participants' keys: the prefix may also contain latches whose names extend this one.
     const isOpen = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
       this.#keys.every((key) => keys.get(key)?.value.length !== 0) || undefined;
-    await untilRange({ ...this.#ports, range, timeout: deadlineAt - clock.now(), signal }, isOpen);
+    await untilRange(this.#ports, { prefix: this.#prefix }, left(), isOpen);
   }
 
   /** Deletes the latch, which wakes its current waiters. The next latch with this name starts closed. */
   async remove(options: CallOptions = {}): Promise<void> {
     checkOptions('latch.remove', options, CALL_OPTIONS);
-    const { timeout = Infinity, signal } = options;
-    const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
+    const left = timeLeft(this.#ports.clock, options);
     const read = this.#ports.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
-    const { results } = await this.#withRetries(deadlineAt, signal, (callOptions) => read.commit(callOptions));
+    const { results } = await commitWithRetries(this.#ports, left(), read);
     const [root, ...others] = results;
     if (!root || !isParticipantList(root.text())) return;
     const markers = others.flatMap((kv) => (kv?.value.length === 0 ? [kv.key] : []));
@@ -96,11 +82,11 @@ export class Latch {
       .txn()
       .if(cmp(this.#root).createRevision.equals(root.createRevision))
       .then(...[this.#root, ...markers].map((key) => del(key)));
-    await this.#withRetries(deadlineAt, signal, (callOptions) => removal.commit(callOptions));
+    await commitWithRetries(this.#ports, left(), removal);
   }
 
   /** Creates the latch unless it exists. Throws INVALID_ARGUMENT if it exists with different participants. */
-  async #setUp(deadlineAt: number, signal: AbortSignal | undefined): Promise<void> {
+  async #setUp(left: TimeLeft): Promise<void> {
     const list = JSON.stringify(this.#ids);
     const puts = [put(this.#root, list), ...this.#keys.map((key) => put(key, ''))];
     // The participants' keys as last read. The transaction requires them to be unchanged, or absent on the first try.
@@ -114,14 +100,14 @@ export class Latch {
         .if(cmp(this.#root).absent(), ...unchanged)
         .then(...puts)
         .else(get(this.#root));
-      const outcome = await this.#withRetries(deadlineAt, signal, (options) => txn.commit(options));
+      const outcome = await commitWithRetries(this.#ports, left(), txn);
       if (outcome.ok) return;
       const [root] = outcome.results;
       if (root?.text() === list) return;
       if (root !== null && !isParticipantList(root.text())) throw occupied(root);
       if (root !== null) throw invalidArgument('the latch exists with different participants');
       const read = this.#ports.txn().then(...this.#keys.map((key) => get(key)));
-      seen = (await this.#withRetries(deadlineAt, signal, (options) => read.commit(options))).results;
+      seen = (await commitWithRetries(this.#ports, left(), read)).results;
       // Participant keys have empty values, so an empty key is left over from an earlier latch and may be reused. A key
       // with a value is application data, which must not be overwritten.
       const foreign = seen.find((kv) => kv !== null && kv.value.length > 0);
@@ -131,10 +117,6 @@ export class Latch {
 
   get #keys(): readonly string[] {
     return this.#ids.map((id) => `${this.#prefix}${id}`);
-  }
-
-  #withRetries<Answer>(deadlineAt: number, signal: AbortSignal | undefined, send: Send<Answer>): Promise<Answer> {
-    return withRetries(this.#ports, { timeout: deadlineAt - this.#ports.clock.now(), signal }, send);
   }
 }
 

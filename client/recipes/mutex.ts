@@ -1,22 +1,17 @@
 import { CallContext } from '../api/call-context.js';
 import { checkMs } from '../core/numbers.js';
-import { checkOptions, type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
+import { checkOptionsAndWarn, type NamesOf } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { warnOnce } from '../lib/logger.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 import type { GrantKind } from '../grant/grant-trace.js';
 import { KeptLock } from './kept-lock.js';
 import { OwnGrants } from './own-grants.js';
 import { OwnQueue } from './own-queue.js';
+import { waitAtMost } from '../calls/waiting.js';
 
 /** The lock names, in hex, held by the enclosing `run` calls. Acquiring one of them again would deadlock. */
 const held = new CallContext<readonly string[]>();
-
-/** Identifies the `Mutex.run` callbacks that enclose the current code, so that `close` does not wait for its caller. */
-export function enclosingRuns(): readonly object[] {
-  return held.active;
-}
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {
@@ -56,15 +51,12 @@ export class Mutex {
   /** @internal */
   constructor(ports: GrantPorts, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
     const { keepFor = 0, queue = false } = options;
-    checkOptions('client.mutex', options, MUTEX_OPTIONS);
-    const unread = unknownOptionsWarning('client.mutex', options, MUTEX_OPTIONS);
-    if (unread !== undefined) warnOnce(ports.logger, unread);
+    checkOptionsAndWarn(ports.logger, 'client.mutex', options, MUTEX_OPTIONS);
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#ports = ports;
     this.#queue = queue ? new OwnQueue(ports.clock) : undefined;
     const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
-    const value = Buffer.alloc(0);
-    const spec = { target, names: sorted, mode: 'exclusive', weight: 1, capacity: 0, value } as const;
+    const spec = { target, names: sorted, mode: 'exclusive' } as const;
     const kept = keepFor > 0 ? new KeptLock(ports, keepFor) : undefined;
     this.#kept = kept;
     this.#spec = kept === undefined ? spec : { ...spec, keep: (grant, options) => kept.keep(grant, options) };
@@ -135,4 +127,16 @@ export class Mutex {
   get #keys(): readonly string[] {
     return this.#spec.names.map((name) => name.toString('hex'));
   }
+}
+
+/** Waits up to `timeoutMs` for the callbacks of `Mutex.run`, except a callback that itself made this call. */
+export async function drainRuns({ bodies, clock }: GrantPorts, timeoutMs: number): Promise<void> {
+  const enclosing: readonly object[] = held.active;
+  const others = (): Promise<unknown>[] =>
+    [...bodies].filter(([run]) => !enclosing.includes(run)).map(([, work]) => work);
+  const allEnded = async (): Promise<void> => {
+    // Loop, because a finishing callback may pass its lock to a waiter whose callback then starts.
+    for (let left = others(); left.length > 0; left = others()) await Promise.allSettled(left);
+  };
+  await waitAtMost(clock, timeoutMs, allEnded());
 }

@@ -33,8 +33,7 @@ export class RwLock {
   }
 
   #acquire(mode: 'shared' | 'exclusive', options: AcquireOptions): Promise<Grant> {
-    const value = Buffer.alloc(0);
-    const spec = { target: 'rwLock', names: [this.#name], mode, weight: 1, capacity: 0, value } as const;
+    const spec = { target: 'rwLock', names: [this.#name], mode } as const;
     return this.#own.take(mode, () => acquireGrant(this.#ports, spec, options));
   }
 }

@@ -36,7 +36,6 @@ export class Semaphore {
   }
 
   #spec(weight: number): GrantSpec {
-    const value = Buffer.alloc(0);
-    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits, value };
+    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits };
   }
 }

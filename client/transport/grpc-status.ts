@@ -3,18 +3,10 @@ import { type Metadata as GrpcMetadata, type StatusObject, status } from '@grpc/
 import { plainText } from './connect-failure.js';
 import type { CallStatus, StatusName } from './transport.js';
 
-const names = new Map<number, StatusName>(
-  Object.entries(status).flatMap(([name, code]) => (typeof code === 'number' ? [[code, name as StatusName]] : [])),
-);
-
-export function statusName(code: number): StatusName {
-  return names.get(code) ?? 'UNKNOWN';
-}
-
 /** Converts a status and its Quorate trailers. Pass false for `wasSent` only if the request was certainly not sent. */
 export function callStatus({ code, details, metadata }: StatusObject, wasSent: boolean): CallStatus {
   return {
-    name: statusName(code),
+    name: (status[code] as StatusName | undefined) ?? 'UNKNOWN',
     text: plainText(details),
     wasSent,
     quorateCode: trailer(metadata, 'quorate-code'),

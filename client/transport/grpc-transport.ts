@@ -1,4 +1,4 @@
-import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
+import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
 import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
 import { GrpcConnection } from './grpc-connection.js';
@@ -34,7 +34,6 @@ const CHANNEL_OPTIONS: ChannelOptions = {
 /** The default {@link Transport}: gRPC through `@grpc/grpc-js`. Each connection has its own channel. */
 export class GrpcTransport implements Transport {
   readonly #tls: TlsMaterial | undefined;
-  readonly #options: ChannelOptions;
   readonly #proxy: URL | undefined;
 
   /**
@@ -47,21 +46,12 @@ export class GrpcTransport implements Transport {
   constructor(tls?: TlsOptions, proxy?: string, logger: Logger = silentLogger) {
     this.#proxy = proxy === undefined ? undefined : new URL(proxy);
     this.#tls = tls && new TlsMaterial(tls, logger);
-    const serverName = tls?.serverName;
-    this.#options =
-      serverName === undefined ? CHANNEL_OPTIONS : { ...CHANNEL_OPTIONS, 'grpc.default_authority': serverName };
   }
 
   connect(address: string): Connection {
-    const channelCredentials: ChannelCredentials =
-      this.#tls === undefined ? credentials.createInsecure() : new TlsCredentials(this.#tls, address);
-    const options = { 'grpc.default_authority': address, ...this.#options };
-    return new GrpcConnection({
-      address,
-      proxy: this.#proxy,
-      credentials: channelCredentials,
-      options,
-      clock: systemClock,
-    });
+    const credentials =
+      this.#tls === undefined ? ChannelCredentials.createInsecure() : new TlsCredentials(this.#tls, address);
+    const options = { ...CHANNEL_OPTIONS, 'grpc.default_authority': this.#tls?.tls.serverName ?? address };
+    return new GrpcConnection({ address, proxy: this.#proxy, credentials, options, clock: systemClock });
   }
 }

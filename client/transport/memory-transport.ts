@@ -33,21 +33,21 @@ export class MemoryTransport implements Transport {
 }
 
 class MemoryConnection implements Connection {
-  readonly #transport: InProcessMember | undefined;
+  /** Undefined for an unknown address, and after `close`. */
+  #member: InProcessMember | undefined;
   /** The cancel functions of the calls in progress. */
   readonly #open = new Set<() => void>();
-  #isClosed = false;
 
-  constructor(transport: InProcessMember | undefined) {
-    this.#transport = transport;
+  constructor(member: InProcessMember | undefined) {
+    this.#member = member;
   }
 
   unary(method: string, request: Uint8Array, options: UnaryOptions, done: UnaryDone): () => void {
-    if (this.#transport === undefined || this.#isClosed) {
+    if (this.#member === undefined) {
       queueMicrotask(() => done(NOT_THERE, undefined));
       return ignore;
     }
-    const cancel = this.#transport.unary(method, request, options, (status, response) => {
+    const cancel = this.#member.unary(method, request, options, (status, response) => {
       this.#open.delete(cancel);
       done(status, response);
     });
@@ -56,11 +56,11 @@ class MemoryConnection implements Connection {
   }
 
   stream(method: string, metadata: Metadata, handler: StreamHandler): Stream {
-    if (this.#transport === undefined || this.#isClosed) {
+    if (this.#member === undefined) {
       queueMicrotask(() => handler.onEnd(NOT_THERE));
       return { send: ignore, pause: ignore, resume: ignore, cancel: ignore };
     }
-    const stream = this.#transport.stream(method, metadata, {
+    const stream = this.#member.stream(method, metadata, {
       onMessage: (bytes) => handler.onMessage(bytes),
       onEnd: (status) => {
         this.#open.delete(cancel);
@@ -73,7 +73,7 @@ class MemoryConnection implements Connection {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#member = undefined;
     for (const cancel of this.#open) cancel();
   }
 }

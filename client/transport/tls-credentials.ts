@@ -1,4 +1,3 @@
-/** The client's TLS settings. Give each certificate or key either as PEM content or as a file path. */
 import { readFile } from 'node:fs/promises';
 import { isIP, type Socket } from 'node:net';
 import { connect, createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
@@ -7,6 +6,7 @@ import type { Logger } from '../lib/logger.js';
 import { readCertificates, readPrivateKey, trustAnchorWarning } from './pem.js';
 import { identityProblem } from './server-identity.js';
 
+/** The client's TLS settings. Give each certificate or key either as PEM content or as a file path. */
 export interface TlsOptions {
   /** CA certificates that verify the members, in PEM. Each is a trust anchor. Default: the CAs that Node.js trusts. */
   readonly ca?: string | Uint8Array;

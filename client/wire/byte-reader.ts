@@ -1,7 +1,7 @@
-/** Thrown when received bytes are not a valid protobuf message, or not the expected one. */
 import { DELIMITED, FIXED64, VARINT } from './byte-writer.js';
 import { copyOf } from './bytes.js';
 
+/** Thrown when received bytes are not a valid protobuf message, or not the expected one. */
 export class MalformedMessage extends Error {
   override readonly name = 'MalformedMessage';
 }
@@ -64,10 +64,8 @@ export class ByteReader {
 
   /** Starts reading a nested message. Pass the result to `leave` to return to the outer message. */
   enter(): number {
-    const length = this.number();
     const outerEnd = this.end;
-    if (this.at + length > outerEnd) throw new MalformedMessage('field extends past the end of its message');
-    this.end = this.at + length;
+    this.end = this.#delimitedEnd();
     return outerEnd;
   }
 

@@ -54,10 +54,7 @@ export class ByteWriter {
 
   /** Writes `prefix` and `value` as one bytes field, or omits the field if it is empty. In a oneof, use `delimited`. */
   bytes(field: number, prefix: Buffer | undefined, value: Bytes): void {
-    const prefixLength = prefix === undefined ? 0 : prefix.length;
-    const length = typeof value === 'string' ? Buffer.byteLength(value) : value.length;
-    if (prefixLength + length === 0) return;
-    this.delimited(field, prefix, value);
+    if ((prefix?.length ?? 0) + value.length > 0) this.delimited(field, prefix, value);
   }
 
   /** Writes `prefix` and `value` as one bytes field, even if it is empty. */

@@ -5,8 +5,9 @@
 import { ClientFrame } from '@quorate/proto/quorate/v1/session.js';
 import { varintLength } from './byte-writer.js';
 import type { Request, RequestKind } from './request.js';
+import { bufferFrom } from './bytes.js';
 
-export const PROTOCOL_VERSION = 1;
+const PROTOCOL_VERSION = 1;
 /** The field number of `Request.traceparent`. */
 const TRACEPARENT_FIELD = 20;
 
@@ -39,54 +40,31 @@ export interface FramedRequest {
   readonly field: number;
   readonly body: Buffer;
   /** The encoded `Read.consistency` field of a range request. Undefined for other requests. */
-  readonly freshness: Buffer | undefined;
+  readonly freshness?: Buffer | undefined;
   /** The W3C `traceparent` of the request's span (55 characters), or undefined if it is not traced. */
   readonly traceparent?: string | undefined;
 }
 
 export function openFrame(sessionId: bigint, clientName: string): Buffer {
   const value = { protocolVersion: PROTOCOL_VERSION, sessionId, clientName };
-  const bytes = ClientFrame.encode({ frame: { $case: 'open', value } }).finish();
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return bufferFrom(ClientFrame.encode({ frame: { $case: 'open', value } }).finish());
 }
 
 /**
  * Returns the frame that closes a session: a no-op that marks every sequence number as used, so no write can follow.
  */
 export function closeSessionFrame(number: number): Buffer {
-  const write = {
-    number,
-    sequence: 1,
-    timeoutMs: 0,
-    field: requestFields.void,
-    body: Buffer.alloc(0),
-    freshness: undefined,
-  };
+  const write = { number, sequence: 1, timeoutMs: 0, field: requestFields.void, body: Buffer.alloc(0) };
   return requestsFrame([write], Number.MAX_SAFE_INTEGER);
 }
 
 /** Returns a Cancel request for the earlier request with the number `givenUp`. */
 export function cancelRequest(number: number, givenUp: number): FramedRequest {
-  const body = Buffer.allocUnsafe(1 + varintLength(givenUp));
-  body[0] = 8;
-  putVarint(body, 1, givenUp);
-  return {
-    number,
-    sequence: 0,
-    timeoutMs: 0,
-    field: requestFields.cancel,
-    body,
-    freshness: undefined,
-    traceparent: undefined,
-  };
+  return { number, sequence: 0, timeoutMs: 0, field: requestFields.cancel, body: varintField(1, givenUp) };
 }
 
 /** Returns an upper bound on the request's encoded size in a frame. */
-export function framedLengthMax({
-  body,
-  freshness,
-  traceparent,
-}: Pick<FramedRequest, 'body' | 'freshness' | 'traceparent'>): number {
+export function framedLengthMax({ body, freshness, traceparent }: FramedRequest): number {
   return body.length + (freshness?.length ?? 0) + traceparentLength(traceparent) + 48;
 }
 
@@ -201,9 +179,14 @@ export function sessionFreshness(seen: number): Buffer {
 }
 
 export function stalenessFreshness(maxStalenessMs: number): Buffer {
-  const bytes = Buffer.allocUnsafe(1 + varintLength(maxStalenessMs));
-  bytes[0] = 5 * 8;
-  putVarint(bytes, 1, maxStalenessMs);
+  return varintField(5, maxStalenessMs);
+}
+
+/** Encodes an integer field whose number is at most ONE_BYTE_FIELD_MAX, even if the value is 0. */
+function varintField(field: number, value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(1 + varintLength(value));
+  bytes[0] = field * 8;
+  putVarint(bytes, 1, value);
   return bytes;
 }
 

@@ -2,18 +2,7 @@
 import { messageOf } from '../core/quorate-error.js';
 import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
-
-/** Returns a Buffer view of the bytes, without copying them. */
-export function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
-/** Consumes and returns the remaining bytes of the reader's current message. */
-export function restOf(reader: ResponseReader): Uint8Array {
-  const rest = reader.buffer.subarray(reader.at, reader.end);
-  reader.at = reader.end;
-  return rest;
-}
+import type { Revision } from '../core/ids.js';
 
 /** Decodes a message with the generated code, and converts any decoding error to MalformedMessage. */
 export function decoded<Message>(type: { decode(bytes: Uint8Array): Message }, bytes: Uint8Array): Message {
@@ -22,4 +11,15 @@ export function decoded<Message>(type: { decode(bytes: Uint8Array): Message }, b
   } catch (error) {
     throw new MalformedMessage(messageOf(error));
   }
+}
+
+/** Decodes the rest of the reader's current message with the generated code, and records its header's revision. */
+export function readResponse<Message extends { readonly header?: { readonly revision: bigint } | undefined }>(
+  type: { decode(bytes: Uint8Array): Message },
+  reader: ResponseReader,
+): Message {
+  const message = decoded(type, reader.buffer.subarray(reader.at, reader.end));
+  reader.at = reader.end;
+  reader.revision = Number(message.header?.revision ?? 0n) as Revision;
+  return message;
 }

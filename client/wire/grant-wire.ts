@@ -10,9 +10,10 @@ import {
   GrantReleaseResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import { bufferOf, decoded, restOf } from './generated-message.js';
+import { readResponse } from './generated-message.js';
 import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
+import { bufferFrom } from './bytes.js';
 
 /** The fields of a GrantAcquireRequest. `names` already include the client's namespace prefix. */
 export interface AcquireFields {
@@ -62,11 +63,9 @@ export function grantAcquire(fields: AcquireFields): Request<AcquireResponse> {
   return {
     kind: 'grantAcquire',
     isWrite: true,
-    consistency: undefined,
-    body: bufferOf(GrantAcquireRequest.encode(message).finish()),
+    body: bufferFrom(GrantAcquireRequest.encode(message).finish()),
     decode(reader) {
-      const { header, place, token, slots, change, holder } = decoded(GrantAcquireResponse, restOf(reader));
-      reader.revision = Number(header?.revision ?? 0n) as Revision;
+      const { place, token, slots, change, holder } = readResponse(GrantAcquireResponse, reader);
       return { place: Number(place), token: Number(token), slots, change: Number(change), holder };
     },
   };
@@ -93,14 +92,10 @@ export function grantAwait(
     kind: 'grantAwait',
     isLowPriority: until === 'lost',
     isWrite: false,
-    consistency: undefined,
-    body: bufferOf(GrantAwaitRequest.encode(message).finish()),
+    body: bufferFrom(GrantAwaitRequest.encode(message).finish()),
     decode(reader) {
-      const response = decoded(GrantAwaitResponse, restOf(reader));
-      const { header, token, slots, change: at, wanted: isWanted, holder } = response;
-      // Record the revision, so that the new holder's reads with `session` consistency see the previous holder's
-      // writes.
-      reader.revision = Number(header?.revision ?? 0n) as Revision;
+      // The recorded revision lets the new holder's reads with `session` consistency see the previous holder's writes.
+      const { token, slots, change: at, wanted: isWanted, holder } = readResponse(GrantAwaitResponse, reader);
       return { token: Number(token), slots, change: Number(at), isWanted, holder };
     },
   };
@@ -114,13 +109,8 @@ export function grantRelease(attempt: string, to = ''): Request<boolean> {
   return {
     kind: 'grantRelease',
     isWrite: true,
-    consistency: undefined,
-    body: bufferOf(GrantReleaseRequest.encode({ attempt, to }).finish()),
-    decode(reader) {
-      const { header, released } = decoded(GrantReleaseResponse, restOf(reader));
-      reader.revision = Number(header?.revision ?? 0n) as Revision;
-      return released;
-    },
+    body: bufferFrom(GrantReleaseRequest.encode({ attempt, to }).finish()),
+    decode: (reader) => readResponse(GrantReleaseResponse, reader).released,
   };
 }
 
@@ -128,8 +118,7 @@ export function grantProclaim(attempt: string, token: number, value: Buffer): Re
   return {
     kind: 'grantProclaim',
     isWrite: true,
-    consistency: undefined,
-    body: bufferOf(GrantProclaimRequest.encode({ attempt, token: BigInt(token), value }).finish()),
+    body: bufferFrom(GrantProclaimRequest.encode({ attempt, token: BigInt(token), value }).finish()),
     decode: readPut,
   };
 }

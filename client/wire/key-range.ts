@@ -21,10 +21,7 @@ export function namespaceFrom(prefix: Bytes | undefined): Namespace {
 
 /** Writes `key` and `range_end` as fields 1 and 2, their numbers in both RangeRequest and DeleteRangeRequest. */
 export function writeRange(writer: ByteWriter, namespace: Namespace, range: KeyRange): void {
-  if (typeof range === 'string' || range instanceof Uint8Array) {
-    writer.bytes(1, namespace, range);
-    return;
-  }
+  if (isSingleKey(range)) return writer.bytes(1, namespace, range);
   const { key, rangeEnd } = boundsOf(namespace, range);
   writer.bytes(1, undefined, key);
   writer.bytes(2, undefined, rangeEnd);
@@ -35,7 +32,7 @@ export function boundsOf(
   range: KeyRange,
 ): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   const within = (bytes: Bytes): Buffer => Buffer.concat([namespace ?? EMPTY, bufferFrom(bytes)]);
-  if (typeof range === 'string' || range instanceof Uint8Array) return { key: within(range), rangeEnd: EMPTY };
+  if (isSingleKey(range)) return { key: within(range), rangeEnd: EMPTY };
   if ('prefix' in range) {
     const prefix = within(range.prefix);
     return { key: prefix.length === 0 ? BOUNDLESS : prefix, rangeEnd: endOfPrefix(prefix) };

@@ -75,6 +75,7 @@ export function readOne(reader: ResponseReader): KeyValue | null {
   return found;
 }
 
+/** Decodes a response of which only the header matters, such as a PutResponse or a CompactionResponse. */
 export function readPut(reader: ResponseReader): PutResult {
   while (!reader.isAtEnd) {
     const tag = reader.tag();
@@ -85,13 +86,8 @@ export function readPut(reader: ResponseReader): PutResult {
 }
 
 export function readPutWithPrev(reader: ResponseReader): PutResult {
-  let prev: KeyValue | null = null;
-  while (!reader.isAtEnd) {
-    const tag = reader.tag();
-    if (tag === HEADER) reader.header();
-    else if (tag === 18) prev = reader.keyValue();
-    else reader.skip(tag);
-  }
+  // `PutResponse.prev_kv` has the same field number and type as `RangeResponse.kvs`.
+  const prev = readOne(reader);
   return { revision: reader.revision, prev };
 }
 
@@ -107,8 +103,4 @@ export function readDelete(reader: ResponseReader, hasPrev: boolean): DeleteResu
     else reader.skip(tag);
   }
   return hasPrev ? { revision: reader.revision, deleted, prev } : { revision: reader.revision, deleted };
-}
-
-export function readCompaction(reader: ResponseReader): CompactResult {
-  return { revision: readPut(reader).revision };
 }

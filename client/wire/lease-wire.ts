@@ -10,20 +10,16 @@ import {
   LeaseTimeToLiveResponse,
 } from '@quorate/proto/etcd/lease.js';
 import { type LeaseId, leaseIdFrom, leaseIdNumber, type Revision } from '../core/ids.js';
-import { copyOf } from './bytes.js';
-import { bufferOf, decoded, restOf } from './generated-message.js';
+import { bufferFrom, copyOf } from './bytes.js';
+import { readResponse } from './generated-message.js';
 import type { Namespace } from './key-range.js';
 import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
 
 const EMPTY = Buffer.alloc(0);
 
-export interface Granted {
-  readonly id: LeaseId;
-  readonly ttlMs: number;
+export interface Granted extends Renewed {
   readonly revision: Revision;
-  /** The cluster ID in hexadecimal, or '' if the response has none. */
-  readonly clusterId: string;
 }
 
 /** Returns a LeaseGrant request. The TTL is rounded up to whole seconds, and the server enforces its maximum. */
@@ -34,11 +30,9 @@ export function leaseGrant(ttlMs: number): Request<Granted> {
   return {
     kind: 'leaseGrant',
     isWrite: true,
-    consistency: undefined,
-    body: bufferOf(LeaseGrantRequest.encode(message).finish()),
+    body: bufferFrom(LeaseGrantRequest.encode(message).finish()),
     decode(reader) {
-      const { ID, TTL, header } = decoded(LeaseGrantResponse, restOf(reader));
-      reader.revision = Number(header?.revision ?? 0n) as Revision;
+      const { ID, TTL, header } = readResponse(LeaseGrantResponse, reader);
       const { revision } = reader;
       return { id: leaseIdFrom(ID), ttlMs: Number(TTL) * 1_000, revision, clusterId: clusterIdIn(header) };
     },
@@ -49,30 +43,29 @@ export function leaseRevoke(id: LeaseId): Request<{ readonly revision: Revision 
   return {
     kind: 'leaseRevoke',
     isWrite: true,
-    consistency: undefined,
-    body: bufferOf(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id) }).finish()),
+    body: bufferFrom(LeaseRevokeRequest.encode({ ID: leaseIdNumber(id) }).finish()),
     decode: readPut,
   };
 }
 
-export interface TimeToLive {
-  /** The remaining TTL, or undefined if the lease does not exist. */
+/** The result of `client.lease.timeToLive`. */
+export interface LeaseInfo {
+  /** The time until the lease expires, or undefined if the lease does not exist. */
   readonly remainingMs: number | undefined;
+  /** The TTL that the lease was granted with. */
   readonly grantedMs: number;
-  /** The keys that are attached to the lease, without the client's namespace prefix. */
+  /** The attached keys within the client's namespace, unordered. Empty unless the call passed `keys: true`. */
   readonly keys: readonly Uint8Array[];
 }
 
-export function leaseTimeToLive(namespace: Namespace, id: LeaseId, wantsKeys: boolean): Request<TimeToLive> {
+export function leaseTimeToLive(namespace: Namespace, id: LeaseId, wantsKeys: boolean): Request<LeaseInfo> {
   const message = { ID: leaseIdNumber(id), keys: wantsKeys };
   return {
     kind: 'leaseTimeToLive',
     isWrite: false,
-    consistency: undefined,
-    body: bufferOf(LeaseTimeToLiveRequest.encode(message).finish()),
+    body: bufferFrom(LeaseTimeToLiveRequest.encode(message).finish()),
     decode(reader) {
-      const { header, TTL, grantedTTL, keys } = decoded(LeaseTimeToLiveResponse, restOf(reader));
-      reader.revision = Number(header?.revision ?? 0n) as Revision;
+      const { TTL, grantedTTL, keys } = readResponse(LeaseTimeToLiveResponse, reader);
       return {
         remainingMs: TTL < 0n ? undefined : Number(TTL) * 1_000,
         grantedMs: Number(grantedTTL) * 1_000,
@@ -94,7 +87,7 @@ export function keepAliveMessage(id: LeaseId): Uint8Array {
 
 export interface Renewed {
   readonly id: LeaseId;
-  /** The renewed TTL, or 0 if the lease no longer exists. */
+  /** The TTL, or 0 if the lease no longer exists. */
   readonly ttlMs: number;
   /** The cluster ID in hexadecimal, or '' if the response has none. */
   readonly clusterId: string;

@@ -51,7 +51,7 @@ export interface Request<Result> {
   /** Whether the request can change state, so that a retry without deduplication could apply it twice. */
   readonly isWrite: boolean;
   /** The consistency level of a range request. Undefined for other requests. */
-  readonly consistency: Consistency | undefined;
+  readonly consistency?: Consistency | undefined;
   /** The encoded protobuf message. It must not be modified. */
   readonly body: Buffer;
   /** Decodes the response, which spans the rest of the reader. Throws MalformedMessage. */

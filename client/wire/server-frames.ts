@@ -2,12 +2,18 @@
  * Decodes the frames that a member sends on a session stream (proto/quorate/v1/session.proto). Reply frames are decoded
  * by hand for speed, and the other frames by the generated code.
  */
-import { Failure, Outcome as WireOutcome, ServerFrame as GeneratedFrame } from '@quorate/proto/quorate/v1/session.js';
+import {
+  Failure,
+  type Leadership as GeneratedLeadership,
+  Outcome as WireOutcome,
+  ServerFrame as GeneratedFrame,
+} from '@quorate/proto/quorate/v1/session.js';
 import type { Outcome } from '../core/outcome.js';
 import type { Refusal } from '../core/session-ledger.js';
 import { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
 import { decoded } from './generated-message.js';
+import type { Revision } from '../core/ids.js';
 
 export interface Leadership {
   readonly leaderId: bigint;
@@ -82,8 +88,6 @@ function leadershipOf(value: GeneratedLeadership | undefined): Leadership {
   };
 }
 
-type GeneratedLeadership = NonNullable<Extract<GeneratedFrame['frame'], { $case: 'leadership' }>>['value'];
-
 /** The field number of `Reply.failure`. A successful reply uses the field of its request type. */
 export const FAILURE_FIELD = 2;
 /** The field number of `Reply.void`, the reply to a no-op that replaced a canceled write or kept the session alive. */
@@ -139,7 +143,7 @@ function eachReplyOf(
   }
   reader.at = at;
   reader.end = contentEnd;
-  reader.revision = 0 as typeof reader.revision;
+  reader.revision = 0 as Revision;
   handle(number, field, reader);
   reader.at = end;
 }

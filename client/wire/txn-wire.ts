@@ -5,15 +5,7 @@ import { MalformedMessage } from './byte-reader.js';
 import type { ByteWriter } from './byte-writer.js';
 import type { Bytes } from './bytes.js';
 import { type KeyRange, type Namespace, writeRange } from './key-range.js';
-import {
-  type DeleteResult,
-  type PutResult,
-  readDelete,
-  readOne,
-  readPut,
-  readPutWithPrev,
-  readRange,
-} from './kv-responses.js';
+import { readDelete, readOne, readPut, readPutWithPrev, readRange } from './kv-responses.js';
 import {
   type PutFields,
   type RangeFields,
@@ -78,77 +70,48 @@ export function writeGuardedTxn(writer: ByteWriter, guards: readonly Guard[], wr
 /** Both the enum value `CompareTarget.GRANT` and the field number of `Compare.grant_token`. */
 const GRANT_TARGET = 1000;
 
-function writeCondition(writer: ByteWriter, namespace: Namespace, condition: Condition): void {
+/** The values of the enum `CompareTarget`. The operand of a target is in field 4 plus that value. */
+const targets = { version: 0, createRevision: 1, modRevision: 2, value: 3, lease: 4 } as const;
+
+function writeCondition(writer: ByteWriter, namespace: Namespace, { key, is, target, operand }: Condition): void {
   const begun = writer.begin(1);
-  writer.number(1, relations[condition.is]);
-  switch (condition.target) {
-    case 'version':
-      writer.bytes(3, namespace, condition.key);
-      writer.number(4, condition.operand);
-      break;
-    case 'createRevision':
-      writer.number(2, 1);
-      writer.bytes(3, namespace, condition.key);
-      writer.number(5, condition.operand);
-      break;
-    case 'modRevision':
-      writer.number(2, 2);
-      writer.bytes(3, namespace, condition.key);
-      writer.number(6, condition.operand);
-      break;
-    case 'value':
-      writer.number(2, 3);
-      writer.bytes(3, namespace, condition.key);
-      writer.delimited(7, undefined, condition.operand);
-      break;
-    case 'lease':
-      writer.number(2, 4);
-      writer.bytes(3, namespace, condition.key);
-      if (condition.operand !== undefined) writer.bigint(8, leaseIdNumber(condition.operand));
-      break;
-  }
+  writer.number(1, relations[is]);
+  writer.number(2, targets[target]);
+  writer.bytes(3, namespace, key);
+  const field = 4 + targets[target];
+  if (target === 'value') writer.delimited(field, undefined, operand);
+  else if (target !== 'lease') writer.number(field, operand);
+  else if (operand !== undefined) writer.bigint(field, leaseIdNumber(operand));
   writer.end(begun);
 }
+
+/** The field number of each operation in the `RequestOp.request` oneof. */
+const opFields = { getOne: 1, getRange: 1, put: 2, delete: 3, fence: 1000 } as const;
 
 function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: TxnOp): void {
   const begun = writer.begin(field);
+  const request = writer.begin(opFields[op.kind]);
   switch (op.kind) {
-    case 'put': {
-      const put = writer.begin(2);
+    case 'put':
       writePutRequest(writer, namespace, op.key, op.value, op.options);
-      writer.end(put);
       break;
-    }
-    case 'getOne': {
-      const range = writer.begin(1);
+    case 'getOne':
       writeRange(writer, namespace, op.key);
-      writer.end(range);
       break;
-    }
-    case 'getRange': {
-      const range = writer.begin(1);
+    case 'getRange':
       writeRangeRequest(writer, namespace, op.range, op.options);
-      writer.end(range);
       break;
-    }
-    case 'delete': {
-      const deletion = writer.begin(3);
+    case 'delete':
       writeDeleteRequest(writer, namespace, op.range, op.prevKv);
-      writer.end(deletion);
       break;
-    }
-    case 'fence': {
-      const fence = writer.begin(FENCE_FIELD);
+    case 'fence':
       writer.bytes(1, namespace, op.key);
       writer.number(2, op.token);
-      writer.end(fence);
       break;
-    }
   }
+  writer.end(request);
   writer.end(begun);
 }
-
-const FENCE_FIELD = 1000;
 
 export interface DecodedTxn {
   readonly succeeded: boolean;
@@ -188,7 +151,9 @@ export function readTxn(reader: ResponseReader, success: readonly TxnOp[], failu
   const results = places.map(({ at, end }, place) => {
     reader.at = at;
     reader.end = end;
-    return readOpResponse(reader, ops[place] as TxnOp, revision);
+    // An operation's revision is the transaction's, unless its response has a header of its own.
+    reader.revision = revision;
+    return readOpResponse(reader, ops[place] as TxnOp);
   });
   reader.at = whole;
   reader.end = whole;
@@ -217,23 +182,13 @@ export function readGuardedTxn(
   return { ...response, revision };
 }
 
-/** Decodes one operation's response. Its revision is the transaction's, unless it has a header of its own. */
-function readOpResponse(reader: ResponseReader, op: TxnOp, revision: Revision): unknown {
+function readOpResponse(reader: ResponseReader, op: TxnOp): unknown {
   const tag = reader.tag();
-  const outer = reader.enter();
-  reader.revision = revision;
-  const result = readAs(reader, tag, op);
-  reader.leave(outer);
-  return result;
-}
-
-function readAs(reader: ResponseReader, tag: number, op: TxnOp): unknown {
+  reader.enter();
   if (tag === 10 && op.kind === 'getOne') return readOne(reader);
   if (tag === 10 && op.kind === 'getRange') return readRange(reader);
-  if (tag === 18 && op.kind === 'put') {
-    return (op.options.prevKv === true ? readPutWithPrev(reader) : readPut(reader)) satisfies PutResult;
-  }
+  if (tag === 18 && op.kind === 'put') return op.options.prevKv === true ? readPutWithPrev(reader) : readPut(reader);
   if (tag === 18 && op.kind === 'fence') return readPut(reader);
-  if (tag === 26 && op.kind === 'delete') return readDelete(reader, op.prevKv) satisfies DeleteResult;
+  if (tag === 26 && op.kind === 'delete') return readDelete(reader, op.prevKv);
   throw new MalformedMessage('response type does not match its operation');
 }

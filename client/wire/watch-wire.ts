@@ -137,9 +137,8 @@ function readEvent(reader: ResponseReader): WatchEvent {
     else reader.skip(tag);
   }
   reader.leave(outer);
-  const before = prev === undefined ? {} : { prev };
-  if (!isDelete) return { kind: 'put', kv, ...before };
-  return new Deletion(kv, cause, prev);
+  if (isDelete) return new Deletion(kv, cause, prev);
+  return prev === undefined ? { kind: 'put', kv } : { kind: 'put', kv, prev };
 }
 
 /** A delete event. It is a class because a shared `toJSON` method is cheaper than adding one to each event. */

@@ -4,6 +4,10 @@
  * its version is odd during a write, so a reader can detect a torn read without blocking.
  */
 import type { Moment } from '../core/lease-deadline.js';
+import { type Clock, systemClock } from '../lib/clock.js';
+
+/** A monotonic clock in ms with the same origin in all threads, unlike `performance.now`. Precise to a microsecond. */
+export const sharedClock: Clock = { ...systemClock, now: () => Number(process.hrtime.bigint() / 1_000n) / 1_000 };
 
 /** The maximum number of leases per client with `leaseRenewer: 'worker'`. */
 export const LEASES_MAX = 4_096;

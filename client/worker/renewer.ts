@@ -11,9 +11,8 @@ import { systemRandom } from '../lib/random.js';
 import { Connections } from '../transport/connections.js';
 import { GrpcTransport } from '../transport/grpc-transport.js';
 import type { Connection } from '../transport/transport.js';
-import { LeaseTable } from './lease-table.js';
+import { LeaseTable, sharedClock } from './lease-table.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
-import { sharedClock } from './shared-clock.js';
 
 const { memory, addresses, tls, auth, proxy } = workerData as RenewerData;
 const table = new LeaseTable(memory);
@@ -53,10 +52,8 @@ parentPort?.on('message', (message: ToRenewer) => {
   if (message.kind === 'keep') return keep(message);
   if (message.kind === 'fallbackMember') {
     const { address } = message;
-    Object.assign(discovered, {
-      fallbackMember: address,
-      addresses: address === undefined ? [] : [address],
-    } satisfies DiscoveredMembers);
+    discovered.fallbackMember = address;
+    discovered.addresses = address === undefined ? [] : [address];
     return;
   }
   const { kind, slot } = message;

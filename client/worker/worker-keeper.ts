@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { LeaseId } from '../core/ids.js';
-import { LeaseDeadline, type LeaseState, type Moment } from '../core/lease-deadline.js';
+import { LeaseDeadline, type LeaseState } from '../core/lease-deadline.js';
 import type { DiscoveredMembers } from '../core/member-rotation.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { withTimeout } from '../calls/waiting.js';
@@ -19,9 +19,8 @@ import {
 import type { Clock, Timer } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
-import { LEASES_MAX, LeaseTable } from './lease-table.js';
+import { LEASES_MAX, LeaseTable, sharedClock } from './lease-table.js';
 import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
-import { sharedClock } from './shared-clock.js';
 
 /** How often the main event loop writes a heartbeat to the LeaseTable shared with the lease renewal thread. */
 const TICK_MS = 50;
@@ -39,21 +38,18 @@ export class WorkerLease implements HeldLease {
   #isAtRisk = false;
   #isOver = false;
 
-  constructor(id: LeaseId, slot: number, granted: Moment, ttlMs: number, table: LeaseTable, events: LeaseEvents) {
+  constructor({ id, sent, ttlMs }: GrantedLease, slot: number, table: LeaseTable, events: LeaseEvents) {
     this.id = id;
     this.slot = slot;
     this.events = events;
     this.#table = table;
-    this.#deadline = new LeaseDeadline(granted, ttlMs);
-  }
-
-  /** Defers the first expiry check, so that `onLost` cannot fire before the caller has received the lease. */
-  checkSoon(): void {
-    this.#timer = sharedClock.setTimer(() => this.check(), 0);
+    this.#deadline = new LeaseDeadline(sent, ttlMs);
+    // Defer the first check, so that `onLost` cannot fire before the caller has received the lease.
+    this.#timer = sharedClock.setTimer(() => this.#check(), 0);
   }
 
   /** Reports a lease that is lost or whose renewal is overdue, and schedules a check for its next possible change. */
-  check(): void {
+  #check(): void {
     if (this.state === 'lost') return;
     const now = sharedClock.now();
     const riskAt = this.#deadline.renewAt + this.#deadline.ttlMs / 3;
@@ -61,7 +57,7 @@ export class WorkerLease implements HeldLease {
     if (isAtRisk && !this.#isAtRisk) this.events.onRisk(this.remainingMs);
     this.#isAtRisk = isAtRisk;
     const nextAt = isAtRisk ? this.#deadline.lostAt : riskAt;
-    this.#timer = sharedClock.setTimer(() => this.check(), Math.max(1, nextAt - now));
+    this.#timer = sharedClock.setTimer(() => this.#check(), Math.max(1, nextAt - now));
   }
 
   get state(): LeaseState {
@@ -146,7 +142,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     this.#tick();
     const granted = { ...lasting, sent: { now: sent.now + sharedClock.now() - this.#clock.now(), wall: sent.wall } };
     this.#table.write(slot, granted);
-    const lease: WorkerLease = new WorkerLease(granted.id, slot, granted.sent, granted.ttlMs, this.#table, {
+    const lease: WorkerLease = new WorkerLease(granted, slot, this.#table, {
       ...events,
       onLost: () => {
         this.#forget(lease);
@@ -156,7 +152,6 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     this.#leases.set(slot, lease);
     this.#post({ kind: 'keep', slot, granted });
     this.#worker?.ref();
-    lease.checkSoon();
     return lease;
   }
 

@@ -30,8 +30,7 @@ export class SessionKeepalive {
       const isQuiet = this.#clock.now() - this.wroteAt >= periodMs / 2;
       // Send at most one keepalive at a time, so that they do not pile up during an outage.
       if (isQuiet && ![...this.calls].some(({ isWrite }) => isWrite)) {
-        const request = { kind: 'put', isWrite: true, consistency: undefined, body: EMPTY, decode: ignore } as const;
-        this.#send(request, undefined, requestFields.keepSession);
+        this.#send({ kind: 'put', isWrite: true, body: EMPTY, decode: ignore }, undefined, requestFields.keepSession);
       }
       this.keepSession(ttlMs);
     }, periodMs);
@@ -39,14 +38,7 @@ export class SessionKeepalive {
 
   /** Sends a serializable read, which a live member answers immediately even without a leader. */
   probe(): void {
-    const request = {
-      kind: 'range',
-      isWrite: false,
-      consistency: 'serializable',
-      body: PROBE_REQUEST,
-      decode: ignore,
-    } as const;
-    this.#send(request, serializableFreshness);
+    this.#send({ kind: 'range', isWrite: false, body: PROBE_REQUEST, decode: ignore }, serializableFreshness);
   }
 
   #send(request: Request<unknown>, freshness: Buffer | undefined, field?: number): void {

@@ -11,30 +11,29 @@ import { ReadStream, type ReadStreamHooks, type ReadStreamOptions } from './read
 const PAUSE_MS_MAX = 60_000;
 
 interface MemberSlot {
+  readonly member: string;
   stream: ReadStream | undefined;
   failures: number;
   /** The end of the backoff: no stream to this member is opened before this time. */
   closedUntil: number;
 }
 
-export interface ReadBalancerOptions {
-  readonly addresses: readonly string[];
-  readonly clock: Clock;
-  readonly optionsFor: (member: string) => ReadStreamOptions;
-  /** Callbacks for all read streams. When a stream ends, each of its pending reads is passed to `onReturned`. */
-  readonly hooks: Omit<ReadStreamHooks, 'onEnd'>;
+/** Callbacks for all read streams. When a stream ends, each of its pending reads is passed to `onReturned`. */
+export interface ReadBalancerHooks extends Omit<ReadStreamHooks, 'onEnd'> {
+  optionsFor(member: string): ReadStreamOptions;
 }
 
 export class ReadBalancer {
-  readonly #options: ReadBalancerOptions;
-  readonly #slots: ReadonlyMap<string, MemberSlot>;
+  readonly #slots: readonly MemberSlot[];
+  readonly #clock: Clock;
+  readonly #hooks: ReadBalancerHooks;
   #nextIndex = 0;
   #isClosed = false;
 
-  constructor(options: ReadBalancerOptions) {
-    this.#options = options;
-    const slot = (): MemberSlot => ({ stream: undefined, failures: 0, closedUntil: 0 });
-    this.#slots = new Map(options.addresses.map((address) => [address, slot()]));
+  constructor(addresses: readonly string[], clock: Clock, hooks: ReadBalancerHooks) {
+    this.#slots = addresses.map((member) => ({ member, stream: undefined, failures: 0, closedUntil: 0 }));
+    this.#clock = clock;
+    this.#hooks = hooks;
   }
 
   /**
@@ -42,12 +41,10 @@ export class ReadBalancer {
    * connected or is `main`, the member that serves the client's session stream.
    */
   take(call: PendingCall, main: string): boolean {
-    const { addresses } = this.#options;
-    this.#nextIndex = (this.#nextIndex + 1) % addresses.length;
-    const member = addresses[this.#nextIndex] as string;
-    const slot = this.#slots.get(member);
-    if (member === main || slot === undefined || this.#isClosed) return false;
-    if (slot.stream === undefined) this.#open(member, slot);
+    this.#nextIndex = (this.#nextIndex + 1) % this.#slots.length;
+    const slot = this.#slots[this.#nextIndex] as MemberSlot;
+    if (slot.member === main || this.#isClosed) return false;
+    if (slot.stream === undefined) this.#open(slot);
     if (slot.stream?.isOpen !== true) return false;
     slot.failures = 0;
     slot.stream.submit(call);
@@ -56,7 +53,7 @@ export class ReadBalancer {
 
   /** Closes the extra streams that spread reads across members, because their client session has ended. */
   leaveAll(): void {
-    for (const { stream } of this.#slots.values()) stream?.leave();
+    for (const { stream } of this.#slots) stream?.leave();
   }
 
   close(): void {
@@ -64,18 +61,17 @@ export class ReadBalancer {
     this.leaveAll();
   }
 
-  #open(member: string, slot: MemberSlot): void {
-    const { clock, optionsFor, hooks } = this.#options;
-    if (clock.now() < slot.closedUntil) return;
-    const stream = new ReadStream(optionsFor(member), {
-      ...hooks,
+  #open(slot: MemberSlot): void {
+    if (this.#clock.now() < slot.closedUntil) return;
+    const stream = new ReadStream(this.#hooks.optionsFor(slot.member), {
+      ...this.#hooks,
       onEnd: (unanswered) => {
         if (slot.stream !== stream) return;
         slot.stream = undefined;
         slot.failures += 1;
         const pauseMs = Math.min(PAUSE_MS_MAX, BACKOFF_CAP_MS * 2 ** Math.min(slot.failures - 1, 10));
-        slot.closedUntil = clock.now() + pauseMs;
-        for (const call of unanswered) hooks.onReturned(call);
+        slot.closedUntil = this.#clock.now() + pauseMs;
+        for (const call of unanswered) this.#hooks.onReturned(call);
       },
     });
     slot.stream = stream;

@@ -3,16 +3,12 @@
  * are handed back to be retried on the main stream.
  */
 import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
-import type { Clock } from '../../lib/clock.js';
-import type { Random } from '../../lib/random.js';
-import type { Connection, Metadata } from '../../transport/transport.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, requestsFrame } from '../../wire/client-frames.js';
 import { eachReply, FAILURE_FIELD, readFailure } from '../../wire/server-frames.js';
-import type { CallerStats } from '../caller.js';
-import { Exchange, needsToken } from './exchange.js';
+import type { CallerOptions } from '../caller.js';
+import { Exchange, type ExchangeOptions, needsToken } from './exchange.js';
 import type { PendingCall } from '../pending-call.js';
-import type { Tokens } from '../unary-caller.js';
 
 const FRAME_BYTES_MAX = 512 * 1024;
 /** Seconds of silence to tolerate while a read is pending. Low, because another member can serve the read. */
@@ -27,17 +23,8 @@ export interface ReadStreamHooks {
   onEnd(unanswered: readonly PendingCall[]): void;
 }
 
-export interface ReadStreamOptions {
+export interface ReadStreamOptions extends ExchangeOptions, CallerOptions {
   readonly member: string;
-  readonly connection: Connection;
-  readonly metadata: Metadata;
-  readonly tokens: Pick<Tokens, 'refresh'>;
-  readonly sessionId: bigint;
-  readonly clientName: string;
-  readonly namespaceLength: number;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly stats: CallerStats;
 }
 
 export class ReadStream {

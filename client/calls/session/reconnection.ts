@@ -3,7 +3,7 @@ import { backoffMs } from '../../core/backoff.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
-import type { Tokens } from '../unary-caller.js';
+import type { Tokens } from '../authenticator.js';
 
 export interface ReconnectionParts {
   readonly clock: Clock;

@@ -3,7 +3,6 @@
  * preferably to the leader, and batches the requests of one tick into one frame. SessionLedger does the bookkeeping.
  */
 import type { ErrorCode } from '../../core/error-code.js';
-import type { MemberRotation } from '../../core/member-rotation.js';
 import type { MemberTime } from '../../core/member-time.js';
 import { deadlineAfter } from '../../core/numbers.js';
 import { QuorateError } from '../../core/quorate-error.js';
@@ -11,9 +10,6 @@ import { type Refusal, SessionLedger } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import type { Logger } from '../../lib/logger.js';
-import type { Random } from '../../lib/random.js';
-import type { Connection } from '../../transport/transport.js';
-import { MalformedMessage } from '../../wire/byte-reader.js';
 import type { ResponseReader } from '../../wire/response-reader.js';
 import { cancelRequest, freshnessOf, requestsFrame } from '../../wire/client-frames.js';
 import type { Request } from '../../wire/request.js';
@@ -25,73 +21,58 @@ import {
   VOID_FIELD,
   type Welcome,
 } from '../../wire/server-frames.js';
-import { admissionError } from '../admission.js';
 import { codeOfFailure } from '../call-faults.js';
-import type { Caller, CallerEvent, CallerStats, CallOptions } from '../caller.js';
-import { Deadlines } from '../deadlines.js';
+import type { Caller, CallerOptions, CallerStats, CallOptions, Writes } from '../caller.js';
 import { Exchange, type ExchangeEnd, HandshakeTimeout, needsToken, reasonOf } from './exchange.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderTimeout } from './leader.js';
 import { PendingCall } from '../pending-call.js';
-import { PendingWrites } from '../pending-writes.js';
 import { detectProtocol, type Protocol } from './protocol-detection.js';
 import type { ReadStreamOptions } from './read-stream.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { Reconnection } from './reconnection.js';
 import { SessionKeepalive } from './keepalive.js';
-import type { Tokens } from '../unary-caller.js';
-import { withTimeout } from '../waiting.js';
+import { PendingCalls } from '../pending-calls.js';
 
 /** The target size of a frame, well below the 2 MiB that members accept by default. One large request may exceed it. */
 const FRAME_BYTES_MAX = 512 * 1024;
 /** How long the old stream may take to finish its pending requests once a stream to the leader is open. */
 const DRAIN_MS = 1_000;
 
-export interface SessionCallerOptions {
-  readonly rotation: MemberRotation;
-  readonly connectionTo: (address: string) => Connection;
-  readonly tokens: Tokens;
+export interface SessionCallerOptions extends CallerOptions {
   readonly clientName: string;
-  readonly namespaceLength: number;
-  readonly timeoutMs: number;
-  readonly clock: Clock;
-  readonly random: Random;
   readonly logger: Logger;
-  readonly stats: CallerStats;
   readonly history: History;
   readonly memberTime: MemberTime;
-  readonly onEvent: (event: CallerEvent) => void;
 }
+
+type MemberExchange = { readonly exchange: Exchange; readonly member: string };
 
 export class SessionCaller implements Caller {
   readonly #options: SessionCallerOptions;
   readonly #clock: Clock;
   readonly #stats: CallerStats;
   readonly #ledger: SessionLedger<PendingCall>;
-  readonly #deadlines: Deadlines<PendingCall>;
+  readonly #pending: PendingCalls<PendingCall>;
   readonly #readBalancer: ReadBalancer;
   readonly #leader: KnownLeader;
   readonly #leaderTimeout: LeaderTimeout;
   readonly #handshakeTimeout: HandshakeTimeout;
   readonly #keepalive: SessionKeepalive;
-  readonly writes = new PendingWrites<PendingCall>();
+  readonly writes: Writes;
   #sessionId = 0n;
-  #requestBytesMax = Infinity;
   /** The session's gRPC stream and the member that serves it, or undefined while the client is disconnected. */
-  #current: { readonly exchange: Exchange; readonly member: string } | undefined;
+  #current: MemberExchange | undefined;
   /** A stream whose handshake is in progress. */
-  #opening: { readonly exchange: Exchange; readonly member: string } | undefined;
+  #opening: MemberExchange | undefined;
   /** An open stream that replaces the main stream once the main stream's pending replies have arrived. */
-  #successor: { readonly member: string; readonly welcome: Welcome; readonly exchange: Exchange } | undefined;
+  #successor: (MemberExchange & { readonly welcome: Welcome }) | undefined;
   #drainTimer: Timer | undefined;
   readonly #reconnection: Reconnection;
   #backoffTimer: Timer | undefined;
   #isFlushDue = false;
   #isSending = false;
-  #isClosing = false;
   #isClosed = false;
-  #waiting = 0;
-  #idle: Deferred<void> | undefined;
   /** Resolves with the protocol that the cluster supports. Set only during `start`, until a member has responded. */
   #detected: Deferred<Protocol> | undefined;
 
@@ -100,12 +81,21 @@ export class SessionCaller implements Caller {
     this.#clock = options.clock;
     this.#stats = options.stats;
     this.#ledger = new SessionLedger(options.random);
-    this.#deadlines = new Deadlines(options.clock, (call) => {
+    this.#pending = new PendingCalls(options, (call) => {
       const detail =
         this.#current === undefined ? `no member could be reached: ${options.rotation.failureSummary}` : '';
       this.#giveUp(call, 'DEADLINE_EXCEEDED', detail);
     });
-    this.#readBalancer = this.#createReadBalancer();
+    this.writes = this.#pending.writes;
+    this.#readBalancer = new ReadBalancer(options.rotation.addresses, options.clock, {
+      optionsFor: (member) => this.#streamOptions(member),
+      onResponse: (call, reader) => this.#pending.resolve(call, reader),
+      onRefusal: (call, refusal) => this.#refuse(call, refusal),
+      onReturned: (call) => {
+        call.place = 'fresh';
+        this.#submit(call);
+      },
+    });
     this.#reconnection = new Reconnection({
       ...options,
       connect: () => this.#connect(options.rotation.current),
@@ -115,25 +105,9 @@ export class SessionCaller implements Caller {
     this.#leader = new KnownLeader(options.rotation, options.onEvent);
     this.#leaderTimeout = new LeaderTimeout(options.clock, () => this.#retryMove());
     this.#keepalive = new SessionKeepalive(options.clock, (call) => {
-      if (this.#isClosing) return;
-      this.#waiting += 1;
+      if (this.#pending.isClosing) return;
+      this.#pending.addBackground();
       this.#submit(call);
-    });
-  }
-
-  #createReadBalancer(): ReadBalancer {
-    return new ReadBalancer({
-      addresses: this.#options.rotation.addresses,
-      clock: this.#clock,
-      optionsFor: (member) => this.#streamOptions(member),
-      hooks: {
-        onResponse: (call, reader) => this.#resolve(call, reader),
-        onRefusal: (call, refusal) => this.#refuse(call, refusal),
-        onReturned: (call) => {
-          call.place = 'fresh';
-          this.#submit(call);
-        },
-      },
     });
   }
 
@@ -164,22 +138,14 @@ export class SessionCaller implements Caller {
   }
 
   call<Result>(request: Request<Result>, { signal, timeout = this.#options.timeoutMs }: CallOptions): Promise<Result> {
-    const admission = {
-      isClosing: this.#isClosing,
-      waiting: this.#waiting,
-      requestBytes: request.body.length,
-      requestBytesMax: this.#requestBytesMax,
-    };
-    const refusal = admissionError(admission, signal);
+    const refusal = this.#pending.admissionError(request, signal);
     if (refusal !== undefined) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
       const { seen } = this.#options.history;
       const call = new PendingCall(request, freshnessOf(request, seen), resolve as (response: unknown) => void, reject);
       call.deadlineAt = deadlineAfter(this.#clock.now(), timeout);
       if (signal !== undefined) call.watch(signal, () => this.#giveUp(call, 'CANCELED', '', signal.reason));
-      this.#waiting += 1;
-      this.writes.begin(call);
-      this.#deadlines.add(call);
+      this.#pending.add(call);
       const main = isLocalRead(request, seen) ? this.#current?.member : undefined;
       if (main === undefined || !this.#readBalancer.take(call, main)) this.#submit(call);
     });
@@ -193,16 +159,13 @@ export class SessionCaller implements Caller {
 
   async close(timeoutMs: number): Promise<void> {
     const deadlineAt = this.#clock.now() + timeoutMs;
-    this.#isClosing = true;
+    this.#pending.isClosing = true;
     // Do not wait for long polls, which can take indefinitely, or for keepalives, which no caller awaits.
     this.#rejectAll([
       ...this.#ledger.pendingEntries().filter(({ isLongPoll }) => isLongPoll),
       ...this.#keepalive.calls,
     ]);
-    if (this.#waiting > 0 && !this.#isClosed) {
-      this.#idle ??= createDeferred();
-      await withTimeout(this.#clock, { timeout: timeoutMs }, this.#idle.promise).catch(() => undefined);
-    }
+    if (this.#pending.count > 0 && !this.#isClosed) await this.#pending.drained(timeoutMs);
     const exchange = this.#current?.exchange;
     this.#current = undefined;
     this.#end();
@@ -216,13 +179,13 @@ export class SessionCaller implements Caller {
 
   #end(): void {
     if (this.#isClosed) return;
-    this.#isClosing = true;
+    this.#pending.isClosing = true;
     this.#isClosed = true;
     this.#reconnection.stop();
     for (const timer of [this.#backoffTimer, this.#drainTimer]) timer?.cancel();
     this.#keepalive.stop();
     this.#leaderTimeout.stop();
-    this.#deadlines.stop();
+    this.#pending.stop();
     this.#readBalancer.close();
     this.#detected?.reject(new QuorateError('CLOSED'));
     this.#leaveStreams();
@@ -281,7 +244,7 @@ export class SessionCaller implements Caller {
     if (isNew) this.#ledger.begin(welcome);
     else this.#ledger.resume(welcome);
     this.#current = { exchange, member };
-    this.#requestBytesMax = welcome.requestBytesMax;
+    this.#pending.requestBytesMax = welcome.requestBytesMax;
     this.#options.rotation.answered(member);
     this.#isSending = false;
     this.#options.logger.debug('connected', { member, sessionId: welcome.sessionId });
@@ -429,22 +392,7 @@ export class SessionCaller implements Caller {
         return this.#refuse(call, call.refusal);
       }
     }
-    this.#resolve(call, reader);
-  }
-
-  #resolve(call: PendingCall, reader: ResponseReader): void {
-    let response: unknown;
-    try {
-      response = call.decode(reader);
-    } catch (error) {
-      if (!(error instanceof MalformedMessage)) throw error;
-      call.outcome = 'applied';
-      return this.#reject(call, 'UNRECOGNIZED', error.message);
-    }
-    this.#options.history.saw(reader.revision);
-    this.#finish(call);
-    this.writes.answered(call);
-    call.resolve(response, reader.revision);
+    this.#pending.resolve(call, reader);
   }
 
   /** Handles an error reply. Returns true if the session has expired. */
@@ -464,7 +412,7 @@ export class SessionCaller implements Caller {
     this.#readBalancer.leaveAll();
     for (const call of this.#ledger.expired()) {
       call.outcome = 'unknown';
-      this.#reject(call, 'SESSION_EXPIRED', '');
+      this.#pending.reject(call, 'SESSION_EXPIRED', '');
     }
     for (const call of this.#ledger.pendingEntries()) call.forgetSeen();
     this.#options.history.verify();
@@ -478,25 +426,13 @@ export class SessionCaller implements Caller {
 
   #giveUp(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {
     call.outcome = call.giveUp();
-    this.#reject(call, code, detail, cause);
+    this.#pending.reject(call, code, detail, cause);
     this.#flushSoon();
   }
 
   #refuse(call: PendingCall, refusal: Refusal): void {
     const { code, detail } = codeOfFailure(refusal);
     this.#options.history.saw(refusal.revision);
-    this.#reject(call, code, detail);
-  }
-
-  #reject(call: PendingCall, code: ErrorCode, detail: string, cause?: unknown): void {
-    this.#finish(call);
-    this.writes.rejected(call);
-    call.reject(code, detail, cause);
-  }
-
-  #finish(call: PendingCall): void {
-    this.#deadlines.remove(call);
-    this.#waiting -= 1;
-    if (this.#waiting === 0) this.#idle?.resolve();
+    this.#pending.reject(call, code, detail);
   }
 }

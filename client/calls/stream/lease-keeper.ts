@@ -5,13 +5,11 @@
 import { backoffMs } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
 import { LeaseDeadline, type LeaseState, type Moment } from '../../core/lease-deadline.js';
-import type { StreamRotation } from '../../core/stream-rotation.js';
 import type { Clock, Timer } from '../../lib/clock.js';
-import type { Random } from '../../lib/random.js';
-import type { CallStatus, Connection, Stream } from '../../transport/transport.js';
+import type { CallStatus, Stream } from '../../transport/transport.js';
 import { readKeepAliveResponse, keepAliveMessage, type Renewed } from '../../wire/lease-wire.js';
 import { faultOf } from '../call-faults.js';
-import type { Tokens } from '../unary-caller.js';
+import type { StreamOptions } from './member-stream.js';
 
 const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
 /** The keeper fails over when a renewal gets no response for a sixth of the TTL, or for this long if that is less. */
@@ -52,13 +50,8 @@ export interface Keeper<Held extends HeldLease = HeldLease> {
   close(): void;
 }
 
-export interface LeaseKeeperOptions {
-  readonly rotation: StreamRotation;
-  /** Returns a connection that is reserved for renewals, so that other traffic cannot delay them. */
-  readonly connectionTo: (address: string) => Connection;
-  readonly tokens: Tokens;
-  readonly clock: Clock;
-  readonly random: Random;
+/** `connectionTo` must return connections that are reserved for renewals, so that other traffic cannot delay them. */
+export interface LeaseKeeperOptions extends StreamOptions {
   /** Returns whether a due renewal may be sent now. If not, it is called again shortly. Default: always true. */
   readonly mayRenew?: (lease: HeldLease) => boolean;
 }
@@ -314,7 +307,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   }
 
   #onResponse(bytes: Uint8Array): void {
-    let response: ReturnType<typeof readKeepAliveResponse>;
+    let response: Renewed;
     try {
       response = readKeepAliveResponse(bytes);
     } catch {

@@ -6,19 +6,17 @@ import { backoffMs } from '../../core/backoff.js';
 import type { Revision } from '../../core/ids.js';
 import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { StreamRotation } from '../../core/stream-rotation.js';
-import type { Clock, Timer } from '../../lib/clock.js';
-import type { Random } from '../../lib/random.js';
-import type { CallStatus, Connection, Stream } from '../../transport/transport.js';
+import type { Timer } from '../../lib/clock.js';
+import type { CallStatus, Stream } from '../../transport/transport.js';
 import { faultOf } from '../call-faults.js';
 import { TrafficMonitor } from '../traffic-monitor.js';
-import type { Tokens } from '../unary-caller.js';
+import type { CallerOptions } from '../caller.js';
 
-export interface MemberStreamOptions {
+export interface StreamOptions extends Pick<CallerOptions, 'connectionTo' | 'tokens' | 'clock' | 'random'> {
   readonly rotation: StreamRotation;
-  readonly connectionTo: (address: string) => Connection;
-  readonly tokens: Tokens;
-  readonly clock: Clock;
-  readonly random: Random;
+}
+
+export interface MemberStreamOptions extends StreamOptions {
   readonly onReconnect: (member: string, reason: string) => void;
   readonly openStreams: OpenStreams;
 }
@@ -30,7 +28,7 @@ export interface MemberStreamHooks {
   /** Called before reopening if the cluster's history was replaced, as by a restore. `revision` is its new revision. */
   readonly onHistory: (revision: Revision) => void;
   /** Called whenever the gRPC stream to the current member is closed, for any reason. */
-  readonly onLeft: () => void;
+  readonly onLeft?: () => void;
   /** Called when a fatal error or closing the client ends the stream permanently. Not called after `end`. */
   readonly onOver: (error: QuorateError | undefined) => void;
 }
@@ -116,7 +114,7 @@ export class MemberStream {
       () => (isFirst ? this.open() : this.lost('the member rejected a new auth token')),
       (error: QuorateError) => {
         if (isUnavailable(error)) this.lost(error.message);
-        else if (!this.#isOver) this.#fail(error);
+        else if (!this.#isOver) this.close(error);
       },
     );
   }
@@ -133,13 +131,8 @@ export class MemberStream {
     this.open();
   }
 
-  /** Ends the stream because the client is closing, and calls the `onOver` hook. */
-  close(): void {
-    this.end();
-    this.#hooks.onOver(undefined);
-  }
-
-  #fail(error: QuorateError): void {
+  /** Ends the stream and calls the `onOver` hook. Without `error`, the reason is that the client is closing. */
+  close(error?: QuorateError): void {
     this.end();
     this.#hooks.onOver(error);
   }
@@ -150,7 +143,7 @@ export class MemberStream {
     if (code === 'INVALID_AUTH_TOKEN') return this.refresh();
     // etcd has many error texts for shutdown and leader loss, so only errors that are known to be permanent are final.
     const isFinal = !retryable && code !== 'UNRECOGNIZED' && status.name !== 'OK';
-    if (isFinal) return this.#fail(new QuorateError(code, { detail, member: this.#member, outcome: 'notApplied' }));
+    if (isFinal) return this.close(new QuorateError(code, { detail, member: this.#member, outcome: 'notApplied' }));
     this.lost(`${status.name}: ${status.text}`);
   }
 
@@ -158,29 +151,23 @@ export class MemberStream {
     this.#timer?.cancel();
     const stream = this.#stream;
     this.#stream = undefined;
-    this.#hooks.onLeft();
+    this.#hooks.onLeft?.();
     stream?.cancel();
   }
 }
 
-/** A long-lived stream of a client, such as a watch stream. Closing the client closes all of them. */
-export interface OpenStream {
-  close(): void;
-  /** Restarts the stream, because the cluster's history was replaced and its current revision is `revision`. */
-  resetHistory(revision: Revision): void;
-}
-
+/** The watch and observe streams of a client. Closing the client closes all of them. */
 export class OpenStreams {
-  readonly #streams = new Set<OpenStream>();
+  readonly #streams = new Set<MemberStream>();
   #isClosed = false;
 
   /** Registers a stream. Returns false if the client is closed, in which case the stream must not be opened. */
-  add(stream: OpenStream): boolean {
+  add(stream: MemberStream): boolean {
     if (!this.#isClosed) this.#streams.add(stream);
     return !this.#isClosed;
   }
 
-  remove(stream: OpenStream): void {
+  remove(stream: MemberStream): void {
     this.#streams.delete(stream);
   }
 

@@ -31,7 +31,6 @@ export class ObserveStream {
       onHistory: () => {
         this.#change = -1;
       },
-      onLeft: () => undefined,
       onOver: (error) => {
         this.#error = error;
         this.#wake?.();

@@ -1,9 +1,9 @@
-/** An item that a WatchFeed delivers to the reader of a watch. */
 import type { Revision } from '../../core/ids.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import { WatchPosition } from '../../core/watch-position.js';
 import type { WatchEvent, WatchSpec } from '../../wire/watch-wire.js';
 
+/** An item that a WatchFeed delivers to the reader of a watch. */
 export type WatchNotification =
   /** The watch is established at `revision`. Delivered once, before any events. */
   | { readonly kind: 'began'; readonly revision: Revision }

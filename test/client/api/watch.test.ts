@@ -45,7 +45,7 @@ class Setup {
 
   watch(options: WatchOptions, range: KeyRange = { prefix: '' }): Watch {
     return new Watch(range, options, {
-      open: (_range, from) => {
+      open: ({ from }) => {
         const notifications = [...(this.sources[this.opened.length] ?? [])];
         this.opened.push(String(from));
         return {
@@ -55,7 +55,7 @@ class Setup {
           },
         };
       },
-      read: async (asked, consistency, limit) => {
+      read: async (asked, { consistency, limit = 0 }) => {
         this.limits.push(limit);
         const answer = this.pages[this.read.length];
         this.read.push(JSON.stringify([asked, consistency]));

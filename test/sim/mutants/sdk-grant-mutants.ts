@@ -232,8 +232,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/api/txn.ts',
-        find: 'required.length === 0 ? this.#plain(options)',
-        replace: 'required.length >= 0 ? this.#plain(options)',
+        find: 'required.length === 0 ? this.#requests.txn(',
+        replace: 'required.length >= 0 ? this.#requests.txn(',
       },
     ],
   },

@@ -1,6 +1,6 @@
 /** Starts a simulated SDK process and connects it to the cluster. */
 import type { Client } from '../../../client/client.js';
-import { connect, type ConnectOptions } from '../../../client/connect.js';
+import { connect, type ConnectOptions } from '../../../client/index.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
 import type { SdkProcess, SdkProcessOptions, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';

@@ -1,0 +1,120 @@
+/** Tracks the calls of a Caller from admission until they settle. One timer enforces all their deadlines. */
+import { DeadlineWheel } from '../core/deadline-wheel.js';
+import type { ErrorCode } from '../core/error-code.js';
+import { QuorateError } from '../core/quorate-error.js';
+import type { Timer } from '../lib/clock.js';
+import { createDeferred, type Deferred } from '../lib/deferred.js';
+import { MalformedMessage } from '../wire/byte-reader.js';
+import type { Request } from '../wire/request.js';
+import type { ResponseReader } from '../wire/response-reader.js';
+import type { CallerOptions } from './caller.js';
+import type { PendingCall } from './pending-call.js';
+import { PendingWrites } from './pending-writes.js';
+import { canceled, waitAtMost } from './waiting.js';
+
+/** The maximum number of pending calls per client. */
+const WAITING_MAX = 65_536;
+
+export class PendingCalls<Call extends PendingCall> {
+  readonly writes = new PendingWrites();
+  isClosing = false;
+  /** The member's request size limit. A larger request could make the member end the stream that other calls share. */
+  requestBytesMax = Infinity;
+  readonly #options: CallerOptions;
+  readonly #onExpired: (call: Call) => void;
+  readonly #deadlines = new DeadlineWheel<Call>();
+  #timer: Timer | undefined;
+  #armedFor = Infinity;
+  #count = 0;
+  #idle: Deferred<void> | undefined;
+
+  constructor(options: CallerOptions, onExpired: (call: Call) => void) {
+    this.#options = options;
+    this.#onExpired = onExpired;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Returns the error to reject a new call with, or undefined if the call may be sent. */
+  admissionError({ body }: Request<unknown>, signal: AbortSignal | undefined): QuorateError | undefined {
+    if (this.isClosing) return new QuorateError('CLOSED');
+    if (signal?.aborted === true) return canceled(signal);
+    if (body.length > this.requestBytesMax) {
+      return new QuorateError('REQUEST_TOO_LARGE', { detail: `${body.length} bytes, at most ${this.requestBytesMax}` });
+    }
+    if (this.#count < WAITING_MAX) return undefined;
+    return new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls can be pending` });
+  }
+
+  /** Tracks a user's call, with its deadline and its effect on `writes`. */
+  add(call: Call): void {
+    this.#count += 1;
+    this.writes.begin(call);
+    this.#deadlines.add(call);
+    this.#arm();
+  }
+
+  /** Counts a keepalive or probe, which has no deadline and is not a user's write. */
+  addBackground(): void {
+    this.#count += 1;
+  }
+
+  /** Resolves the call with its decoded response. If that is malformed, rejects the call and returns false. */
+  resolve(call: Call, reader: ResponseReader): boolean {
+    let response: unknown;
+    try {
+      response = call.decode(reader);
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error;
+      call.outcome = 'applied';
+      this.reject(call, 'UNRECOGNIZED', error.message);
+      return false;
+    }
+    this.#options.history.saw(reader.revision);
+    this.#remove(call);
+    this.writes.answered(call);
+    call.resolve(response, reader.revision);
+    return true;
+  }
+
+  reject(call: Call, code: ErrorCode, detail: string, cause?: unknown): void {
+    this.#remove(call);
+    this.writes.rejected(call);
+    call.reject(code, detail, cause);
+  }
+
+  /** Resolves when the last pending call settles, or after `timeoutMs`. At least one call must be pending. */
+  drained(timeoutMs: number): Promise<unknown> {
+    this.#idle ??= createDeferred();
+    return waitAtMost(this.#options.clock, timeoutMs, this.#idle.promise);
+  }
+
+  /** Cancels the deadline timer, so that it does not keep the process alive. */
+  stop(): void {
+    this.#timer?.cancel();
+    this.#armedFor = Infinity;
+  }
+
+  #remove(call: Call): void {
+    this.#deadlines.remove(call);
+    this.#count -= 1;
+    if (this.#count === 0) this.#idle?.resolve();
+  }
+
+  /** Sets the timer to the earliest deadline, unless it already fires by then. */
+  #arm(): void {
+    if (this.#deadlines.nextAt >= this.#armedFor) return;
+    const { clock } = this.#options;
+    this.#timer?.cancel();
+    this.#armedFor = this.#deadlines.nextAt;
+    this.#timer = clock.setTimer(() => this.#expire(), Math.max(0, this.#armedFor - clock.now()));
+  }
+
+  #expire(): void {
+    this.#armedFor = Infinity;
+    for (const call of this.#deadlines.takeExpired(this.#options.clock.now())) this.#onExpired(call);
+    this.#arm();
+  }
+}
