@@ -44,10 +44,7 @@ export interface ClientParts {
   readonly openWatch: WatchPorts['open'];
   readonly board: StatusEmitter;
   readonly clock: Clock;
-  /**
-   * Returns a lower bound of the current wall-clock time of the member that responded last, in milliseconds since the
-   * Unix epoch (see MemberTime). Undefined before the first response, and always with etcd.
-   */
+  /** A lower bound of a member's wall-clock time in Unix milliseconds. Undefined until a member sends its time. */
   readonly memberTime: () => number | undefined;
   readonly random: Random;
   readonly timeoutMs: number;
@@ -123,12 +120,7 @@ export class Client implements AsyncDisposable {
     };
   }
 
-  /**
-   * Starts building a transaction, which `commit` sends.
-   *
-   * @example
-   * const { ok } = await client.txn().if(cmp('owner').absent()).then(put('owner', 'me')).commit();
-   */
+  /** Starts building a transaction, which `commit` sends. See {@link Txn} for an example. */
   txn(): Txn {
     return new Txn(this.#parts.caller, this.#parts.requests);
   }
@@ -136,9 +128,6 @@ export class Client implements AsyncDisposable {
   /**
    * Returns a distributed mutex. Nothing is sent until you acquire it. While the object holds or awaits the lock, a
    * second acquire through it fails with GRANT_OWNED unless `options.queue` is set.
-   *
-   * @example
-   * await client.mutex('report').run(async () => writeReport());
    */
   mutex(name: string, options?: MutexOptions): Mutex {
     return new Mutex(this.#grants, [this.#nameOf('mutex', name)], options);
@@ -189,12 +178,7 @@ export class Client implements AsyncDisposable {
     return this.schedules.start(name, options, job);
   }
 
-  /**
-   * Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it.
-   *
-   * @example
-   * for await (const batch of client.watch({ prefix: 'config/' })) console.log(batch);
-   */
+  /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
     checkOptionsAndWarn(this.#parts.logger, 'client.watch', options, WATCH_OPTIONS, ['revision']);

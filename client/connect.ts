@@ -157,9 +157,7 @@ interface Basis
   readonly renewer: WorkerKeeper | undefined;
 }
 
-/**
- * Builds the state that a client's APIs share. It does no network I/O, so failures are reported as INVALID_ARGUMENT.
- */
+/** Builds the Basis. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
 function checkedBasis(target: unknown, options: ConnectOptions): Basis {
   try {
     const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
@@ -294,10 +292,7 @@ async function openCaller(basis: Basis, options: ConnectOptions, leftMs: number)
   return { caller, isExactlyOnce: false };
 }
 
-/**
- * Throws if a server without Quorate's session API is not etcd either. Any unrelated gRPC server also lacks that API,
- * so this checks for etcd's Range RPC.
- */
+/** Checks for etcd's Range RPC, because an unrelated gRPC server lacks Quorate's session API just as etcd does. */
 async function requireEtcd(caller: Caller, requests: Requests, options: CallOptions): Promise<void> {
   try {
     await caller.call(requests.get('quorate', 'serializable'), options);

@@ -59,10 +59,7 @@ interface Call {
 
 /** A read fails over to the next member if it gets no response within this time. */
 const READ_ATTEMPT_MS = 2_000;
-/**
- * A rejected call is retried only if at least this much of its timeout is left, because a retry that times out would
- * make a write's outcome unknown.
- */
+/** A retry needs this much of the timeout left, because a retry that times out makes a write's outcome unknown. */
 const RETRY_MIN_MS = 500;
 /** Pause before retrying a member that has already failed, for example during a leader election. */
 const RETRY_PAUSE_MS = 200;

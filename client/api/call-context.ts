@@ -1,7 +1,4 @@
-/**
- * Detects reentrant calls with AsyncLocalStorage: tracks which calls, still running, started the current async code. A
- * nested call uses this to avoid waiting for its own caller, which would deadlock.
- */
+/** Tracks the running calls that enclose the current async code, so that a nested call never waits for its caller. */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
 interface Frame<Value> {

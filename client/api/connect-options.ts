@@ -72,10 +72,7 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
 };
 export const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true };
 
-/**
- * Validates `logger`, `name` and `signal` early. An invalid value would otherwise throw in a background callback, from
- * which the error cannot reach the user.
- */
+/** Validates the options that would otherwise throw in a background callback, where the user cannot catch the error. */
 export function checkTypes({ logger, name, signal }: ConnectOptions): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);

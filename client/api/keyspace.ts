@@ -1,4 +1,3 @@
-/** Typed access to the keys under a prefix, with schema validation on every read and write. */
 import type { LeaseId, Revision } from '../core/ids.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';

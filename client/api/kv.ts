@@ -1,4 +1,3 @@
-/** The key-value API, `client.kv`. */
 import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
 import { checkInteger, deadlineAfter } from '../core/numbers.js';
@@ -77,7 +76,6 @@ interface Update {
   readonly lease: LeaseOptions;
 }
 
-/** The options that `put` accepts. It rejects `ttl`, which other stores have, because the key would never expire. */
 const PUT_OPTIONS: NamesOf<PutOptions & CallOptions> = { lease: true, prevKv: true, keepLease: true, ...CALL_OPTIONS };
 const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, revision: true, ...CALL_OPTIONS };
 const LIST_OPTIONS: NamesOf<ListOptions> = { limit: true, keysOnly: true, sort: true, ...READ_OPTIONS };
@@ -90,8 +88,7 @@ const PAGE_SIZE = 1_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
 /**
- * Detects an `update` that is called from the `change` callback of another `update`. The nested call skips the per-key
- * queue, where it could deadlock with its caller.
+ * Marks `change` callbacks. An `update` inside one skips the per-key queue, where it could deadlock with its caller.
  */
 const changing = new CallContext<Update>();
 

@@ -1,4 +1,3 @@
-/** The lease API, `client.lease`. */
 import { setMaxListeners } from 'node:events';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';

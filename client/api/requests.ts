@@ -38,7 +38,7 @@ import {
   writeTxnRequest,
 } from '../wire/txn-wire.js';
 
-/** Builds key-value requests. Each method throws INVALID_ARGUMENT or EMPTY_KEY for an invalid argument. */
+/** Each method throws INVALID_ARGUMENT or EMPTY_KEY for an invalid argument. */
 export class Requests {
   readonly namespace: Namespace;
   readonly #writer = new ByteWriter();

@@ -1,4 +1,3 @@
-/** The transaction builder, with a result type for each operation. */
 import type { LeaseId, Revision } from '../core/ids.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';

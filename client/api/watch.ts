@@ -1,4 +1,3 @@
-/** The public watch iterator: an optional snapshot of the range, followed by its events. */
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import type { NamesOf } from '../core/option-names.js';
@@ -31,10 +30,7 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-/**
- * The option names of a watch. Unknown names are rejected, because ignoring a misspelled `from` would lose events. Most
- * options of other methods only cause a warning. `invalid` applies only to `Keyspace` watches.
- */
+/** The option names of a watch. `invalid` applies only to `Keyspace` watches. */
 export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }> = {
   from: true,
   allowFuture: true,

@@ -6,7 +6,6 @@ import { MalformedMessage } from '../wire/byte-reader.js';
 import { decoded } from '../wire/generated-message.js';
 import type { Connection, Metadata } from '../transport/transport.js';
 import { type Fault, faultOf } from './call-faults.js';
-import type { Tokens } from './unary-caller.js';
 
 const METHOD = '/etcdserverpb.Auth/Authenticate';
 const ATTEMPT_MS = 3_000;

@@ -1,13 +1,14 @@
-/**
- * Reports that the cluster's revision history was replaced: the cluster was restored from a backup or rebuilt on empty
- * disks, or another cluster now serves the same endpoints. Revisions from before no longer apply, and watches resync.
- */
 import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
+import { pause } from './waiting.js';
 
+/**
+ * Reports that the cluster's revision history was replaced: the cluster was restored from a backup or rebuilt on empty
+ * disks, or another cluster now serves the same endpoints. Revisions from before no longer apply, and watches resync.
+ */
 export interface HistoryChange {
   readonly kind: 'historyReplaced';
   /** The current revision of the restored or rebuilt cluster. */
@@ -25,11 +26,9 @@ export function historyWarning({ revision, seenRevision }: HistoryChange): strin
 
 /** A consumer that resumes from a revision, such as a watch. */
 export interface HistoryReader {
-  /** The revision up to which this reader, such as a watch, has received all events. */
+  /** The revision up to which the reader has received all events. */
   readonly deliveredRevision: number;
-  /**
-   * Restarts this event reader, because the cluster's history was replaced, as by a restore, and is now at `revision`.
-   */
+  /** Restarts the reader, because the cluster's history was replaced and is now at `revision`. */
   resetHistory(revision: Revision): void;
 }
 
@@ -50,12 +49,9 @@ export class History {
   /** Fetches the cluster's current revision with a linearizable read. */
   #newest: (() => Promise<Revision>) | undefined;
   #clusterId: bigint | undefined;
-  #isOther = false;
+  #hasNewClusterId = false;
   #isVerifying = false;
-  /**
-   * Watches that have seen a higher revision than their member reports. They wait for a linearizable read to show
-   * whether the member only lags or the cluster was restored.
-   */
+  /** The readers that are ahead of their member, and wait for the result of `verify`. */
   #ahead: HistoryReader[] = [];
 
   constructor(options: HistoryOptions) {
@@ -74,12 +70,9 @@ export class History {
     return this.#isVerifying ? undefined : this.#options.stats.seenRevision;
   }
 
-  /**
-   * True from when a response carries a different cluster ID until the client has read the new cluster's revision and
-   * restarts its watches from it.
-   */
+  /** True from a change of the cluster ID until the watches restart from the new cluster's revision. */
   get isChanging(): boolean {
-    return this.#isOther;
+    return this.#hasNewClusterId;
   }
 
   /** Records a revision from a response or a watch. */
@@ -88,14 +81,12 @@ export class History {
     if (revision > stats.seenRevision) stats.seenRevision = revision;
   }
 
-  /**
-   * Records a response's cluster ID. If it has changed, starts checking whether the cluster was restored or rebuilt.
-   */
+  /** Records a response's cluster ID, and calls `verify` if it has changed. */
   observeClusterId(clusterId: bigint): void {
     const isOther = this.#clusterId !== undefined && this.#clusterId !== clusterId;
     this.#clusterId = clusterId;
     if (!isOther) return;
-    this.#isOther = true;
+    this.#hasNewClusterId = true;
     this.verify();
   }
 
@@ -118,34 +109,29 @@ export class History {
       const count = this.#ahead.length;
       try {
         const revision = await newest();
-        if (this.#isOther || revision < seenRevision) {
+        if (this.#hasNewClusterId || revision < seenRevision) {
           this.#endVerification();
-          return this.#replaced(revision, seenRevision);
+          this.#hasNewClusterId = false;
+          this.#options.stats.seenRevision = revision;
+          return this.#options.onReplaced({ kind: 'historyReplaced', revision, seenRevision });
         }
         // A watch that is ahead of the whole cluster got its revision before a restore or rebuild.
         for (const reader of this.#ahead.splice(0, count)) {
           if (reader.deliveredRevision > revision) reader.resetHistory(revision);
         }
         if (this.#ahead.length === 0) return this.#endVerification();
-        // More watches were added to `#ahead` while the cluster's revision was being read. The result may predate the
-        // revisions that they have seen, so read it again.
+        // The revision just read may predate the readers that were added during the read, so read it again.
         continue;
       } catch (error) {
         // A permanent error, such as a closed client or a denied read: stop checking whether the history was replaced.
         if (!isQuorateError(error) || !error.retryable) return this.#endVerification();
       }
-      await new Promise<void>((resolve) => void clock.setTimer(resolve, backoffMs(failures, random)));
+      await pause(clock, backoffMs(failures, random), undefined);
     }
   }
 
   #endVerification(): void {
     this.#ahead = [];
     this.#isVerifying = false;
-  }
-
-  #replaced(revision: Revision, seenRevision: number): void {
-    this.#isOther = false;
-    this.#options.stats.seenRevision = revision;
-    this.#options.onReplaced({ kind: 'historyReplaced', revision, seenRevision });
   }
 }

@@ -66,10 +66,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.body = EMPTY;
   }
 
-  /**
-   * Makes a read with `session` consistency linearizable. Such a read waits for the highest revision that the client
-   * has seen, which may no longer exist after the cluster was restored from a backup.
-   */
+  /** Makes a `session` read linearizable, because after a restore the revision that it waits for may not exist. */
   forgetSeen(): void {
     if (isSessionFreshness(this.freshness)) this.freshness = linearizableFreshness;
   }

@@ -4,7 +4,7 @@
  */
 export const SLOT_MS = 4;
 
-/** An item with a deadline, linked to the items that expire in the same SLOT_MS. It is in at most one DeadlineWheel. */
+/** An item with a deadline, linked to the other items of its slot. It is in at most one DeadlineWheel. */
 export class WheelEntry {
   /** Must be set before the entry is added to a wheel, and must not change until it is removed. */
   deadlineAt = Infinity;
@@ -17,7 +17,7 @@ export class DeadlineWheel<Entry extends WheelEntry> {
   readonly #slots = new Map<number, WheelEntry>();
   #earliest = Infinity;
 
-  /** The number of non-empty time buckets (SLOT_MS each), which determines this timer wheel's own memory use. */
+  /** The number of non-empty slots, which determines the memory that the wheel uses. */
   get slots(): number {
     return this.#slots.size;
   }
@@ -44,7 +44,7 @@ export class DeadlineWheel<Entry extends WheelEntry> {
     next.previous = previous;
     entry.previous = entry;
     entry.next = entry;
-    // Delete the linked list for this SLOT_MS interval if only its sentinel node is left.
+    // Delete the slot if only its sentinel node is left.
     if (previous === next && next !== entry) this.#slots.delete(slotOf(entry));
   }
 

@@ -40,10 +40,7 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ],
 ]);
 
-/**
- * Options that are valid for other methods but that a write rejects. Ignoring them would mislead a caller who expects
- * an expiry, a condition or a limit.
- */
+/** Shared options that a write rejects, because their caller expects an expiry, a condition or a limit. */
 export const MISLEADING_IN_WRITES: readonly string[] = ['ttl', 'revision', 'limit'];
 export const CALL_OPTIONS = { signal: true, timeout: true } as const;
 

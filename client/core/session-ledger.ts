@@ -24,16 +24,13 @@ export abstract class LedgerEntry extends WheelEntry {
   abstract readonly frameBytesMax: number;
   /** Whether the request is a long poll, whose reply only comes when an event occurs, such as a lock being granted. */
   readonly isLongPoll: boolean = false;
-  /** Whether this long poll is sent after all other requests and has a smaller share of the in-flight limit. */
+  /** Marks a long poll that blocks no caller, such as for the loss of a lock. It is sent after all other requests. */
   readonly isLowPriority: boolean = false;
   /** The write's sequence number in the session. 0 for reads and for writes that were never sent. */
   sequence = 0;
   /** The request number of the latest attempt. Replies are matched to requests by this number. */
   number = 0;
-  /**
-   * If this write was canceled and a no-op was sent under its sequence number, the request number of the original
-   * write. A late reply with that number is still accepted.
-   */
+  /** The request number of the write that this no-op replaced. A late reply with that number is still accepted. */
   replacedNumber = 0;
   place: 'fresh' | 'inFlight' | 'again' | 'over' = 'fresh';
   /** How many times the request was sent, not counting the no-op that may replace a write. */
@@ -86,10 +83,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
   readonly #readRetries = new Queue<Entry>();
   /** Long polls to send or resend. They get at most half of the in-flight limit, so that other requests have room. */
   readonly #longPolls = new Queue<Entry>();
-  /**
-   * Long polls that block no caller, such as those for the loss of a held lock, waiting to be sent or resent. They get
-   * at most a quarter of the in-flight limit.
-   */
+  /** Low-priority long polls to send or resend. They get at most a quarter of the in-flight limit. */
   readonly #lowPriorityPolls = new Queue<Entry>();
   /** Every send queue except `#writeRetries`. */
   readonly #queues = [this.#readRetries, this.#longPolls, this.#lowPriorityPolls, this.#freshWrites, this.#freshReads];
@@ -354,10 +348,7 @@ export class SessionLedger<Entry extends LedgerEntry> {
     else this.#readRetries.push(entry);
   }
 
-  /**
-   * Returns whether a write can be resent without breaking the sequence order: the write with the previous sequence
-   * number has finished or has been resent already.
-   */
+  /** Returns whether a write can be resent in order: the previous write has finished or has been resent already. */
   #maySend({ sequence, number }: Entry): boolean {
     if (this.#window.mayFollow(sequence)) return true;
     const before = this.#open[(sequence - 1) % this.#open.length];
@@ -386,9 +377,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
   /** Handles a write's non-retryable error. The outcome to report depends on the write's earlier transmissions. */
   #refusedPermanently(entry: Entry, refusal: Refusal): Verdict {
     if (entry.isVoid) {
-      // To learn a write's outcome, a no-op was sent with the same sequence number, and got an error. That error is
-      // taken as the cluster's cached reply to the write only if its outcome is `applied`, or if the write failed
-      // earlier with the same code.
+      // An error reply to the no-op counts as the cluster's cached reply to the write only if its outcome is `applied`,
+      // or if the write failed earlier with the same code.
       const isProof = refusal.outcome === 'applied' || refusal.code === entry.refusal?.code;
       if (isProof && refusal.outcome === 'notApplied') entry.outcome = 'notApplied';
       this.#finish(entry, false);

@@ -5,10 +5,7 @@
 
 const TRACEPARENT = /^00-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})$/;
 const TRACED_ATTEMPT = /^[0-9a-f]{14}-([0-9a-f]{32})-([0-9a-f]{16})$/;
-/**
- * The number of random hex digits in the ID of a traced lock request. With the trace ID and span ID, they fill the 64
- * characters that a request ID may have.
- */
+/** The random hex digits of a traced attempt ID. With the trace and span IDs, they fill its limit of 64 characters. */
 const RANDOM_DIGITS = 14;
 
 /** Returns `text` if it is a valid `traceparent`, and otherwise undefined. */

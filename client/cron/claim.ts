@@ -19,17 +19,11 @@ export interface ClaimParts {
   readonly keys: ScheduleKeys;
   /** The runs to claim for this instance, in ascending order of their scheduled times. */
   readonly attempts: readonly [Attempt, ...Attempt[]];
-  /**
-   * The scheduled time to store in the schedule's `last` key, which records the newest run that any instance has taken.
-   * Afterwards, an instance can take runs up to this time only to retry them.
-   */
+  /** The slot to store in the `last` key. Afterwards, instances can claim slots up to this one only to retry them. */
   readonly slot: number;
-  /** Additional conditions of the transaction that assigns the runs to this instance. */
+  /** Additional conditions of the claim transaction. */
   readonly conditions: readonly Condition[];
-  /**
-   * When retrying a run, the value that the schedule's `last` key (its newest claimed run) must still have. If
-   * undefined, that key may hold any time before the runs to claim.
-   */
+  /** For a retry, the value that the `last` key must still have. If undefined, `last` may hold any earlier slot. */
   readonly after: string | undefined;
   /** The next scheduled time, stored only for display. */
   readonly next: number | undefined;
@@ -61,8 +55,7 @@ export class Claim {
     const lives = pending.map(({ slot }) => put(keys.liveAt(slot), this.id, { lease }));
     const records = attempts.map((attempt) => put(keys.runAt(attempt.slot), this.#record(attempt)));
     const last = cmp(keys.last);
-    // The `last` key holds the newest scheduled time that any instance has claimed. It must be older than the first run
-    // to claim here, because another instance may have claimed some of these runs meanwhile.
+    // `last` must be older than the first slot to claim, because another instance may have claimed some of the slots.
     const [{ slot: oldest }] = attempts;
     let lastCondition = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
     for (let isRepaired = false; ; ) {
@@ -72,8 +65,7 @@ export class Claim {
       const current = lastFrom(found?.text() ?? '');
       if (found !== null && current?.claim === this.id) {
         if ((await this.#commit([last.modRevision.equals(found.modRevision)], lives, signal)).ok) return true;
-        // The `last` key changed since it was read: an instance registered the schedule or took over these runs. Try
-        // again.
+        // `last` changed since it was read: an instance registered the schedule or took over these runs. Try again.
       } else if (isRepaired || current !== undefined) {
         return false;
       } else {
@@ -107,10 +99,7 @@ export class Claim {
     await commitWithRetries(ports, { signal, retriesWhenBusy: true }, txn);
   }
 
-  /**
-   * Returns the key ranges of the run records to delete: those older than the newest `keep` records. `settled` is the
-   * record key of the run that is ending now.
-   */
+  /** Returns the ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
   async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
     const { ports, keys } = this.#parts;
     const read = ports
@@ -121,13 +110,11 @@ export class Claim {
     const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
     const kept = runs?.entries.filter(isRun).at(-keep)?.key;
     if (runs === undefined || kept === undefined) return [];
-    // Keep the run records from the oldest unfinished run onward, because that run still checks for newer runs and
-    // updates its own record.
+    // Keep the records from the oldest unfinished run on: that run still checks for newer runs and updates its record.
     const live = lives?.entries.find(({ key }) => slotOfKey(keys.live, key) !== undefined);
     const living = live?.key.replace(keys.live, keys.runs);
     const keptFrom = living !== undefined && living < kept ? living : kept;
-    // Delete nothing if the ending run's own record is among the expired ones: the same transaction writes that record,
-    // and cannot also delete it.
+    // Delete nothing if the ending run's record has expired too: one transaction cannot both write and delete it.
     if (keptFrom > settled) return [];
     return spansOf(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
   }

@@ -97,8 +97,7 @@ export class ClusterCron implements AsyncDisposable {
       info: (message, ...more) => logger.info(message, ...more),
       warn: (message, ...more) => logger.warn(message, ...more),
       error: (message: unknown, ...more) => {
-        // `node-cron` logs a job's error as a single argument. Skip that here: it is logged later with the run's
-        // scheduled time.
+        // `node-cron` logs a job's error as a single argument. Skip it: it is logged later with the scheduled time.
         if (more.length > 0 || !this.#jobs.hasThrown(message)) logError(message, ...more);
       },
     };
@@ -174,8 +173,7 @@ export class ClusterCron implements AsyncDisposable {
    */
   async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
     const { txn, clock, random } = this.#ports;
-    // Wait for the transaction that claims the previous run instead of canceling it: it could still succeed, and then
-    // no instance would start that run.
+    // Let the previous claim finish. If canceled, it could still succeed, and no instance would start that run.
     await orAborted(this.#decided, signal);
     if (this.#isFirst) return true;
     await pause(clock, claimDelayMs(random), signal);
@@ -228,10 +226,7 @@ export class ClusterCron implements AsyncDisposable {
   }
 }
 
-/**
- * Parses the scheduled time at the end of a `node-cron` key. It takes a fixed number of characters instead of splitting
- * at a colon, because both the time and the task name can contain colons.
- */
+/** Parses the scheduled time that ends a `node-cron` key. It cuts by length: the time and the name contain colons. */
 function slotOf(key: string): number {
   const slot = slotIn(key.slice(-slotText(0).length));
   if (slot === undefined) throw invalidArgument(`${key} does not end with a scheduled time`);

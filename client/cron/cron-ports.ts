@@ -6,10 +6,7 @@ import type { Logger } from '../lib/logger.js';
 
 export interface CronPorts extends RecipePorts {
   readonly leases: Pick<Leases, 'timeToLive'>;
-  /**
-   * Returns the mutex with this name, which a run holds while it executes. All runs of a schedule share one mutex,
-   * except with `overlap: 'allow'`, where each scheduled time has its own.
-   */
+  /** Returns the mutex that a cron run holds while it executes. */
   readonly lock: (name: string) => Mutex;
   /** True for Quorate members, and false for etcd, which has neither write deduplication nor native locks. */
   readonly isExactlyOnce: boolean;

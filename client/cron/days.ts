@@ -33,10 +33,7 @@ export class Days {
     this.#isEitherDay = fields.isEitherDay ?? false;
   }
 
-  /**
-   * Returns the first day that matches the rule, searching from `day` (inclusive) forward or backward as `direction`
-   * selects. Returns undefined if no day ever matches.
-   */
+  /** Returns the nearest matching day in the direction, including `day` itself, or undefined if no day ever matches. */
   nearest(day: number, direction: Direction): number | undefined {
     const start = new Date(day * DAY_MS);
     let month = start.getUTCFullYear() * 12 + start.getUTCMonth();
@@ -114,10 +111,7 @@ function dayOfWeekTest(value: number | string): Test {
   };
 }
 
-/**
- * Returns the error for a day expression that node-cron parsed but this file does not implement, such as one from a
- * newer node-cron. Ignoring the expression would silently skip runs.
- */
+/** The error for a day expression that only a newer node-cron knows. Ignoring it would silently skip runs. */
 function unknownDay(value: string): QuorateError {
   return invalidArgument(`the rule has an unsupported day: ${JSON.stringify(value)}`);
 }

@@ -1,4 +1,4 @@
-/** Assigns scheduled runs to this process, calls the job function for each of them, and records the results. */
+/** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
 import { canceled } from '../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
@@ -23,8 +23,7 @@ export interface RunParts extends ClaimParts {
   readonly isInTime: (attempt: Attempt) => boolean;
   readonly job: CronJob;
   /**
-   * Called once it is known which instance executes the runs: with the ID under which this instance claimed them, or
-   * with undefined if another instance claimed them first.
+   * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
    */
   readonly onDecided: (claim: string | undefined) => void;
   /** Stops this instance from claiming runs. Runs that it has claimed get a grace period to finish and be recorded. */
@@ -104,20 +103,17 @@ async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<
   const { job, now } = parts;
   const { token } = grant;
   const startedAt = now();
-  const ended = (state: 'succeeded' | 'failed', error?: string): RunEnd => {
-    const end = { state, startedAt, endedAt: now(), token };
-    return error === undefined ? end : { ...end, error };
-  };
+  const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
   // There is no await between this check and the job, so the job starts while the run's lock is held.
   grant.assertHeld();
   try {
     await job(new CronRun(attempt, grant));
   } catch (error) {
     warn(parts, attempt, 'the job failed', error);
-    return ended('failed', firstLine(error));
+    return { ...ended('failed'), error: firstLine(error) };
   }
   if (grant.state !== 'lost') return ended('succeeded');
-  return ended('failed', 'GRANT_LOST: another instance may have run it meanwhile');
+  return { ...ended('failed'), error: 'GRANT_LOST: another instance may have run it meanwhile' };
 }
 
 function warn({ ports, name }: RunParts, { slot }: Attempt, what: string, error: unknown): void {

@@ -18,19 +18,14 @@ const NEVER = revision(0);
 
 export interface Registration {
   readonly spec: Spec;
-  /**
-   * A random ID of this instance, stored in a new schedule's `last` key as if it had taken the previous run. The
-   * instance then skips the random delay before competing for the first run, and normally gets it.
-   */
+  /** The claim ID to store in a new schedule's `last` key, so that this instance skips the delay for the first run. */
   readonly claim: string;
   /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */
   readonly now: () => number;
   readonly parse: ParseRule;
 }
 
-/**
- * Stores the schedule's options, unless the stored ones are equal or have a higher `version`. Retries through outages.
- */
+/** Stores the options, unless the stored ones are equal or have a higher `version`. Retries through outages. */
 export async function register(
   ports: CronPorts,
   keys: ScheduleKeys,

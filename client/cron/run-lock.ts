@@ -17,7 +17,7 @@ export interface RunLockParts {
   readonly keys: ScheduleKeys;
   readonly overlap: Spec['overlap'];
   readonly slot: number;
-  /** The newest scheduled time in the batch of cron runs that this process took on together with this run. */
+  /** The newest scheduled time among the runs that this instance claimed together with this run. */
   readonly newestSlot: number;
   readonly use: LeaseUse;
   readonly signal: AbortSignal;
@@ -29,6 +29,7 @@ export interface RunLockParts {
  */
 export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null> {
   const { ports, name, overlap, slot, use, signal } = parts;
+  // All runs of a schedule share one mutex, unless they may overlap.
   const lock = ports.lock(overlap === 'allow' ? `${name} ${slotText(slot)}` : name);
   const options = { lease: use.lease, signal, metadata: slotText(slot) };
   const free = await lock.tryAcquire(options);
@@ -49,10 +50,7 @@ export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null>
   return grant === null ? null : unlessPassed(parts, grant);
 }
 
-/**
- * Returns `grant`, the lock just acquired for this run. If a run with a later scheduled time has already started,
- * releases the lock and returns null instead.
- */
+/** Returns `grant`, or releases it and returns null if a run with a later scheduled time has already started. */
 async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | null> {
   let isPassed = true;
   try {

@@ -76,9 +76,7 @@ export function slotOfKey(prefix: string, key: string): number | undefined {
   return key.startsWith(prefix) ? exactSlot(key.slice(prefix.length)) : undefined;
 }
 
-/**
- * Given a key under `cron/NAME/`, returns the first key after that whole prefix. Uses bytes, since keys may be binary.
- */
+/** Returns the first key after the prefix `cron/NAME/` that contains `key`. Uses bytes, since keys may be binary. */
 export function afterPrefixOf(key: Uint8Array): Uint8Array {
   const slash = Buffer.from(key).indexOf('/', ROOT.length);
   return Buffer.concat(slash === -1 ? [key, Buffer.from([0])] : [key.subarray(0, slash), Buffer.from('0')]);

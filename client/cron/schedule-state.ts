@@ -17,10 +17,7 @@ export interface Retry extends Attempt {
   readonly recordRevision: Revision;
 }
 
-/**
- * The schedule's stored options, with the mod revision of their key. An instance's attempt to take a run fails if the
- * key has changed since, so no run starts under outdated options.
- */
+/** The stored options and their mod revision. A claim checks that revision, so no run starts under outdated options. */
 export interface CurrentSpec extends StoredSpec {
   readonly revision: Revision;
 }

@@ -64,10 +64,7 @@ export class Schedule implements AsyncDisposable {
   readonly #registration = createDeferred<void>();
   #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
   #isRegistered = false;
-  /**
-   * The random ID with which this instance last claimed a run. If the schedule's `last` key still holds this ID, this
-   * instance claimed the latest run, and it claims the next one without the delay that other instances wait.
-   */
+  /** The ID of this instance's last claim. While the `last` key holds it, this instance claims the next run at once. */
   #claim: string;
   #claimDelay = { what: '', at: 0 };
 
@@ -199,10 +196,7 @@ export class Schedule implements AsyncDisposable {
     return this.#claimDelay.at - clock.now();
   }
 
-  /**
-   * Tries to claim the runs in `step` for this instance. Resolves once this or another instance has claimed them; the
-   * jobs continue in the background.
-   */
+  /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
   async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
     const { ports, name } = this.#parts;
     const job: CronJob = (run) => running.run(this, () => this.#parts.job(run));
@@ -242,10 +236,7 @@ export class Schedule implements AsyncDisposable {
     });
   }
 
-  /**
-   * Returns the transaction conditions for retrying runs: no instance is executing the runs, and their records have not
-   * changed since they were read.
-   */
+  /** Returns the conditions for retrying runs: no instance is executing them, and their records are unchanged. */
   #retryConditions(step: Step): readonly Condition[] {
     if (step.kind !== 'retry') return [];
     return step.attempts.flatMap(({ slot, recordRevision }) => [

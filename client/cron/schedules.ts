@@ -1,4 +1,3 @@
-/** The schedule API, `client.schedules`. */
 import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import { withTimeout } from '../calls/waiting.js';

@@ -46,10 +46,7 @@ function wholeSecond(instant: number): number {
   return Math.floor(instant / SECOND_MS) * SECOND_MS;
 }
 
-/**
- * Returns a function that finds the next or previous run time of a cron rule with fixed hours. Each matching local time
- * runs once, also across daylight saving changes, so the runs are in local-time order and one lookup suffices.
- */
+/** Searches a rule with fixed hours. Each matching local time runs once and in order, so one lookup suffices. */
 function oncePerTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {
     const local =
@@ -61,8 +58,7 @@ function oncePerTime(times: LocalTimes, zone: Zone): Search {
 }
 
 /**
- * Finds the run times of a rule that matches all 24 hours. Such a rule follows elapsed time across daylight saving
- * changes, so the search restarts at each change of the UTC offset.
+ * Searches a rule that matches all 24 hours. It follows elapsed time, so each UTC offset change restarts the search.
  */
 function inRealTime(times: LocalTimes, zone: Zone): Search {
   return (instant, direction) => {

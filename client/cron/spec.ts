@@ -12,8 +12,8 @@ export interface CronOptions {
   /** The IANA time zone in which the rule is evaluated, such as `Europe/Berlin` or `UTC`. */
   readonly timezone: string;
   /**
-   * How a rule that restricts both the day of the month and the weekday is read. `both`: a day must match both fields. `crontab`: a day
-   * must match either, unless one of the fields begins with `*`. Default: `both`, with a warning for such a rule.
+   * How to read a rule that restricts both the day of the month and the weekday. `both`: a day must match both fields.
+   * `crontab`: either, unless one begins with `*`. Default: `both`, with a warning for such a rule.
    */
   readonly dayFields?: 'both' | 'crontab';
   /**
@@ -21,9 +21,7 @@ export interface CronOptions {
    * none, and `{ all: n }` runs the last n in order (n is at most 50, and at most `keep`). Default: `once`.
    */
   readonly missed?: 'once' | 'skip' | { readonly all: number };
-  /**
-   * How late a run may start, in ms (at least 10,000). A run that cannot start by then is missed. Default: Infinity.
-   */
+  /** How late a run may start, in ms (at least 10,000), before it counts as missed. Default: Infinity. */
   readonly startWithin?: number;
   /**
    * What to do if the previous run has not ended. `forbid` skips the new run, `queue` delays it until the previous run

@@ -1,7 +1,6 @@
 /**
  * Tracks the outcome of the jobs that `node-cron` runs. `node-cron` reports when a job ends, but not whether it threw.
- * The error appears only in the argument that it passes to the job, and in a logger call that does not identify the
- * job.
+ * The error appears only in the job's context, and in a logger call that does not identify the job.
  */
 import { createDeferred, type Deferred } from '../lib/deferred.js';
 import type { CronRun } from './run.js';
@@ -17,10 +16,7 @@ export interface TaskContext {
 interface Started {
   readonly run: CronRun;
   readonly ended: Deferred<void>;
-  /**
-   * The object on which `node-cron` sets `error` if this job throws. It is part of the job's `TaskContext`, so it is
-   * undefined until the job passes that context to `runOf`.
-   */
+  /** The `execution` of the job's TaskContext. Undefined until the job passes that context to `runOf`. */
   execution: object | undefined;
   /**
    * An error that `node-cron` logged without naming a job. It is assumed to come from this job, because this job had
@@ -33,10 +29,7 @@ export class StartedJobs {
   readonly #bySlot = new Map<number, Started>();
   readonly #onOther: (error: unknown) => void;
 
-  /**
-   * An error that `node-cron` logs is at first attributed to a running job. `onOther` receives the error if it turns
-   * out that the job did not throw it.
-   */
+  /** `onOther` receives a logged error that was attributed to a job, if it turns out that the job did not throw it. */
   constructor(onOther: (error: unknown) => void) {
     this.#onOther = onOther;
   }
@@ -48,11 +41,7 @@ export class StartedJobs {
     return ended.promise;
   }
 
-  /**
-   * Takes the context that `node-cron` passes to a job function, and returns the run that this instance is executing
-   * for that scheduled time, or undefined if there is none. Keeps the context's `execution` to learn whether the job
-   * throws.
-   */
+  /** Returns this instance's run for a job's context, if any. Keeps `execution` to learn whether the job throws. */
   runOf({ date, execution }: TaskContext): CronRun | undefined {
     const started = this.#bySlot.get(date.getTime());
     if (started !== undefined) started.execution = execution;
@@ -60,8 +49,7 @@ export class StartedJobs {
   }
 
   /**
-   * Returns whether an error that `node-cron` logged is attributed to a running job. It may instead come from one of
-   * the task's event listeners.
+   * Returns whether a logged error is attributed to a running job. It may instead come from a task's event listener.
    */
   hasThrown(error: unknown): boolean {
     const all = [...this.#bySlot.values()];

@@ -4,10 +4,7 @@
  */
 import type { CronPorts } from './cron-ports.js';
 
-/**
- * A clock skew between client and member above this limit logs a warning. It is also the longest that `clusterCron`
- * waits for a run's scheduled time.
- */
+/** A larger clock skew to the member logs a warning. It is also the longest wait of `clusterCron` for a due time. */
 export const SKEW_MS_MAX = 300_000;
 
 export class TrustedTime {

@@ -1,7 +1,3 @@
-/**
- * Defines and validates a claim: the resource name and fencing token that a lock holder presents to an external
- * resource.
- */
 import { type ErrorFacts, invalidArgument, QuorateError } from '../core/quorate-error.js';
 
 /** The part of a held lock that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
@@ -26,10 +22,7 @@ export interface Claim {
 /** The maximum length of a fence name, short enough for every supported database to index it in full. */
 const NAME_BYTES_MAX = 255;
 
-/**
- * Throws INVALID_ARGUMENT unless the fence name and the fencing token can be stored without loss, so that two different
- * names never collide.
- */
+/** Throws INVALID_ARGUMENT unless the name and token can be stored without loss, so that two names never collide. */
 export function assertClaim({ name, grant }: Claim): void {
   const bytes = Buffer.from(name);
   if (bytes.length === 0 || bytes.length > NAME_BYTES_MAX) {

@@ -27,9 +27,7 @@ const CREATE = `
   SELECT pg_advisory_xact_lock(hashtext('quorate fences'));
   CREATE TABLE IF NOT EXISTS fences (name text PRIMARY KEY, token bigint NOT NULL)`;
 
-/**
- * Stores the fencing token, or returns no row if the stored one is higher. Waits for a concurrent writer of the row.
- */
+/** Stores the token, or returns no row if the stored one is higher. Waits for a concurrent writer of the row. */
 const CLAIM = `
   INSERT INTO fences AS mark (name, token) VALUES ($1, $2)
   ON CONFLICT (name) DO UPDATE SET token = excluded.token WHERE mark.token <= excluded.token

@@ -71,10 +71,7 @@ export async function fenced<Result>(
   return run(new PgTransaction(connection), claim, () => lend(connection, (lent) => body(lent as never)));
 }
 
-/**
- * Rejects a single connection or a callback-style `mysql2` pool, which JavaScript callers can pass. They would
- * otherwise fail later, sometimes as an unhandled error.
- */
+/** Rejects a single connection or a callback-style `mysql2` pool, which could fail later as an unhandled error. */
 function assertPool(pool: SqlPool): void {
   const isConnection = 'escapeLiteral' in pool || 'beginTransaction' in pool;
   const takesCallbacks = 'getConnection' in pool && 'promise' in pool;

@@ -244,8 +244,7 @@ async function awaitGrant(
           cause: error,
         });
       }
-      // DEADLINE_EXCEEDED with an empty `detail` means that the wait ran out while another holder still had the lock.
-      // The next loop iteration reports this as an error.
+      // An empty `detail` means that the wait ran out while the lock was held. The next iteration reports that.
       if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;
     }
   }

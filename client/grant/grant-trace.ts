@@ -24,10 +24,7 @@ export interface GrantTrace {
   readonly waitedFor: readonly string[];
   /** The fencing token, or undefined if the call did not acquire the lock, permit or leadership. */
   readonly token: number | undefined;
-  /**
-   * Why the lock was refused or lost. Undefined if `tryAcquire` only found the lock taken, or if a release found it
-   * already lost.
-   */
+  /** Why the lock was refused or lost. Undefined if `tryAcquire` found it taken, or a release found it already lost. */
   readonly error: unknown;
 }
 

@@ -56,7 +56,7 @@ export class Grant implements AsyncDisposable {
   readonly #watchTimer: Timer;
   readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
   #watching: AbortController | undefined;
-  /** The GRANT_LOST error that explains why the holder lost its lock or permits. Undefined unless it lost them. */
+  /** The GRANT_LOST error, once the grant is lost. */
   #loss: QuorateError | undefined;
   /** Created on the first access to `signal`, because most callers never use it. */
   #ended: AbortController | undefined;
@@ -123,10 +123,9 @@ export class Grant implements AsyncDisposable {
   }
 
   /**
-   * Releases the lock. If the mutex has the `keepFor` option, the client keeps it cached for reuse instead. Idempotent.
-   * Resolves with false if the lock was already lost, or its lease ended before the cluster responded. There is no
-   * default timeout. If the call rejects, the client keeps retrying the release in the background while the lease
-   * lives.
+   * Releases the lock, or caches it if the mutex has the `keepFor` option. Idempotent. Resolves with false if the lock
+   * was already lost, or its lease ended before the cluster responded. There is no default timeout. If the call
+   * rejects, the client keeps retrying the release in the background while the lease lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checkOptions('grant.release', options, CALL_OPTIONS);

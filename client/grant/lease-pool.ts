@@ -17,10 +17,7 @@ interface Shared {
   readonly granted: Promise<Lease>;
   lease: Lease | undefined;
   users: number;
-  /**
-   * True if a failed cleanup may have left a lock or key on the lease. The pool no longer hands the lease out, and
-   * revokes it when its last reference is dropped.
-   */
+  /** See {@link LeaseUse.isRetired}. */
   isRetired: boolean;
   idle: Timer | undefined;
 }
@@ -28,12 +25,9 @@ interface Shared {
 /** A reference to a shared lease, held by one lock holder, barrier participant or cron run. */
 export interface LeaseUse {
   readonly lease: Lease;
-  /** True if a failed cleanup may have left a lock or key on the lease. The pool revokes it once it is unused. */
+  /** True if a failed cleanup may have left a lock or key on the lease. It gets no new users, and is then revoked. */
   readonly isRetired: boolean;
-  /**
-   * Drops this reference to the lease. Idempotent. Pass false if a lock or key may still be attached to the lease: the
-   * pool then stops handing the lease out, so that it can end and remove them.
-   */
+  /** Drops this reference. Idempotent. If a lock or key may still be on the lease, pass false to retire the lease. */
   end(isClean: boolean): void;
 }
 

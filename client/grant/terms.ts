@@ -37,10 +37,7 @@ export class ActiveTerms {
     }
   }
 
-  /**
-   * Stops all of this client's leadership terms in elections, and waits up to `timeoutMs` for their callbacks. It does
-   * not wait for a callback that made this call.
-   */
+  /** Stops all terms and waits up to `timeoutMs` for their callbacks, except a callback that itself made this call. */
   async end(clock: Clock, timeoutMs: number): Promise<void> {
     this.#areOver = true;
     for (const term of this.#working.keys()) term.stop();

@@ -55,10 +55,7 @@ export async function underSharedLease<Result>(
   }
 }
 
-/**
- * Returns whether the error means that a lease or a lock held under it is lost, or that the lease may have expired
- * while the machine was suspended (LEASE_AT_RISK).
- */
+/** Returns whether a lease or a lock under it is lost, or may have expired while the machine was suspended. */
 export function isLoss(error: unknown): boolean {
   return (['LEASE_LOST', 'LEASE_AT_RISK', 'GRANT_LOST'] as const).some((code) => isQuorateError(error, code));
 }

@@ -80,9 +80,8 @@ export class Barrier {
   }
 
   /**
-   * Waits until `count` participants have entered. Rejects with BARRIER_FULL if `count` others entered first or the
-   * previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED. A rejected call withdraws the
-   * participant.
+   * Waits until `count` participants have entered. A rejected call withdraws the participant: with BARRIER_FULL if
+   * `count` others entered first or the previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED.
    */
   async enter(options: EnterOptions): Promise<Presence> {
     checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
@@ -111,8 +110,7 @@ export class Barrier {
       () => true,
       () => false,
     );
-    // If deleting the participant's key failed, `end(false)` makes the client's lease pool stop reusing the key's
-    // lease. The key is then deleted when that lease ends.
+    // If the key may still exist, stop reusing its lease, so that the key is deleted when the lease ends.
     use.end(isGone);
   }
 
@@ -182,10 +180,7 @@ export class Barrier {
     await commitWithRetries(this.#ports, left(), over);
   }
 
-  /**
-   * Returns the participants' keys. It skips other keys under the barrier's prefix: those of the application, and those
-   * of barriers whose names start with this barrier's name.
-   */
+  /** Returns the participants' keys, without application keys and those of barriers whose names extend this one. */
   #participants(keys: ReadonlyMap<string, KeyValue>): readonly KeyValue[] {
     return [...keys.values()].filter(
       ({ key, lease }) =>

@@ -6,6 +6,7 @@ import { checkMs } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import type { Timer } from '../lib/clock.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
 import { onAbort } from '../lib/on-abort.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
@@ -17,9 +18,7 @@ import type { Grant, GrantState } from '../grant/grant.js';
 export interface LeadOptions extends Omit<AcquireOptions, 'timeout'> {
   /** The value that observers see while this candidate leads, at most 4,096 bytes. Default: empty. */
   readonly value?: Bytes;
-  /**
-   * How many ms `lead` waits for its callback after losing leadership before it throws TERM_OVERRUN. Default: 5,000.
-   */
+  /** How many ms the callback may run after the term is lost, before `lead` throws TERM_OVERRUN. Default: 5,000. */
   readonly stopTimeout?: number;
 }
 
@@ -63,10 +62,7 @@ export class Term {
   get attempt(): string {
     return this.#grant.attempt;
   }
-  /**
-   * Throws GRANT_LOST if the leadership has ended, or LEASE_AT_RISK if the machine appears to have been suspended, so
-   * that its lease may have expired. See {@link Grant.assertHeld}.
-   */
+  /** Throws GRANT_LOST or LEASE_AT_RISK unless this candidate still leads. See {@link Grant.assertHeld}. */
   assertHeld(): void {
     this.#grant.assertHeld();
   }
@@ -205,7 +201,7 @@ export class Election {
   }
 
   /**
-   * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after leadership is lost.
+   * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after the term is lost.
    */
   #settled<Result>(work: Promise<Result>, grant: Grant, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
     const { clock } = this.#ports;
@@ -221,13 +217,12 @@ export class Election {
           }),
         );
       };
-      let timer = { cancel: (): void => undefined };
-      const onLost = (): void => {
+      let timer: Timer | undefined;
+      const forgetLoss = onAbort(grant.signal, () => {
         timer = clock.setTimer(overrun, stopTimeout);
-      };
-      const forgetLoss = onAbort(grant.signal, onLost);
+      });
       work.then(resolve, reject).finally(() => {
-        timer.cancel();
+        timer?.cancel();
         forgetLoss();
       });
     });

@@ -16,18 +16,14 @@ import { Grant, type GrantParts, grantStateOf } from '../grant/grant.js';
 import { traceGrant } from '../grant/grant-trace.js';
 
 /**
- * The most locks that a client keeps holding between uses (`keepFor`). Each one counts against the server's limits on
- * locks per lease and on a client's open requests.
+ * The most locks that a client caches. Each counts against the server's limits of locks per lease and open requests.
  */
 const KEPT_MAX = 100;
 /** The timeout of one long poll that detects a waiter for the cached lock. */
 const WAITER_POLL_MS = 30_000;
 /** Reusing a cached lock needs no I/O and could starve the event loop, so acquires yield to it at this interval. */
 const BUSY_MS = 10;
-/**
- * Before a cached lock is reused, how long to wait for writes that are still in flight from its previous use. If they
- * take longer, the lock is released and acquired again.
- */
+/** How long a reuse waits for the previous use's pending writes, before the lock is released and acquired again. */
 const SETTLE_MS = 50;
 
 /** The state of one held lock, from when it is first cached until it is released in the cluster. */
@@ -66,8 +62,7 @@ export class KeptLock {
     const isSettled = await this.#isSettled(this.#entry, timeout);
     await this.#yieldIfBusy();
     const entry = this.#entry;
-    // Check again: during the awaits above, the cached lock may have been released or reused, or the caller may have
-    // aborted.
+    // Check again: during the awaits, the lock may have been released or reused, or the caller may have aborted.
     if (entry.idle === undefined || isAborted()) return undefined;
     const { use } = entry.idle;
     const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
@@ -138,8 +133,7 @@ export class KeptLock {
         const { isWanted } = await this.#ports.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
         if (isWanted) break;
       } catch (error) {
-        // Poll again after a timeout. Any other error means that the lock is lost or the cluster is unreachable, so
-        // stop keeping the lock between uses.
+        // Any error but a timeout means that the lock is lost or the cluster is unreachable, so stop caching the lock.
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
       }
     }

@@ -52,8 +52,7 @@ export class Latch {
     await this.#setUp(left);
     const key = `${this.#prefix}${id}`;
     const txn = this.#ports.txn().if(cmp(key).value.equals('')).then(del(key));
-    // If the key is already gone and an earlier try of this call had an unknown outcome, assume that the earlier try
-    // deleted the key, and return true.
+    // If the key is gone after an attempt with an unknown outcome, assume that this attempt deleted it.
     return withRetries(this.#ports, left(), async (attempt, isInDoubt) => (await txn.commit(attempt)).ok || isInDoubt);
   }
 

@@ -79,9 +79,9 @@ export class Mutex {
   }
 
   /**
-   * Acquires the lock, runs `body`, and releases the lock after `body` has settled. An error from `body` takes
-   * precedence over a failed release. Rejects with GRANT_LOST if the lock was lost while `body` ran, or as {@link
-   * Mutex.acquire} does.
+   * Acquires the lock, runs `body`, and releases the lock when `body` has settled. An error from `body` takes
+   * precedence over a failed release. Rejects as {@link Mutex.acquire} does, or with GRANT_LOST if the lock was lost
+   * meanwhile.
    */
   async run<Result>(body: (grant: Grant) => Promise<Result> | Result, options: AcquireOptions = {}): Promise<Result> {
     const grant = await this.acquire(options);

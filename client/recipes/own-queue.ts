@@ -25,10 +25,7 @@ export class OwnQueue {
     return this.#calls > 0;
   }
 
-  /**
-   * Calls `acquire` once the lock from the previous `take` call is released or lost. The timeout covers both that wait
-   * and `acquire`.
-   */
+  /** Calls `acquire` once the previous call's lock is released or lost. The timeout covers that wait and `acquire`. */
   take<Result extends Grant | null>(
     acquire: (options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,

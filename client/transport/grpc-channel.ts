@@ -33,10 +33,7 @@ const HANDSHAKE_TIMEOUT_STEP_MS = 1_000;
 export const HANDSHAKE_TIMEOUT_MS_MAX = 10_000;
 /** How long an established connection may take to send its last frames after `close`. */
 const LINGER_MS = 1_000;
-/**
- * A channel is replaced after this many connection attempts, because its AbortSignal can keep the closed socket of each
- * attempt in memory.
- */
+/** A channel is replaced after this many connection attempts, because its AbortSignal can retain their sockets. */
 export const DIALS_MAX = 16;
 const PROXY_FAILED = 'the proxy did not connect to it';
 
@@ -100,10 +97,7 @@ export class GrpcChannel {
     return { ...converted, text: this.#closeReason ?? (isProxyDown ? PROXY_FAILED : converted.text) };
   }
 
-  /**
-   * Closes an idle channel that has made `DIALS_MAX` connection attempts. That frees the closed sockets of those
-   * attempts, which the channel's AbortSignal may keep in memory.
-   */
+  /** Closes the channel if it is idle and has made DIALS_MAX connection attempts. */
   closeIfSpent(): void {
     if (this.#dials < DIALS_MAX || this.#state !== connectivityState.IDLE) return;
     this.#closeReason = 'the connection was closed';
@@ -136,7 +130,6 @@ export class GrpcChannel {
 
   // Only the first connection attempt starts the TCP connect timeout. grpc-js retries repeatedly, so a timeout that
   // restarted with each attempt would never expire.
-
   #onDial(): void {
     this.#dials += 1;
     const phase = this.#attempt?.phase;

@@ -231,10 +231,7 @@ class OpenCalls {
     this.#calls.set(call, setTimeout(() => call.cancel(), ENDING_MS).unref());
   }
 
-  /**
-   * Cancels all calls, deferred with `setImmediate`: grpc-js never ends a call that is canceled in the tick in which it
-   * was started.
-   */
+  /** Cancels all calls in a later tick: grpc-js never ends a call that is canceled in the tick that started it. */
   reset(): void {
     setImmediate(() => {
       for (const call of [...this.#calls.keys()]) call.cancel();

@@ -50,9 +50,7 @@ export function openFrame(sessionId: bigint, clientName: string): Buffer {
   return bufferFrom(ClientFrame.encode({ frame: { $case: 'open', value } }).finish());
 }
 
-/**
- * Returns the frame that closes a session: a no-op that marks every sequence number as used, so no write can follow.
- */
+/** Returns the frame that closes a session: a no-op that marks all sequence numbers as used, so no write can follow. */
 export function closeSessionFrame(number: number): Buffer {
   const write = { number, sequence: 1, timeoutMs: 0, field: requestFields.void, body: Buffer.alloc(0) };
   return requestsFrame([write], Number.MAX_SAFE_INTEGER);

@@ -101,10 +101,7 @@ export function grantAwait(
   };
 }
 
-/**
- * Returns a request that releases the lock held, or awaited, by the acquire request with the ID `attempt`. The result
- * is false if the cluster no longer had that acquire request.
- */
+/** Releases the acquire request `attempt`, granted or waiting. The result is false if the cluster no longer had it. */
 export function grantRelease(attempt: string, to = ''): Request<boolean> {
   return {
     kind: 'grantRelease',

@@ -71,8 +71,7 @@ export function serverFrame(bytes: Uint8Array): ServerFrame {
       return { kind: 'leadership', leadership: leadershipOf(frame.value) };
     case 'goodbye':
       return { kind: 'goodbye', refusal: failureOf(frame.value.failure) };
-    // Reply frames are detected by their first byte and decoded elsewhere. Ignore one that still arrives here, and
-    // ignore unknown frame types.
+    // A reply frame gets here only if it does not start with the tag of `replies`. Ignore it like an unknown frame.
     case 'replies':
     case undefined:
       return { kind: 'other' };

@@ -126,9 +126,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     this.#worker = this.#start();
   }
 
-  /**
-   * Waits for the lease renewal thread to start, before any lease needs it. Rejects with INVALID_ARGUMENT on failure.
-   */
+  /** Waits for the renewer thread to start, before any lease needs it. Rejects with INVALID_ARGUMENT on failure. */
   async started(): Promise<void> {
     try {
       await withTimeout(sharedClock, { timeout: START_MS }, this.#starting.promise);

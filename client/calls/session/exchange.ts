@@ -2,6 +2,7 @@
  * One session stream (the Exchange RPC) to one member. It handles the handshake and frames, but does not interpret
  * requests. It closes the stream if the member stays silent while replies are pending, as in a hang or a partition.
  */
+import { QuorateError } from '../../core/quorate-error.js';
 import type { Refusal } from '../../core/session-ledger.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { CallStatus, Connection, Metadata, Stream } from '../../transport/transport.js';
@@ -15,11 +16,9 @@ const METHOD = '/quorate.v1.Session/Exchange';
 /** The longest that `closeSession` waits for its reply. A session that is not closed expires later. */
 const SESSION_CLOSE_MS_MAX = 1_000;
 const CHECK_INTERVAL_MS = 1_000;
-/**
- * While replies are pending, the client probes a member that has been silent for SILENT_CHECKS_BEFORE_PROBE seconds,
- * and disconnects after SILENT_CHECKS_MAX seconds.
- */
+/** While replies are pending, the client probes a member after this many checks without data from it. */
 const SILENT_CHECKS_BEFORE_PROBE = 2;
+/** The client disconnects at the first check without data beyond this number. */
 const SILENT_CHECKS_MAX = 3;
 
 export type ExchangeEnd =
@@ -43,6 +42,22 @@ export function needsToken(end: ExchangeEnd): boolean {
   return code === 'INVALID_AUTH_TOKEN';
 }
 
+/** The protocol that the cluster supports: Quorate's session stream, or only etcd's unary RPCs (`plain`). */
+export type Protocol = 'session' | 'plain';
+
+/** Interprets a failure of the first session stream: the protocol to use, a fatal error, or undefined to try again. */
+export function detectProtocol(end: ExchangeEnd): Protocol | QuorateError | undefined {
+  if (end.kind === 'status') {
+    const { code, detail } = faultOf(end.status);
+    if (code === 'UNIMPLEMENTED') return 'plain';
+    const isRefused = code === 'PERMISSION_DENIED' || code === 'AUTHENTICATION_FAILED';
+    return isRefused ? new QuorateError(code, { detail }) : undefined;
+  }
+  if (end.kind !== 'goodbye' || end.refusal.retryable || end.refusal.outcome === 'unknown') return undefined;
+  const { code, detail } = codeOfFailure(end.refusal);
+  return new QuorateError(code, { detail });
+}
+
 export interface ExchangeHandler {
   /** Called once when the handshake completes, before any other callback. */
   onWelcome(welcome: Welcome): void;
@@ -52,10 +67,7 @@ export interface ExchangeHandler {
   onEnd(end: ExchangeEnd): void;
   /** Returns whether the client is waiting for the member, so that silence counts toward the timeout. */
   expectsReply(): boolean;
-  /**
-   * Called when the member has sent nothing although replies are pending. It may only be serving a long poll, so the
-   * handler may send a probe request to check that the member is alive.
-   */
+  /** Called when the member is silent. It may only be serving a long poll, so the handler may send a probe request. */
   onSilence?(): void;
 }
 
@@ -110,10 +122,7 @@ export class Exchange {
     });
   }
 
-  /**
-   * Sends the request that closes the session, numbered `number`, and then closes the stream. Never rejects or calls
-   * the handler.
-   */
+  /** Closes the session with a request numbered `number`, and then the stream. Never rejects or calls the handler. */
   async closeSession(number: number, timeoutMs: number): Promise<void> {
     if (this.#hasEnded || timeoutMs <= 0) return this.leave();
     this.#timer.cancel();
@@ -177,9 +186,7 @@ export class Exchange {
     }
   }
 
-  /**
-   * Schedules the next check for a silent member. Counting checks instead of time tolerates a pause of this process.
-   */
+  /** Counts checks instead of time, so that a pause of this process is not taken for a silent member. */
   #scheduleCheck(): void {
     this.#timer = this.#clock.setTimer(() => {
       this.#silentChecks = this.#handler.expectsReply() && !this.#traffic.hasNewData() ? this.#silentChecks + 1 : 0;

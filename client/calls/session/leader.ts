@@ -17,10 +17,7 @@ export class KnownLeader {
     this.#onEvent = onEvent;
   }
 
-  /**
-   * The leader's client address. Undefined if there is no leader, or if the leader advertises none of the addresses
-   * that this client connects to, as behind a proxy.
-   */
+  /** The leader's client address. Undefined without a leader, or if the client does not use it, as behind a proxy. */
   get address(): string | undefined {
     return this.#address;
   }

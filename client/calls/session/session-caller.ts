@@ -23,11 +23,18 @@ import {
 } from '../../wire/server-frames.js';
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerOptions, CallerStats, CallOptions, Writes } from '../caller.js';
-import { Exchange, type ExchangeEnd, HandshakeTimeout, needsToken, reasonOf } from './exchange.js';
+import {
+  detectProtocol,
+  Exchange,
+  type ExchangeEnd,
+  HandshakeTimeout,
+  needsToken,
+  type Protocol,
+  reasonOf,
+} from './exchange.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderTimeout } from './leader.js';
 import { PendingCall } from '../pending-call.js';
-import { detectProtocol, type Protocol } from './protocol-detection.js';
 import type { ReadStreamOptions } from './read-stream.js';
 import { isLocalRead, ReadBalancer } from './read-balancer.js';
 import { Reconnection } from './reconnection.js';
@@ -208,8 +215,7 @@ export class SessionCaller implements Caller {
       onReplies: (bytes) => this.#onReplies(bytes),
       onLeadership: (leadership) => this.#onLeadership(member, leadership),
       onEnd: (end) => this.#onEnd(exchange, member, end),
-      // Also time out the member if a frame is stuck in the send buffer: even if its calls were canceled, it blocks
-      // later frames.
+      // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
       expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
       onSilence: () => {
         if (this.#ledger.inFlightCount > 0 && !this.#ledger.isReplyDue) this.#keepalive.probe();
@@ -291,10 +297,7 @@ export class SessionCaller implements Caller {
     if (!error.retryable) this.#rejectAll(this.#ledger.pendingEntries(), error.code, error.detail);
   }
 
-  /**
-   * Settles a pending `start()` call, and returns true, if the session stream ended because the server does not
-   * implement sessions (as with etcd) or with a fatal error.
-   */
+  /** Settles a pending `start` and returns true, if the server has no sessions (etcd) or the error is fatal. */
   #detectProtocol(end: ExchangeEnd): boolean {
     const found = this.#detected === undefined ? undefined : detectProtocol(end);
     if (found === undefined) return false;

@@ -63,7 +63,7 @@ export class MemberStream {
     return this.#isOver;
   }
 
-  /** Closes the current stream, if any, and opens a new one to the member that MemberRotation currently selects. */
+  /** Closes the current stream, if any, and opens a new one to the member that the StreamRotation currently selects. */
   open(): void {
     this.#leave();
     if (this.#isOver) return;

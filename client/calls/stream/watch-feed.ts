@@ -16,7 +16,7 @@ export interface WatchFeedHooks {
   readonly onFull: (deliveredRevision: Revision) => void;
   /** Called when a full buffer can accept events again. */
   readonly onRoom: () => void;
-  /** Called when the code that reads the watch's events ends the watch, possibly more than once. */
+  /** Called when the reader ends the watch, possibly more than once. */
   readonly onEnd: () => void;
   /** Returns true between a change of the cluster ID, as after a restore, and the call of `resetHistory`. */
   readonly isChanging: () => boolean;
@@ -37,15 +37,9 @@ export class WatchFeed {
   #error: QuorateError | undefined;
   #isFull = false;
   #hasBegun = false;
-  /**
-   * True if this watch got its revision after the cluster ID changed, as after a restore. The pending `resetHistory`
-   * call must then leave the watch unchanged.
-   */
+  /** True if the watch got its position after the cluster ID changed. `resetHistory` must then leave it unchanged. */
   #isOnNewHistory = false;
-  /**
-   * The last revision delivered after the cluster ID changed and before `resetHistory` was called, or 0. `resetHistory`
-   * resumes after this revision, so that no event is delivered twice.
-   */
+  /** The last revision delivered since the cluster ID changed, or 0. `resetHistory` must not deliver it again. */
   #deliveredInNewHistory = 0;
   #isOver = false;
   /** The start revision that the user gave, until the cluster is known to have reached it. */
@@ -80,7 +74,10 @@ export class WatchFeed {
     for (;;) {
       const notification = this.#notifications.shift();
       if (notification !== undefined) {
-        if (this.#isFull && this.#notifications.length < WAITING_MAX / 2) this.#takeMore();
+        if (this.#isFull && this.#notifications.length < WAITING_MAX / 2) {
+          this.#isFull = false;
+          this.#hooks.onRoom();
+        }
         return notification;
       }
       if (this.#error !== undefined) throw this.#error;
@@ -159,11 +156,6 @@ export class WatchFeed {
       this.#hooks.onFull(this.deliveredRevision as Revision);
     }
     this.#wake?.();
-  }
-
-  #takeMore(): void {
-    this.#isFull = false;
-    this.#hooks.onRoom();
   }
 }
 

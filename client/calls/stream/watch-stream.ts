@@ -37,8 +37,6 @@ const IDLE_MS = 1_000;
 /** The retry count for `backoffMs` after a member temporarily rejects a watch. It selects the maximum backoff. */
 const REFUSALS = 10;
 
-const ignore = (): void => undefined;
-
 export interface WatchStreamOptions extends MemberStreamOptions {
   readonly namespace: Namespace;
   readonly logger: Pick<Logger, 'warn'>;
@@ -63,7 +61,7 @@ export class WatchStream {
     this.#options = options;
   }
 
-  open(spec: WatchSpec, onFull: (deliveredRevision: Revision) => void = ignore): WatchFeed {
+  open(spec: WatchSpec, onFull: (deliveredRevision: Revision) => void = () => undefined): WatchFeed {
     const feed: WatchFeed = new WatchFeed(spec, {
       onFull,
       onRoom: () => this.#requestWatch(feed),

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../../client/calls/authenticator.js';
 import type { CallerEvent, CallerStats, CallOptions } from '../../../../client/calls/caller.js';
 import { History } from '../../../../client/calls/history.js';
-import type { Protocol } from '../../../../client/calls/session/protocol-detection.js';
+import type { Protocol } from '../../../../client/calls/session/exchange.js';
 import { SessionCaller } from '../../../../client/calls/session/session-caller.js';
 import { leaseId, revision } from '../../../../client/core/ids.js';
 import { MemberRotation } from '../../../../client/core/member-rotation.js';
