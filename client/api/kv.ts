@@ -12,7 +12,9 @@ import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-e
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
 import { pause, withTimeout } from '../calls/waiting.js';
+import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
+import type { Random } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
@@ -22,7 +24,6 @@ import type { Consistency, Request } from '../wire/request.js';
 import { checkKey, type Requests } from './requests.js';
 import { CallContext } from './call-context.js';
 import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from './txn.js';
-import type { RetryPorts } from '../grant/retry.js';
 
 /** Options of a key-value read. */
 export interface ReadOptions extends CallOptions {
@@ -87,12 +88,12 @@ const NONE = {};
 const PAGE_SIZE = 1_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
-/**
- * Marks `change` callbacks. An `update` inside one skips the per-key queue, where it could deadlock with its caller.
- */
+/** Marks `change` callbacks. An `update` inside one skips the per-key queue, where it could deadlock. */
 const changing = new CallContext<Update>();
 
-interface KvPorts extends RetryPorts {
+interface KvPorts {
+  readonly clock: Clock;
+  readonly random: Random;
   readonly logger: Logger;
 }
 

@@ -3,7 +3,6 @@ import type { Revision } from '../core/ids.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
-import { pause } from './waiting.js';
 
 /**
  * Reports that the cluster's revision history was replaced: the cluster was restored from a backup or rebuilt on empty
@@ -126,7 +125,7 @@ export class History {
         // A permanent error, such as a closed client or a denied read: stop checking whether the history was replaced.
         if (!isQuorateError(error) || !error.retryable) return this.#endVerification();
       }
-      await pause(clock, backoffMs(failures, random), undefined);
+      await new Promise<void>((resolve) => void clock.setTimer(resolve, backoffMs(failures, random)));
     }
   }
 

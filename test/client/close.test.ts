@@ -174,7 +174,6 @@ const election: Rows<Election> & Rows<Term> = {
   assertHeld: nothing,
   stop: nothing,
   proclaim: (client) => inTerm(client, (term) => term.proclaim('x')),
-  leave: (client) => inTerm(client, (term) => term.leave(60_000)),
   resign: (client) => inTerm(client, (term) => term.resign()),
 };
 
