@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { MemberClient, type StatusAnswer } from './cluster-client.js';
-import { type Detours, type MemberSpec, memberArguments, planMembers, type Program, quorateMain } from './etcd.js';
+import { type Detours, type MemberSpec, memberArguments, planMembers, type Program, quickStartArgs, quorateMain } from './etcd.js';
 import { type ProcessExit, type RunningProcess, startProcess } from './process.js';
 
 const pollPauseMs = 20;
@@ -36,7 +36,7 @@ export interface ClusterOptions {
   readonly argsOf?: (spec: MemberSpec) => readonly string[];
   /** The entry script of the Quorate release to run. Default: the current build. */
   readonly main?: string;
-  /** Node.js flags for Quorate members. */
+  /** Node.js flags for Quorate members. Default: `quickStartArgs` for the current build. */
   readonly nodeArgs?: readonly string[];
   /** Environment variables for Quorate members, in addition to those of this process. */
   readonly env?: Readonly<Record<string, string>>;
@@ -75,7 +75,8 @@ export class ClusterMember {
    * Starts the process on the member's existing data, optionally with another release. It does not wait for readiness.
    */
   async start(main = this.#options.main ?? quorateMain): Promise<void> {
-    const { program, extraArgs = [], argsOf, nodeArgs = [], env } = this.#options;
+    const { program, extraArgs = [], argsOf, env } = this.#options;
+    const nodeArgs = this.#options.nodeArgs ?? (main === quorateMain ? quickStartArgs : []);
     const flags = [...memberArguments(this.spec), ...extraArgs, ...(argsOf?.(this.spec) ?? [])];
     const { logFile } = this.spec;
     this.#process =
@@ -85,7 +86,8 @@ export class ClusterMember {
             command: process.execPath,
             args: [...nodeArgs, main, ...flags],
             logFile,
-            env: { UV_THREADPOOL_SIZE: '16', ...process.env, ...env },
+            // With NODE_EXTRA_CA_CERTS, Node.js parses all root certificates at startup, in 0.1 s of CPU time.
+            env: { UV_THREADPOOL_SIZE: '16', ...process.env, NODE_EXTRA_CA_CERTS: undefined, ...env },
           });
   }
 

@@ -11,6 +11,7 @@ import { afterAll, afterEach, beforeAll } from 'vitest';
 import { freePort } from './ports.js';
 import { type RunningProcess, startProcess } from './process.js';
 import { RawClient } from './raw-client.js';
+import { isExploring } from './seed.js';
 
 export type Program = 'etcd' | 'quorate';
 
@@ -21,6 +22,11 @@ export const targetProgram: Program = process.env['QUORATE_TARGET'] === 'etcd' ?
 
 /** The bundled server entry point of the current build, as it is published. */
 export const quorateMain: string = resolve(import.meta.dirname, '../../dist/server/quorate.cjs');
+/** Node.js flags that make a member cheaper to start. Benchmarks, drills and exploration run it as it is published. */
+export const quickStartArgs: readonly string[] =
+  process.env['VITEST'] === 'true' && !isExploring
+    ? ['--require', join(import.meta.dirname, 'short-lived-member.cjs')]
+    : [];
 const servingTimeoutMs = 60_000;
 const retryPauseMs = 20;
 const startTimeoutMs = servingTimeoutMs + 30_000;
@@ -146,7 +152,9 @@ export function startMember(
   const flags = [...memberArguments(spec), ...extraArgs];
   const { logFile } = spec;
   if (program === 'etcd') return startProcess({ command: 'etcd', args: flags, logFile });
-  return startProcess({ command: process.execPath, args: [quorateMain, ...flags], logFile });
+  // The project `grpc-js` selects the gRPC server with this variable.
+  const env = { QUORATE_GRPC_SERVER: process.env['QUORATE_GRPC_SERVER'] };
+  return startProcess({ command: process.execPath, args: [...quickStartArgs, quorateMain, ...flags], logFile, env });
 }
 
 /** Resolves when the member serves a linearizable read. On exit or timeout, it rejects with the end of the log. */

@@ -17,7 +17,7 @@ export interface ProcessOptions {
    */
   readonly logFile: string;
   /** The child's environment. Only PATH and HOME are inherited, so that outside settings cannot affect the program. */
-  readonly env?: Readonly<Record<string, string>>;
+  readonly env?: Readonly<NodeJS.ProcessEnv>;
 }
 
 export interface ProcessExit {
