@@ -50,6 +50,8 @@ export default defineConfig({
     pool: 'forks',
     // Test files share no state, and a process for each file would cost more than most of them.
     isolate: false,
+    // Shares transformed modules between projects and runs. Otherwise each project transforms the same sources again.
+    experimental: { fsModuleCache: true },
     // Vitest's default leaves one core idle. More workers than cores make tests of real processes flaky.
     maxWorkers: '100%',
     sequence: { sequencer: SlowestFirst },
