@@ -95,7 +95,7 @@ async function shownOf(program: Program): Promise<Readonly<Record<string, string
 
 describe.skipIf(!requirePeer('etcd', 'quorate', 'etcdctl'))('why a key was deleted', () => {
   it("is skipped by etcd's clients", { timeout: 240_000 }, async () => {
-    const [theirs, ours] = [await shownOf('etcd'), await shownOf('quorate')];
+    const [theirs, ours] = await Promise.all([shownOf('etcd'), shownOf('quorate')]);
     expect(ours).toEqual(theirs);
     expect(Object.keys(ours)).toHaveLength(6);
     for (const key of deleted) expect(ours['etcdctl live']).toContain(`DELETE\n${key}\nv\n${key}\n`);

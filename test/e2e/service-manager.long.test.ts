@@ -3,10 +3,11 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { fetchDescription } from '../../server/rpc/peer/describe.js';
+import { quorateMain, requirePeer } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
 
 /** A Python stand-in for systemd that prints "listening", and then each notification that it receives. */
@@ -52,7 +53,7 @@ function run(command: string, args: readonly string[], environment: NodeJS.Proce
   return () => output;
 }
 
-it.skipIf(!hasTools())('a member sends READY=1 once it serves, and not while it waits for peers', async () => {
+it.skipIf(!hasTools() || !requirePeer('quorate'))('a member sends READY=1 once it serves, and not while it waits for peers', async () => {
   const socket = join(folder, 'notify');
   const notifications = run('python3', ['-c', RECEIVER, socket]);
   await expect.poll(notifications, { timeout: 60_000 }).toBe('listening\n');
@@ -68,8 +69,7 @@ it.skipIf(!hasTools())('a member sends READY=1 once it serves, and not while it 
       'log-level': 'error',
     };
     const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    const main = resolve(import.meta.dirname, '../../server/main.ts');
-    run(process.execPath, ['--conditions=quorate-source', '--import', 'tsx', main, ...args], environment);
+    run(process.execPath, [quorateMain, ...args], environment);
   };
   start(0, { NOTIFY_SOCKET: socket });
   // Wait until the first member has started and is waiting for its peer.

@@ -1,15 +1,20 @@
 import { describe, expect, it } from 'vitest';
+import { firstSeed, runs } from '../../harness/seed.js';
+import { shuffled, streamOf } from '../../sim/plan/draws.js';
 import { cutPoints, powerCutRun, togetherScript } from './power-cut.js';
+
+/** The number of random cut points to run. `npm run explore` runs all of them. */
+const POINTS = runs({ always: 150, exploring: Infinity });
 
 describe('three members', () => {
   for (const scope of ['one', 'all'] as const) {
     const who = scope === 'one' ? 'one of them' : 'all of them';
-    it(`keep what was acknowledged when ${who} loses power, at every point and with every outcome`, async () => {
+    it(`keep what was acknowledged when ${who} loses power, at any point and with any outcome`, async () => {
       const options = { members: 3, script: togetherScript };
       const points = cutPoints(await powerCutRun(options), scope);
       console.info(`three members, ${who}: ${points.length} points`);
       expect(points.length).toBeGreaterThan(300);
-      for (const point of points) {
+      for (const point of shuffled(streamOf(firstSeed(), scope), points).slice(0, POINTS)) {
         const { problems } = await powerCutRun(options, point);
         expect(problems, JSON.stringify(point)).toEqual([]);
       }
