@@ -19,7 +19,7 @@ export function compileProgram(source: string): string {
     entryPoints: [source],
     outfile,
     bundle: true,
-    external: ['node-cron', '@opentelemetry/api'],
+    external: ['etcd3', 'node-cron', '@opentelemetry/api'],
     define: { 'import.meta.url': JSON.stringify(keeperUrl) },
     // The CommonJS packages in the bundle call `require` for built-in modules.
     banner: { js: "const require = (await import('node:module')).createRequire(import.meta.url);" },

@@ -53,36 +53,39 @@ function run(command: string, args: readonly string[], environment: NodeJS.Proce
   return () => output;
 }
 
-it.skipIf(!hasTools() || !requirePeer('quorate'))('a member sends READY=1 once it serves, and not while it waits for peers', async () => {
-  const socket = join(folder, 'notify');
-  const notifications = run('python3', ['-c', RECEIVER, socket]);
-  await expect.poll(notifications, { timeout: 60_000 }).toBe('listening\n');
-  const [client, ...peers] = await Promise.all([1, 2, 3].map(() => freePort()));
-  const cluster = peers.map((port, place) => `m${place}=http://127.0.0.1:${port}`).join();
-  const start = (place: number, environment: NodeJS.ProcessEnv): void => {
-    const flags = {
-      name: `m${place}`,
-      'data-dir': join(folder, `m${place}`),
-      'listen-client-urls': `http://127.0.0.1:${place === 0 ? client : 0}`,
-      'listen-peer-urls': `http://127.0.0.1:${peers[place]}`,
-      'initial-cluster': cluster,
-      'log-level': 'error',
+it.skipIf(!hasTools() || !requirePeer('quorate'))(
+  'a member sends READY=1 once it serves, and not while it waits for peers',
+  async () => {
+    const socket = join(folder, 'notify');
+    const notifications = run('python3', ['-c', RECEIVER, socket]);
+    await expect.poll(notifications, { timeout: 60_000 }).toBe('listening\n');
+    const [client, ...peers] = await Promise.all([1, 2, 3].map(() => freePort()));
+    const cluster = peers.map((port, place) => `m${place}=http://127.0.0.1:${port}`).join();
+    const start = (place: number, environment: NodeJS.ProcessEnv): void => {
+      const flags = {
+        name: `m${place}`,
+        'data-dir': join(folder, `m${place}`),
+        'listen-client-urls': `http://127.0.0.1:${place === 0 ? client : 0}`,
+        'listen-peer-urls': `http://127.0.0.1:${peers[place]}`,
+        'initial-cluster': cluster,
+        'log-level': 'error',
+      };
+      const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
+      run(process.execPath, [quorateMain, ...args], environment);
     };
-    const args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    run(process.execPath, [quorateMain, ...args], environment);
-  };
-  start(0, { NOTIFY_SOCKET: socket });
-  // Wait until the first member has started and is waiting for its peer.
-  const isThere = (): Promise<boolean> =>
-    fetchDescription({ url: `http://127.0.0.1:${peers[0]}`, certificates: undefined }).then(
-      () => true,
-      () => false,
-    );
-  await expect.poll(isThere, { timeout: 60_000 }).toBe(true);
-  expect(notifications()).toBe('listening\n');
-  start(1, {});
-  await expect.poll(notifications, { timeout: 60_000 }).toContain('READY=1');
-  const sdk = await connect(`127.0.0.1:${client}`, { timeout: 60_000 });
-  await sdk.kv.put('k', 'v');
-  await sdk.close();
-});
+    start(0, { NOTIFY_SOCKET: socket });
+    // Wait until the first member has started and is waiting for its peer.
+    const isThere = (): Promise<boolean> =>
+      fetchDescription({ url: `http://127.0.0.1:${peers[0]}`, certificates: undefined }).then(
+        () => true,
+        () => false,
+      );
+    await expect.poll(isThere, { timeout: 60_000 }).toBe(true);
+    expect(notifications()).toBe('listening\n');
+    start(1, {});
+    await expect.poll(notifications, { timeout: 60_000 }).toContain('READY=1');
+    const sdk = await connect(`127.0.0.1:${client}`, { timeout: 60_000 });
+    await sdk.kv.put('k', 'v');
+    await sdk.close();
+  },
+);

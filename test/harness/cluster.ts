@@ -7,7 +7,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { MemberClient, type StatusAnswer } from './cluster-client.js';
-import { type Detours, type MemberSpec, memberArguments, planMembers, type Program, quickStartArgs, quorateMain } from './etcd.js';
+import {
+  type Detours,
+  type MemberSpec,
+  memberArguments,
+  planMembers,
+  type Program,
+  quickStartArgs,
+  quorateMain,
+} from './etcd.js';
 import { type ProcessExit, type RunningProcess, startProcess } from './process.js';
 
 const pollPauseMs = 20;

@@ -1,11 +1,10 @@
 /** Starts and stops the worker processes, and collects their cycles. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { join } from 'node:path';
+import { compileProgram } from '../../client/compile-program.js';
 import type { Cycle } from './cycle.js';
 import type { WorkerOptions } from './worker.js';
 
-/** Node.js flags to run TypeScript directly and resolve the workspace packages to their sources. */
-const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx'];
 const errorCharsMax = 4_000;
 
 export class Workers {
@@ -16,9 +15,10 @@ export class Workers {
   readonly #ended: Promise<unknown>;
 
   constructor(count: number, options: Omit<WorkerOptions, 'worker'>) {
+    const program = compileProgram(join(import.meta.dirname, 'worker.ts'));
     this.#children = Array.from({ length: count }, (_, worker) => {
-      const child = fork(join(import.meta.dirname, 'worker.ts'), [JSON.stringify({ ...options, worker })], {
-        execArgv: nodeArgs,
+      const child = fork(program, [JSON.stringify({ ...options, worker })], {
+        execArgv: [],
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       });
       child.on('message', (message: Cycle | 'ready') => {
