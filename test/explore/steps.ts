@@ -40,7 +40,7 @@ export function simulatorStep(seed: number, minutes: number): Step {
 
 /** Returns a step that tests these mutants, first with the seed that last caught each, then with other seeds. */
 export function mutantStep(names: readonly string[]): Step {
-  const flags = ['--known', '--from', '100001', '--seeds', '200'];
+  const flags = ['--known', '--seeds', '200'];
   return {
     name: names.join(', '),
     args: () => [...TYPESCRIPT, 'test/sim/mutants/main.ts', ...flags, ...names.flatMap((name) => ['--only', name])],

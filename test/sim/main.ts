@@ -18,9 +18,8 @@ import { drawPlan } from './plan/draw-plan.js';
 import { Progress } from './runner/progress.js';
 import { failureText, planLine, verdictLine } from './runner/report-lines.js';
 import { Totals } from './runner/report-totals.js';
-import { runMany } from './runner/run-many.js';
+import { runMany, simulatorProgram } from './runner/run-many.js';
 import { SerialRuns } from './runner/run-many-serial.js';
-import { runPlan } from './runner/run-seed.js';
 import type { SeedResult } from './runner/seed-result.js';
 import { readSeeds, recordSeed } from './runner/seeds-file.js';
 import { UsageError } from './runner/usage-error.js';
@@ -70,7 +69,7 @@ async function runAll(options: RunManyOptions): Promise<boolean> {
     return isTimeLeft && !stopAtFirst;
   };
   try {
-    await runMany({ plans: plansOf(source), workers, onResult });
+    await runMany({ plans: plansOf(source), workers, onResult, program: await simulatorProgram() });
   } finally {
     progress.end();
   }
@@ -81,6 +80,8 @@ async function runAll(options: RunManyOptions): Promise<boolean> {
 }
 
 async function trace(plan: Plan): Promise<boolean> {
+  // Only a trace runs in this process, and unbundled, so that its stack traces name source files.
+  const { runPlan } = await import('./runner/run-seed.js');
   console.log(`plan ${planLine(plan)}`);
   const result = await runOrFail(plan, () => runPlan(plan, { trace: (line) => console.log(line) }));
   console.log(verdictLine(result));
@@ -89,7 +90,7 @@ async function trace(plan: Plan): Promise<boolean> {
 
 /** Minimizes a plan and prints it. Candidates run in a worker process, because any of them may hang. */
 async function minimizeAndPrint(plan: Plan, source: PlanSource): Promise<boolean> {
-  const runs = new SerialRuns();
+  const runs = new SerialRuns(await simulatorProgram());
   try {
     return await minimizeBy((candidate) => runs.run(candidate), plan, source);
   } finally {

@@ -1,4 +1,5 @@
 /** Mutants of the server's grants: queue order, fencing tokens, lock-delay and notifications. */
+import { SDK_GRANTS } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 const TABLE = 'state/grant/grant-table.ts';
@@ -363,6 +364,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'queue entry reported as a grant',
+    focus: SDK_GRANTS,
     hazard: 'The service responds to a waiter as soon as it is queued, with token 0.',
     replacements: [
       {

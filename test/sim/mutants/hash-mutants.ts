@@ -1,9 +1,11 @@
 /** Mutants of the state hash comparison, and one divergence that only this comparison detects promptly. */
+import { DISK_LOSS, LEASES } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 export const HASH_MUTANTS: readonly Mutant[] = [
   {
     name: 'one member applies a command differently',
+    focus: LEASES,
     hazard: 'Some members persist a different lease TTL than they hold in memory.',
     replacements: [
       {
@@ -18,6 +20,7 @@ export const HASH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'leases left out of the state hash',
+    focus: LEASES,
     hazard: 'Members with different leases have the same hash, so the divergence goes undetected.',
     replacements: [
       {
@@ -44,6 +47,7 @@ export const HASH_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new member compared before it has caught up',
+    focus: DISK_LOSS,
     hazard: 'A joining member appears to have diverged, and correct members stop.',
     replacements: [
       {

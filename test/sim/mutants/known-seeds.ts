@@ -13,10 +13,12 @@ export function readKnownSeeds(): KnownSeeds {
   return known;
 }
 
-export function writeKnownSeeds(results: readonly MutantResult[]): void {
-  const found = results.flatMap(({ mutant, found: hit }) =>
-    hit === undefined ? [] : [[mutant.name, hit.seed] as const],
-  );
-  const known = { ...readKnownSeeds(), ...Object.fromEntries(found) };
-  writeFileSync(FILE, `${JSON.stringify(known, undefined, 2)}\n`);
+/** Returns `known` with the seed that caught the mutant, or without a seed for the mutant if it survived. */
+export function withResult(known: KnownSeeds, { mutant: { name }, found }: MutantResult): KnownSeeds {
+  if (found !== undefined) return { ...known, [name]: found.seed };
+  return Object.fromEntries(Object.entries(known).filter(([other]) => other !== name));
+}
+
+export function recordResult(result: MutantResult): void {
+  writeFileSync(FILE, `${JSON.stringify(withResult(readKnownSeeds(), result), undefined, 2)}\n`);
 }

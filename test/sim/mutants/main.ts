@@ -1,14 +1,14 @@
 /**
- * Entry point of `npm run sim:mutants`. Applies each mutant to a copy of the sources, and prints how many seeds the
+ * Entry point of `npm run sim:mutants`. Bundles the simulator with each mutant, and prints how many seeds the
  * simulator needs to catch it. Exits with 0 on success, 1 if a mutant survives and 2 for an invalid command line. A
  * mutant that no longer matches the sources aborts the command with its name.
  */
-import type { Plan } from '../plan/plan-types.js';
-import { drawPlan } from '../plan/draw-plan.js';
 import { UsageError } from '../runner/usage-error.js';
 import { type MutantResult, runMutant } from './run-mutant.js';
 import { resultLine, resultTable, resultTotals } from './report.js';
-import { type KnownSeeds, readKnownSeeds, writeKnownSeeds } from './known-seeds.js';
+import { readKnownSeeds, recordResult, withResult } from './known-seeds.js';
+import { checkCompiles } from './mutant-copy.js';
+import { plansFor } from './mutant-plans.js';
 import type { Mutant } from './mutant.js';
 import { MUTANTS } from './mutants.js';
 import { type MutantsOptions, MUTANTS_USAGE, parseMutantsOptions } from './mutants-options.js';
@@ -36,8 +36,8 @@ async function runAndPrint(options: MutantsOptions): Promise<boolean> {
 
 async function runAll(options: MutantsOptions): Promise<readonly MutantResult[]> {
   const { workers, record } = options;
-  const known = options.known ? readKnownSeeds() : {};
-  const mutants = options.known ? options.mutants.filter(({ name }) => known[name] !== undefined) : options.mutants;
+  let known = readKnownSeeds();
+  const mutants = options.mutants.filter(({ name }) => (known[name] === undefined ? !options.known : !options.missing));
   const results = new Map<Mutant, MutantResult>();
   const current = new Map<Mutant, number>();
   const waiting = mutants[Symbol.iterator]();
@@ -48,7 +48,11 @@ async function runAll(options: MutantsOptions): Promise<readonly MutantResult[]>
   const worker = async (): Promise<void> => {
     for (let next = waiting.next(); next.done !== true; next = waiting.next()) {
       const mutant = next.value;
-      const done = await runMutant(mutant, plansFor(mutant, options, known), (seed) => current.set(mutant, seed));
+      if (options.types) await checkCompiles(mutant);
+      const plans = plansFor(mutant, { ...options, all: MUTANTS, known });
+      const done = await runMutant(mutant, plans, (seed) => current.set(mutant, seed));
+      known = withResult(known, done);
+      if (record) recordResult(done);
       current.delete(mutant);
       results.set(mutant, done);
       console.error(resultLine(done));
@@ -59,13 +63,5 @@ async function runAll(options: MutantsOptions): Promise<readonly MutantResult[]>
   } finally {
     clearInterval(timer);
   }
-  const inOrder = mutants.flatMap((mutant) => results.get(mutant) ?? []);
-  if (record) writeKnownSeeds(inOrder);
-  return inOrder;
-}
-
-function* plansFor({ name }: Mutant, { from, seeds }: MutantsOptions, known: KnownSeeds): Generator<Plan> {
-  const first = known[name];
-  if (first !== undefined) yield drawPlan(first);
-  for (let seed = from; seed < from + seeds; seed += 1) if (seed !== first) yield drawPlan(seed);
+  return mutants.flatMap((mutant) => results.get(mutant) ?? []);
 }

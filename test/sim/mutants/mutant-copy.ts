@@ -61,6 +61,11 @@ export async function removeCopy(folder: string): Promise<void> {
   folders.delete(folder);
 }
 
+/** Throws if the mutant does not pass the type check. */
+export async function checkCompiles(mutant: Mutant): Promise<void> {
+  await removeCopy(await copyWith(mutant));
+}
+
 async function checkTypes(mutant: Mutant, folder: string): Promise<void> {
   await writeFile(join(folder, 'tsconfig.mutant.json'), JSON.stringify(TSCONFIG));
   const tsc = join(ROOT, 'node_modules/.bin/tsc');

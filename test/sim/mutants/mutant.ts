@@ -1,10 +1,16 @@
+import type { Focus } from './focus.js';
+
 /** A deliberate bug, used to verify that the simulator catches it. */
 export interface Mutant {
   readonly name: string;
   /** One sentence on what the bug breaks, and on any other safeguards that the mutant must remove to expose it. */
   readonly hazard: string;
   readonly replacements: readonly Replacement[];
+  /** The runs that can expose the bug. Default: the focus of its group in mutants.ts. */
+  readonly focus?: Focus;
 }
+
+export type FocusedMutant = Required<Mutant>;
 
 export interface Replacement {
   /** A path relative to server/, or a path that starts with client/. */

@@ -3,29 +3,36 @@ import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { SEED_MAX } from '../runner/main-options.js';
 import { UsageError } from '../runner/usage-error.js';
-import type { Mutant } from './mutant.js';
+import type { FocusedMutant } from './mutant.js';
 
 export interface MutantsOptions {
-  readonly mutants: readonly Mutant[];
+  readonly mutants: readonly FocusedMutant[];
+  /** The lowest seed to search. The focus of a mutant may raise it. */
   readonly from: number;
-  /** The number of seeds to try before a mutant counts as surviving. */
+  /** The number of seeds to try, after the known seed, before a mutant counts as surviving. */
   readonly seeds: number;
   /** The number of mutants tested in parallel, each in its own process. */
   readonly workers: number;
-  /** Whether to test only mutants in known-seeds.json, trying the known seed first. */
+  /** Whether to test only mutants that have a seed in known-seeds.json. */
   readonly known: boolean;
-  /** Whether to save the seeds that caught mutants to known-seeds.json. */
+  /** Whether to test only mutants that have no seed in known-seeds.json. */
+  readonly missing: boolean;
+  /** Whether to type-check every mutant first. */
+  readonly types: boolean;
+  /** Whether to update known-seeds.json after each mutant. */
   readonly record: boolean;
 }
 
 export const MUTANTS_USAGE = `npm run sim:mutants -- [flags]
 
   --only TEXT    test only mutants whose name contains TEXT; may be repeated
-  --seeds N      seeds to try per mutant (default: 2000)
-  --from N       first seed (default: 1)
+  --known        test only mutants that have a seed in known-seeds.json
+  --missing      test only mutants that have no seed in known-seeds.json
+  --seeds N      seeds to try per mutant after its known seed (default: 2000)
+  --from N       lowest seed to search (default: the first with the mutant's feature)
   --workers N    mutants to test in parallel (default: one per core)
-  --known        test only mutants in known-seeds.json, trying the known seed first
-  --record       save the seeds that caught mutants to known-seeds.json
+  --record       after each mutant, save its seed, or delete a seed that missed it
+  --types        type-check each mutant first
   --help         print this help
 `;
 
@@ -33,7 +40,7 @@ const SEEDS_DEFAULT = 2000;
 const WORKERS_MAX = 64;
 
 /** Parses `args` and selects mutants from `all`. Throws a UsageError that lists every problem. */
-export function parseMutantsOptions(args: readonly string[], all: readonly Mutant[]): MutantsOptions | 'help' {
+export function parseMutantsOptions(args: readonly string[], all: readonly FocusedMutant[]): MutantsOptions | 'help' {
   const values = valuesOf(args);
   if (values.help) return 'help';
   const problems: string[] = [];
@@ -52,12 +59,14 @@ export function parseMutantsOptions(args: readonly string[], all: readonly Mutan
   const options: MutantsOptions = {
     mutants: all.filter(({ name }) => wanted.length === 0 || wanted.some((text) => name.includes(text))),
     from: integer('from', 0, SEED_MAX, 1),
-    seeds: integer('seeds', 1, SEED_MAX, SEEDS_DEFAULT),
+    seeds: integer('seeds', 0, SEED_MAX, SEEDS_DEFAULT),
     workers: integer('workers', 1, WORKERS_MAX, Math.min(availableParallelism(), WORKERS_MAX)),
     known: values.known,
+    missing: values.missing,
+    types: values.types,
     record: values.record,
   };
-  if (options.known && options.record) problems.push('--known and --record: use only one of them');
+  if (options.known && options.missing) problems.push('--known and --missing: use only one of them');
   if (options.from + options.seeds - 1 > SEED_MAX) problems.push(`--seeds: the last seed would be beyond ${SEED_MAX}`);
   if (problems.length > 0) throw new UsageError(problems.join('\n'));
   return options;
@@ -73,6 +82,8 @@ function valuesOf(args: readonly string[]) {
         from: { type: 'string' },
         workers: { type: 'string' },
         known: { type: 'boolean', default: false },
+        missing: { type: 'boolean', default: false },
+        types: { type: 'boolean', default: false },
         record: { type: 'boolean', default: false },
         help: { type: 'boolean', default: false },
       },

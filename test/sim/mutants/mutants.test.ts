@@ -3,15 +3,18 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { type MutantResult } from './run-mutant.js';
 import { resultLine, resultTable, resultTotals } from './report.js';
-import { readKnownSeeds } from './known-seeds.js';
-import { applied, type Mutant, pathOf } from './mutant.js';
+import { LEASES, REPLICATION, SLICES_WITH_LEASES } from './focus.js';
+import { plansFor } from './mutant-plans.js';
+import { readKnownSeeds, withResult } from './known-seeds.js';
+import { applied, type FocusedMutant, pathOf } from './mutant.js';
 import { RIGHTS_MUTANTS } from '../../auth/rights-mutants.js';
 import { ROOT } from './mutant-copy.js';
 import { MUTANTS } from './mutants.js';
 import { type MutantsOptions, parseMutantsOptions } from './mutants-options.js';
 
-const mutantOf = (name: string): Mutant => ({
+const mutantOf = (name: string, focus = REPLICATION): FocusedMutant => ({
   name,
+  focus,
   hazard: 'none',
   replacements: [{ file: 'x.ts', find: 'good', replace: 'bad $& $1' }],
 });
@@ -48,6 +51,39 @@ describe('the mutants', () => {
   it('are the only ones with a known seed', () => {
     const names = MUTANTS.map(({ name }) => name);
     expect(Object.keys(readKnownSeeds()).filter((name) => !names.includes(name))).toEqual([]);
+  });
+});
+
+describe('the search for a seed', () => {
+  const mutant = mutantOf('a', LEASES);
+  const search = { all: [], known: {}, from: 1, seeds: 8 };
+
+  it('tries the known seed, then the seeds that caught most mutants of the same focus, then new seeds', () => {
+    const all = [mutant, ...['b', 'c', 'd'].map((name) => mutantOf(name, LEASES)), mutantOf('e')];
+    const known = { a: 5, b: 6, c: 7, d: 7, e: 8 };
+    const seeds = [...plansFor(mutant, { all, known, from: 1000, seeds: 3 })].map(({ seed }) => seed);
+    expect(seeds.slice(0, 3)).toEqual([5, 7, 6]);
+    expect(seeds.slice(3).map((seed) => seed >= 1000)).toEqual([true]);
+    expect([...plansFor(mutant, { all, known, from: 1, seeds: 0 })].map(({ seed }) => seed)).toEqual([5]);
+  });
+
+  it('runs only plans with the feature, and most of them without other features', () => {
+    const plans = [...plansFor(mutant, search)];
+    expect(plans.filter(({ leaseClients }) => leaseClients > 0)).toHaveLength(8);
+    expect(plans.filter((plan) => plan.watchClients + plan.sessionClients === 0).length).toBeGreaterThanOrEqual(6);
+  });
+
+  it.each([...new Set(MUTANTS.map(({ focus }) => focus))])('finds plans for focus %#', (focus) => {
+    expect(new Set([...plansFor(mutantOf('a', focus), search)].map(({ seed }) => seed)).size).toBe(8);
+  });
+
+  it('ends when the remaining seeds lack the feature', () => {
+    expect([...plansFor(mutantOf('a', SLICES_WITH_LEASES), { ...search, from: 4_250_000_000 })]).toEqual([]);
+  });
+
+  it('keeps the seed that caught a mutant, and forgets a seed that missed it', () => {
+    expect(withResult({ a: 1, b: 2 }, resultOf('a', 7))).toEqual({ a: 7, b: 2 });
+    expect(withResult({ a: 1, b: 2 }, resultOf('a', 7, false))).toEqual({ b: 2 });
   });
 });
 
@@ -94,8 +130,11 @@ describe('the command line of sim:mutants', () => {
       seeds: 5,
       workers: 1,
       known: true,
+      missing: false,
+      types: false,
       record: false,
     });
+    expect(parse('--missing', '--types', '--record')).toMatchObject({ missing: true, types: true, record: true });
     expect(parse('--only', 'vote', '--only', 'late').mutants.map(({ name }) => name)).toEqual([
       'vote early',
       'read late',
@@ -108,9 +147,9 @@ describe('the command line of sim:mutants', () => {
 
   it.each([
     [['--only', 'write'], '--only: no name contains "write"'],
-    [['--seeds', '0'], '--seeds: "0" is not an integer from 1 to'],
+    [['--seeds', 'x'], '--seeds: "x" is not an integer from 0 to'],
     [['--workers', 'two'], '--workers: "two"'],
-    [['--known', '--record'], '--known and --record: use only one of them'],
+    [['--known', '--missing'], '--known and --missing: use only one of them'],
     [['--nothing'], "Unknown option '--nothing'"],
   ])('refuses %j', (args, problem) => {
     expect(() => parse(...args)).toThrow(problem);

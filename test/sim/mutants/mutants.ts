@@ -1,11 +1,12 @@
 /** All mutants of the simulator, in the order in which they are reported. */
 import { CRON_MUTANTS } from './cron-mutants.js';
+import * as FOCUS from './focus.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
 import { HASH_MUTANTS } from './hash-mutants.js';
 import { LEASE_MUTANTS } from './lease-mutants.js';
 import { LEVEL_MUTANTS } from './level-mutants.js';
 import { MEMBERSHIP_MUTANTS } from './membership-mutants.js';
-import type { Mutant } from './mutant.js';
+import type { FocusedMutant, Mutant } from './mutant.js';
 import { NODE_MUTANTS } from './node-mutants.js';
 import { RAFT_MUTANTS } from './raft-mutants.js';
 import { SDK_GRANT_MUTANTS } from './sdk-grant-mutants.js';
@@ -16,20 +17,24 @@ import { STORAGE_MUTANTS } from './storage-mutants.js';
 import { USER_MUTANTS } from './user-mutants.js';
 import { WATCH_MUTANTS } from './watch-mutants.js';
 
-export const MUTANTS: readonly Mutant[] = [
-  ...RAFT_MUTANTS,
-  ...NODE_MUTANTS,
-  ...STORAGE_MUTANTS,
-  ...STATE_MUTANTS,
-  ...LEASE_MUTANTS,
-  ...LEVEL_MUTANTS,
-  ...MEMBERSHIP_MUTANTS,
-  ...WATCH_MUTANTS,
-  ...SESSION_MUTANTS,
-  ...GRANT_MUTANTS,
-  ...SDK_GRANT_MUTANTS,
-  ...CRON_MUTANTS,
-  ...USER_MUTANTS,
-  ...SPACE_MUTANTS,
-  ...HASH_MUTANTS,
+export const MUTANTS: readonly FocusedMutant[] = [
+  ...focused(RAFT_MUTANTS, FOCUS.REPLICATION),
+  ...focused(NODE_MUTANTS, FOCUS.REPLICATION),
+  ...focused(STORAGE_MUTANTS, FOCUS.REPLICATION),
+  ...focused(STATE_MUTANTS, FOCUS.REPLICATION),
+  ...focused(LEASE_MUTANTS, FOCUS.LEASES),
+  ...focused(LEVEL_MUTANTS, FOCUS.RELEASES),
+  ...focused(MEMBERSHIP_MUTANTS, FOCUS.DISK_LOSS),
+  ...focused(WATCH_MUTANTS, FOCUS.WATCHES),
+  ...focused(SESSION_MUTANTS, FOCUS.SESSIONS),
+  ...focused(GRANT_MUTANTS, FOCUS.GRANTS),
+  ...focused(SDK_GRANT_MUTANTS, FOCUS.SDK_GRANTS),
+  ...focused(CRON_MUTANTS, FOCUS.CRON),
+  ...focused(USER_MUTANTS, FOCUS.USERS),
+  ...focused(SPACE_MUTANTS, FOCUS.QUOTA),
+  ...focused(HASH_MUTANTS, FOCUS.REPLICATION),
 ];
+
+function focused(mutants: readonly Mutant[], focus: FOCUS.Focus): readonly FocusedMutant[] {
+  return mutants.map((mutant) => ({ focus, ...mutant }));
+}

@@ -1,10 +1,11 @@
-/** Tests one mutant: runs the simulator on a mutated copy of the sources, seed by seed, until a check fails. */
+/** Tests one mutant: runs the simulator with the mutant applied, seed by seed, until a check fails. */
 import { join } from 'node:path';
 import type { Plan } from '../plan/plan-types.js';
-import { runMany } from '../runner/run-many.js';
+import type { SourceEdits } from '../runner/bundle.js';
+import { runMany, simulatorProgram } from '../runner/run-many.js';
 import type { Violation } from '../runner/seed-result.js';
-import type { Mutant } from './mutant.js';
-import { copyWith, removeCopy } from './mutant-copy.js';
+import { applied, type Mutant, pathOf } from './mutant.js';
+import { checkCompiles, ROOT } from './mutant-copy.js';
 
 export interface MutantResult {
   readonly mutant: Mutant;
@@ -24,24 +25,31 @@ export async function runMutant(
   plans: Iterable<Plan>,
   onMiss: (seed: number) => void,
 ): Promise<MutantResult> {
-  const folder = await copyWith(mutant);
   let seeds = 0;
   let found: Found | undefined;
-  try {
-    await runMany({
-      plans,
-      workers: 1,
-      program: { file: join(folder, 'test/sim/runner/run-many-worker.ts'), cwd: folder },
-      onResult: ({ plan, violation }) => {
-        seeds += 1;
-        // A timeout does not count as catching the mutant, because the machine may just be slow.
-        if (violation === undefined || violation.checker === 'time limit') onMiss(plan.seed);
-        else found = { seed: plan.seed, violation };
-        return found === undefined;
-      },
-    });
-  } finally {
-    await removeCopy(folder);
-  }
+  await runMany({
+    plans,
+    workers: 1,
+    program: await simulatorProgram(editsOf(mutant)),
+    onResult: ({ plan, violation }) => {
+      seeds += 1;
+      // A timeout does not count as catching the mutant, because the machine may just be slow.
+      if (violation === undefined || violation.checker === 'time limit') onMiss(plan.seed);
+      else found = { seed: plan.seed, violation };
+      return found === undefined;
+    },
+  });
+  // A mutant that uses a name which no longer exists fails like this, and must not count as caught.
+  if (/\b(Reference|Type)Error\b/.test(found?.violation.message ?? '')) await checkCompiles(mutant);
   return { mutant, seeds, found };
+}
+
+function editsOf(mutant: Mutant): SourceEdits {
+  const edits = new Map<string, (text: string) => string>();
+  for (const replacement of mutant.replacements) {
+    const path = join(ROOT, pathOf(replacement));
+    const earlier = edits.get(path);
+    edits.set(path, (text) => applied(mutant, replacement, earlier?.(text) ?? text));
+  }
+  return edits;
 }

@@ -1,4 +1,5 @@
 /** Mutants of the state machine: members that apply the same log diverge, or return wrong history. */
+import { SLICES, SLICES_WITH_LEASES } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 export const STATE_MUTANTS: readonly Mutant[] = [
@@ -82,6 +83,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deletion applied while partly prepared',
+    focus: SLICES,
     hazard: 'A large range deletion leaves some of its keys.',
     replacements: [
       {
@@ -93,6 +95,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepared lease end keeps a key',
+    focus: SLICES_WITH_LEASES,
     hazard: 'The end of a large lease skips its first key.',
     replacements: [
       { file: 'state/prepared-deletion.ts', find: 'const key of sorted', replace: 'const key of sorted.slice(1)' },
@@ -100,6 +103,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prepared transaction keeps a key',
+    focus: SLICES,
     hazard: 'A large range deletion inside a transaction skips its first key.',
     replacements: [
       {

@@ -1,4 +1,5 @@
 /** Mutants of the storage layer: atomicity, syncs and checksums. */
+import { DISK_LOSS } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
@@ -69,6 +70,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'record checksum not verified',
+    focus: DISK_LOSS,
     hazard: 'A corrupt record is accepted as valid.',
     replacements: [
       {

@@ -3,7 +3,7 @@
  * result.
  */
 import type { Plan } from '../plan/plan-types.js';
-import { SEED_MS_MAX, SIMULATOR } from './run-many.js';
+import { SEED_MS_MAX } from './run-many.js';
 import { WorkerProcess, type WorkerProgram } from './worker-process.js';
 import type { SeedResult } from './seed-result.js';
 
@@ -11,7 +11,7 @@ export class SerialRuns {
   readonly #program: WorkerProgram;
   #process: WorkerProcess | undefined;
 
-  constructor(program: WorkerProgram = SIMULATOR) {
+  constructor(program: WorkerProgram) {
     this.#program = program;
   }
 

@@ -2,12 +2,12 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { FAKE_PLAN } from './fake-run.js';
 import { FAKE_SEEDS } from './fake-seeds.js';
-import { runMany, SIMULATOR } from './run-many.js';
+import { runMany } from './run-many.js';
 import { SerialRuns } from './run-many-serial.js';
-import { WorkerStartError, type WorkerProgram } from './worker-process.js';
+import { WorkerStartError, workerProgram } from './worker-process.js';
 import type { SeedResult } from './seed-result.js';
 
-const FAKE: WorkerProgram = { ...SIMULATOR, file: fileURLToPath(new URL('fake-worker.ts', import.meta.url)) };
+const FAKE = await workerProgram(new URL('fake-worker.ts', import.meta.url));
 
 interface Options {
   readonly workers?: number;
@@ -78,12 +78,35 @@ describe('runs in worker processes', () => {
     const run = runMany({
       plans: [FAKE_PLAN, FAKE_PLAN],
       workers: 2,
-      program: { ...SIMULATOR, file: fileURLToPath(new URL('no-such-worker.ts', import.meta.url)) },
+      program: { script: "require('./no-such-worker')" },
       onResult: (result) => all.push(result) > 0,
     });
     await expect(run).rejects.toThrow(WorkerStartError);
     await expect(run).rejects.toThrow('no-such-worker');
     expect(all).toEqual([]);
+  });
+});
+
+describe('the bundle of a worker', () => {
+  const entry = new URL('fake-worker.ts', import.meta.url);
+  const editOf = (file: string) =>
+    new Map([[fileURLToPath(new URL(file, import.meta.url)), (text: string) => text.replace('hash-of-', 'edited-')]]);
+
+  it('contains the edits of its sources', async () => {
+    const runs = new SerialRuns(await workerProgram(entry, editOf('fake-run.ts')));
+    try {
+      expect(await runs.run(FAKE_PLAN)).toMatchObject({ traceHash: 'edited-1' });
+    } finally {
+      await runs.end();
+    }
+  });
+
+  it('is rejected if it does not import an edited file', async () => {
+    await expect(workerProgram(entry, editOf('minimize.ts'))).rejects.toThrow(/does not contain .*minimize\.ts/);
+  });
+
+  it('is rejected if its module is missing', async () => {
+    await expect(workerProgram(new URL('no-such-worker.ts', import.meta.url))).rejects.toThrow(WorkerStartError);
   });
 });
 

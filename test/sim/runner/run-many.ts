@@ -1,9 +1,9 @@
 /**
  * Runs plans in a pool of worker processes. A worker that dies or hangs fails only its current plan, and is replaced.
  */
-import { fileURLToPath } from 'node:url';
 import type { Plan } from '../plan/plan-types.js';
-import { WorkerProcess, type WorkerProgram } from './worker-process.js';
+import type { SourceEdits } from './bundle.js';
+import { WorkerProcess, type WorkerProgram, workerProgram } from './worker-process.js';
 import type { SeedResult } from './seed-result.js';
 
 export interface RunManyJob {
@@ -11,8 +11,7 @@ export interface RunManyJob {
   readonly workers: number;
   /** Called for each result, in completion order. Return false to stop and discard the runs in progress. */
   readonly onResult: (result: SeedResult) => boolean;
-  /** The worker program. Default: the simulator. */
-  readonly program?: WorkerProgram;
+  readonly program: WorkerProgram;
   /** CPU time limit for one plan. Default: SEED_MS_MAX. */
   readonly seedMsMax?: number;
 }
@@ -22,10 +21,10 @@ export const SEED_MS_MAX = 120_000;
 /** A worker is replaced after this many runs, so that memory leaks cannot accumulate. */
 const RUNS_PER_PROCESS_MAX = 500;
 
-export const SIMULATOR: WorkerProgram = {
-  file: fileURLToPath(new URL('run-many-worker.ts', import.meta.url)),
-  cwd: fileURLToPath(new URL('../../..', import.meta.url)),
-};
+/** Returns the worker program that runs the simulator, on the current sources with `edits` applied. */
+export function simulatorProgram(edits?: SourceEdits): Promise<WorkerProgram> {
+  return workerProgram(new URL('run-many-worker.ts', import.meta.url), edits);
+}
 
 /** Runs all plans. Rejects with WorkerStartError if the worker program cannot be loaded. */
 export async function runMany(job: RunManyJob): Promise<void> {
@@ -47,7 +46,7 @@ class WorkerPool {
   /** Runs plans in one worker process at a time, replacing it when needed, until no plans are left. */
   async run(): Promise<void> {
     for (let plan = this.#nextPlan(); plan !== undefined; ) {
-      const process = new WorkerProcess(this.#job.program ?? SIMULATOR);
+      const process = new WorkerProcess(this.#job.program);
       this.#processes.add(process);
       try {
         await process.ready();

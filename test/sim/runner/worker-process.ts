@@ -1,16 +1,19 @@
 /** The parent's handle on one worker process. */
-import { type ChildProcess, fork } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
+import { bundle, type SourceEdits } from './bundle.js';
 import { failedRun } from './failed-run.js';
 import type { Plan } from '../plan/plan-types.js';
 import { cpuTimeMs } from './cpu-time.js';
 import type { SeedResult } from './seed-result.js';
 
 export interface WorkerProgram {
-  /** Path of a module that calls `serveRuns`. */
-  readonly file: string;
-  /** Root directory of the package that contains the module. */
-  readonly cwd: string;
+  /** The bundle of a module that calls `serveRuns`. */
+  readonly script: string;
+  /** The Node.js binary. Default: that of this process. */
+  readonly node?: string;
+  /** Environment variables in addition to those of this process. */
+  readonly env?: NodeJS.ProcessEnv;
 }
 
 /** A message from the parent to a worker. */
@@ -25,8 +28,17 @@ export class WorkerStartError extends Error {
   override readonly name = 'WorkerStartError';
 }
 
-/** Runs TypeScript directly, and resolves our own packages to their sources. */
-const NODE_ARGS = ['--conditions=quorate-source', '--import', 'tsx'];
+/** Bundles a module that calls `serveRuns`. Rejects with WorkerStartError if it does not compile. */
+export async function workerProgram(entry: URL, edits?: SourceEdits): Promise<WorkerProgram> {
+  try {
+    return { script: await bundle(entry, edits) };
+  } catch (error) {
+    throw new WorkerStartError(`the worker does not compile: ${String(error)}`, { cause: error });
+  }
+}
+
+/** Each core has its own worker, so these V8 flags minimize the CPU time of all threads instead of pauses. */
+const V8_FLAGS = ['--max-semi-space-size=32', '--single-threaded-gc'];
 const START_MS_MAX = 60_000;
 const DEADLINE_POLL_MS = 1_000;
 /** On a busy machine, a worker may take up to this many times its CPU time limit in real time. */
@@ -48,8 +60,14 @@ export class WorkerProcess {
   #stderr = '';
   #isRunning = true;
 
-  constructor({ file, cwd }: WorkerProgram) {
-    this.#child = fork(file, [], { cwd, execArgv: NODE_ARGS, stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+  constructor({ script, node = process.execPath, env }: WorkerProgram) {
+    // The SDK's warnings about lost leases would push the cause of a crash out of the kept part of stderr.
+    this.#child = spawn(node, [...V8_FLAGS, '--no-warnings', '-'], {
+      env: { ...process.env, ...env },
+      stdio: ['pipe', 'ignore', 'pipe', 'ipc'],
+    });
+    // If the worker ends before it has read its script, the `close` event reports that.
+    this.#child.stdin?.on('error', () => undefined).end(script);
     this.#child.stderr?.on('data', (chunk: Buffer) => {
       this.#stderr = (this.#stderr + chunk.toString()).slice(-STDERR_CHARS_MAX);
     });

@@ -1,0 +1,73 @@
+/** Chooses the seeds to try on a mutant, the most promising first. Drawing a plan costs almost nothing, unlike a run. */
+import { drawPlan } from '../plan/draw-plan.js';
+import type { Plan } from '../plan/plan-types.js';
+import { SEED_MAX } from '../runner/main-options.js';
+import { type Focus, OPTIONAL_CLIENTS } from './focus.js';
+import type { KnownSeeds } from './known-seeds.js';
+import type { FocusedMutant } from './mutant.js';
+
+export interface SeedSearch {
+  /** All mutants, whose known seeds may catch this mutant too. */
+  readonly all: readonly FocusedMutant[];
+  readonly known: KnownSeeds;
+  /** The lowest new seed. */
+  readonly from: number;
+  /** The number of plans after that of the known seed. */
+  readonly seeds: number;
+}
+
+/** How many seeds of other mutants are tried before new seeds. */
+const BORROWED_SEEDS_MAX = 2;
+/** One new plan in this many is any plan with the feature, for bugs that need two features, one voter or few faults. */
+const UNRESTRICTED_EVERY = 4;
+const TARGETED_FAULT_KINDS_MIN = 8;
+/** The search ends after this many consecutive seeds without the feature. */
+const SKIPPED_SEEDS_MAX = 50_000;
+
+export function* plansFor(mutant: FocusedMutant, search: SeedSearch): Generator<Plan> {
+  const own = search.known[mutant.name];
+  if (own !== undefined) yield drawPlan(own);
+  const borrowed = borrowedSeeds(mutant, search).slice(0, search.seeds);
+  yield* borrowed.map(drawPlan);
+  const { focus } = mutant;
+  let left = search.seeds - borrowed.length;
+  let skipped = 0;
+  let drawn = 0;
+  for (let seed = Math.max(search.from, focus.from); left > 0 && seed <= SEED_MAX; seed += 1) {
+    const plan = drawPlan(seed);
+    const isUnrestricted = (drawn + 1) % UNRESTRICTED_EVERY === 0;
+    const isNew = seed !== own && !borrowed.includes(seed);
+    if (isNew && hasFeature(plan, focus) && (isUnrestricted || isTargeted(plan, focus))) {
+      yield plan;
+      left -= 1;
+      drawn += 1;
+      skipped = 0;
+    } else skipped += 1;
+    if (skipped === SKIPPED_SEEDS_MAX) return;
+  }
+}
+
+/** Returns the seeds that caught the most mutants of the same focus. */
+function borrowedSeeds({ name, focus }: FocusedMutant, { all, known }: SeedSearch): readonly number[] {
+  const catches = new Map<number, number>();
+  for (const other of all) {
+    const seed = known[other.name];
+    if (other.focus !== focus || seed === undefined || seed === known[name]) continue;
+    catches.set(seed, (catches.get(seed) ?? 0) + 1);
+  }
+  const best = [...catches].sort(([, a], [, b]) => b - a).slice(0, BORROWED_SEEDS_MAX);
+  return best.map(([seed]) => seed);
+}
+
+function hasFeature(plan: Plan, { clients, needs }: Focus): boolean {
+  return (clients === undefined || plan[clients] > 0) && (needs?.(plan) ?? true);
+}
+
+/** Whether the run has several voters and many faults, and spends no time on the clients of other features. */
+function isTargeted(plan: Plan, { clients }: Focus): boolean {
+  return (
+    plan.voters > 1 &&
+    Object.keys(plan.faults).length >= TARGETED_FAULT_KINDS_MIN &&
+    OPTIONAL_CLIENTS.every((kind) => (kind === clients ? plan[kind] > 1 : plan[kind] === 0))
+  );
+}
