@@ -1,9 +1,9 @@
 /** Short simulations with hand-picked faults, for quick feedback. sim.long.test.ts runs fully random plans. */
 import { expect, it } from 'vitest';
 import { firstSeed, runs } from '../harness/seed.js';
+import { runPlan } from './bundled.js';
 import { drawPlan } from './plan/draw-plan.js';
 import type { Plan } from './plan/plan-types.js';
-import { runPlan } from './runner/run-seed.js';
 
 const RUNS = runs({ always: 2, exploring: 20 });
 /** Key-value clients only, and a log so short that a lagging member needs a snapshot. */

@@ -1,17 +1,28 @@
 /**
- * The simulator's CI suite, with fixed seeds: the seeds that once failed, a range of seeds, a determinism check across
- * processes, and a few mutants. `npm run explore` tries new seeds and more mutants.
+ * The simulator's CI suite, with fixed seeds: the seeds that once failed, seeds that cover every fault, a determinism
+ * check across processes, and a few mutants. `npm run explore` tries new seeds and more mutants.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { execFile } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, describe, expect, it } from 'vitest';
+import { promisify } from 'node:util';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { installNode } from '../harness/node-release.js';
+import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
+import { failureText } from './runner/report-lines.js';
+import { runMany, simulatorProgram } from './runner/run-many.js';
+import type { SeedResult } from './runner/seed-result.js';
+import { readSeeds } from './runner/seeds-file.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Seeds from here on can draw every kind of fault. */
 const FIRST_SEED = 2_000_000_001;
-const SEEDS = 80;
-const REPEATED_SEEDS = 4;
+const REPEATED_SEEDS = [0, 1, 2, 3].map((offset) => FIRST_SEED + offset);
+const COVERING_SEEDS = Array.from({ length: 80 }, (_, offset) => FIRST_SEED + offset);
+const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
   'vote answered before it is durable',
@@ -68,96 +79,90 @@ const FLOORS = {
   'cron processes that died at work': 50,
 } as const;
 
-const running = new Set<ChildProcess>();
-
-afterAll(() => {
-  for (const child of running) child.kill('SIGKILL');
-});
-
-interface Output {
-  readonly code: number | null;
-  readonly stdout: string;
-  readonly ms: number;
+/** Runs a script and returns its output. Rejects, with that output, unless the exit code is 0. */
+async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+  const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx', file, ...args];
+  const options = { cwd: ROOT, env: { ...process.env, CI: 'true', ...env }, timeout: 15 * MINUTE_MS };
+  return promisify(execFile)(process.execPath, nodeArgs, options);
 }
 
-/** Runs a script and captures its stdout. Its stderr, which shows progress, is passed through. */
-async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}): Promise<Output> {
-  const startedAt = performance.now();
-  const child = spawn(process.execPath, ['--conditions=quorate-source', '--import', 'tsx', file, ...args], {
-    cwd: ROOT,
-    env: { ...process.env, CI: 'true', ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  running.add(child);
-  let stdout = '';
-  child.stdout.on('data', (chunk: Buffer) => {
-    stdout += chunk.toString();
-  });
-  const code = await new Promise<number | null>((resolve) => child.once('close', resolve));
-  running.delete(child);
-  return { code, stdout, ms: performance.now() - startedAt };
+const results: SeedResult[] = [];
+
+/** Runs all seeds in one worker, because each further worker spends the CPU time of several seeds on JIT compilation. */
+async function runSeeds(): Promise<void> {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-sim-'));
+  try {
+    // Node.js 24 needs a third less CPU time than Node.js 20.
+    const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24', folder) : undefined;
+    await runMany({
+      plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS])].map(drawPlan),
+      workers: 1,
+      program: {
+        ...(await simulatorProgram()),
+        node: bin === undefined ? process.execPath : join(bin, 'node'),
+        env: { TZ: 'America/St_Johns', LC_ALL: 'C', NODE_OPTIONS: '--max-old-space-size=2000' },
+      },
+      onResult: (result) => results.push(result) > 0,
+    });
+  } finally {
+    await rm(folder, { recursive: true });
+  }
 }
 
-const simulate = (...args: string[]): Promise<Output> => run('test/sim/main.ts', args);
-
-/** Parses the fault and counter tables in the simulator's output into sums by name. */
-function sumsOf(stdout: string): ReadonlyMap<string, number> {
-  const rows = stdout.matchAll(/^(\S.*?) {2,}(\d+) +\d+$/gm);
-  return new Map([...rows].map(([, name = '', sum]) => [name, Number(sum)]));
+function resultOf(seed: number): SeedResult {
+  const result = results.find(({ plan }) => plan.seed === seed);
+  if (result === undefined) throw new Error(`seed ${seed} did not run`);
+  return result;
 }
 
-/** Extracts the failing seeds and their reproduction commands from the simulator's output. */
-function failuresIn(stdout: string): string {
-  return (stdout.match(/^seed \d+ FAILED .*(?:\n {2}again: .*)?$/gm) ?? []).join('\n');
+/** Describes the failing seeds, with the commands that reproduce them. */
+function failuresOf(seeds: readonly number[]): string {
+  const failed = seeds.map(resultOf).filter(({ violation }) => violation !== undefined);
+  return failed.map((result) => failureText(result, `npm run sim -- --trace --seed ${result.plan.seed}`)).join('\n');
 }
 
 describe('the simulated cluster', () => {
-  it('passes every seed that ever failed', { timeout: 5 * MINUTE_MS }, async () => {
-    const { code, stdout } = await simulate('--recorded');
-    expect(failuresIn(stdout)).toBe('');
-    expect(stdout).toContain(' 0 violations');
-    expect(code).toBe(0);
+  beforeAll(runSeeds, 20 * MINUTE_MS);
+
+  it('passes every seed that ever failed', () => {
+    expect(RECORDED_SEEDS.length).toBeGreaterThan(0);
+    expect(failuresOf(RECORDED_SEEDS)).toBe('');
   });
 
-  it('passes a range of seeds that covers every fault and workload', { timeout: 15 * MINUTE_MS }, async () => {
-    const { code, stdout, ms } = await simulate('--seeds', String(SEEDS), '--from', String(FIRST_SEED));
-    console.log(`${stdout}in ${Math.round(ms / 1000)} s`);
-    expect(failuresIn(stdout)).toBe('');
-    expect(stdout).toContain(`${SEEDS} seeds, 0 violations`);
-    expect(code).toBe(0);
-    const sums = sumsOf(stdout);
-    expect(FAULT_KINDS.filter((kind) => sums.get(kind) === undefined || sums.get(kind) === 0)).toEqual([]);
-    const share = SEEDS / FLOORS_SEEDS;
-    const below = Object.entries(FLOORS).filter(([name, floor]) => (sums.get(name) ?? 0) < floor * share);
-    expect(below.map(([name, floor]) => `${name}: ${sums.get(name)} of ${floor * share}`)).toEqual([]);
+  it('passes seeds that cover every fault and workload', () => {
+    expect(failuresOf(COVERING_SEEDS)).toBe('');
+    const counters = COVERING_SEEDS.map(resultOf).map<SeedResult['counts']>((run) => ({
+      ...run.faults,
+      ...run.counts,
+    }));
+    const sumOf = (name: string): number => counters.reduce((sum, counts) => sum + (counts[name] ?? 0), 0);
+    expect(FAULT_KINDS.filter((kind) => sumOf(kind) === 0)).toEqual([]);
+    const share = COVERING_SEEDS.length / FLOORS_SEEDS;
+    const below = Object.entries(FLOORS).filter(([name, floor]) => sumOf(name) < floor * share);
+    expect(below.map(([name, floor]) => `${name}: ${sumOf(name)} of ${floor * share}`)).toEqual([]);
   });
 
-  it('is deterministic across time zones, locales and heap sizes', { timeout: 10 * MINUTE_MS }, async () => {
-    const args = ['--hashes', '--seeds', String(REPEATED_SEEDS), '--from', String(FIRST_SEED)];
-    const one = await run('test/sim/main.ts', args, {
+  it('is deterministic across Node.js versions, time zones, locales and heap sizes', {
+    timeout: 15 * MINUTE_MS,
+  }, async () => {
+    const args = ['--hashes', '--workers', '1', '--seeds', String(REPEATED_SEEDS.length), '--from', String(FIRST_SEED)];
+    const { stdout, stderr } = await run('test/sim/main.ts', args, {
       TZ: 'Asia/Kathmandu',
       LC_ALL: 'tr_TR.UTF-8',
       NODE_OPTIONS: '--max-old-space-size=400',
     });
-    const other = await run('test/sim/main.ts', [...args, '--workers', '1'], {
-      TZ: 'America/St_Johns',
-      LC_ALL: 'C',
-      NODE_OPTIONS: '--max-old-space-size=2000',
-    });
-    expect(one.stdout.trim().split('\n')).toHaveLength(REPEATED_SEEDS);
-    expect(one.stdout).toMatch(/^(\d+ [0-9a-f]{16}\n)+$/);
-    expect(one.stdout).toBe(other.stdout);
+    expect(stderr).toContain(`${REPEATED_SEEDS.length} seeds, 0 violations`);
+    expect(stdout).toMatch(/^(\d+ [0-9a-f]{16}\n)+$/);
+    expect(stdout).toBe(REPEATED_SEEDS.map((seed) => `${seed} ${resultOf(seed).traceHash}\n`).join(''));
   });
+});
 
+describe('the simulator', () => {
   it('catches mutants', { timeout: 15 * MINUTE_MS }, async () => {
-    const { code, stdout } = await run('test/sim/mutants/main.ts', [
-      '--known',
-      // Fallback seeds, in case a code change makes a known seed miss its mutant. They include SDK grant clients.
-      ...['--from', '100001', '--seeds', '100'],
-      ...MUTANT_NAMES.flatMap((name) => ['--only', name]),
-    ]);
+    // The further seeds are a fallback, in case a code change makes a known seed miss its mutant.
+    const args = ['--seeds', '100', '--workers', '1', ...MUTANT_NAMES.flatMap((name) => ['--only', name])];
+    const { stdout } = await run('test/sim/mutants/main.ts', args);
     console.log(stdout);
-    expect(stdout).not.toContain('none of');
-    expect(code).toBe(0);
+    expect(stdout).toContain(`found ${MUTANT_NAMES.length} of ${MUTANT_NAMES.length}`);
   });
 });

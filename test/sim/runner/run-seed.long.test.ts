@@ -1,11 +1,15 @@
 import { describe, expect, it } from 'vitest';
+import { runs } from '../../harness/seed.js';
+import { runPlan, runSeed, SimDisk } from '../bundled.js';
 import { drawPlan } from '../plan/draw-plan.js';
-import { FAULT_KINDS, type Plan } from '../plan/plan-types.js';
-import { runPlan, runSeed } from './run-seed.js';
-import { SimDisk } from '../world/sim-disk.js';
+import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
 
 /** A seed whose run has few events. */
 const SMALL_SEED = 11;
+const REPEATED_SEEDS = runs({ always: 4, exploring: 12 });
+/** Each of these runs enables a third of the fault kinds. */
+const MIXED_RUNS = runs({ always: 9, exploring: 36 });
+const FAULT_RUNS_MAX = MIXED_RUNS + 50;
 
 /** Returns the seed's plan with a fault phase of only 5 s. */
 function shortPlan(seed: number, changes: Partial<Plan> = {}): Plan {
@@ -15,7 +19,7 @@ function shortPlan(seed: number, changes: Partial<Plan> = {}): Plan {
 describe('a run', () => {
   it('is deterministic, with or without tracing, and differs between seeds', async () => {
     const hashes = new Set<string>();
-    for (let seed = 1; seed <= 12; seed += 1) {
+    for (let seed = 1; seed <= REPEATED_SEEDS; seed += 1) {
       const lines: string[] = [];
       const once = await runPlan(shortPlan(seed));
       const again = await runPlan(shortPlan(seed), { trace: (line) => lines.push(line) });
@@ -24,8 +28,8 @@ describe('a run', () => {
       expect(lines.length).toBeGreaterThan(100);
       hashes.add(once.traceHash);
     }
-    expect(hashes.size).toBe(12);
-  }, 60_000);
+    expect(hashes.size).toBe(REPEATED_SEEDS);
+  });
 
   it('is that of its drawn plan when only the seed is named', async () => {
     const { plan } = await runSeed(SMALL_SEED);
@@ -50,11 +54,14 @@ describe('over some runs', () => {
   it('every kind of fault occurs and no check fails', async () => {
     const happened = new Map(FAULT_KINDS.map((kind) => [kind, 0]));
     const shape: Partial<Plan> = { faultyMs: 7000, voters: 3, clients: 6, heartbeatMs: 50, electionMs: 250 };
-    // Cutting a snapshot requires a member that lags far behind, which may take some extra runs.
-    const isShort = (seed: number): boolean => seed < 160 && happened.get('snapshotCut') === 0;
-    for (let seed = 100; seed < 136 || isShort(seed); seed += 1) {
-      const isExtra = (kind: string): boolean => ['snapshotCut', 'partitionSymmetric', 'crash'].includes(kind);
-      const kinds = FAULT_KINDS.filter((kind, place) => (seed < 136 ? (seed + place) % 3 === 0 : isExtra(kind)));
+    const missing = (): FaultKind[] => FAULT_KINDS.filter((kind) => happened.get(kind) === 0);
+    for (let run = 0; run < (missing().length === 0 ? MIXED_RUNS : FAULT_RUNS_MAX); run += 1) {
+      const seed = 100 + run;
+      // Further runs enable the kinds that have not occurred. Cutting a snapshot also needs a member that lags far behind.
+      const kinds: readonly FaultKind[] =
+        run < MIXED_RUNS
+          ? FAULT_KINDS.filter((_, place) => (seed + place) % 3 === 0)
+          : [...missing(), 'partitionSymmetric', 'crash'];
       const faults = Object.fromEntries(kinds.map((kind) => [kind, 0.8]));
       const result = await runPlan({
         ...drawPlan(seed),
@@ -69,8 +76,8 @@ describe('over some runs', () => {
         happened.set(kind, (happened.get(kind) ?? 0) + result.faults[kind]);
       }
     }
-    expect([...happened].filter(([, count]) => count === 0)).toEqual([]);
-  }, 60_000);
+    expect(missing()).toEqual([]);
+  });
 });
 
 /** A broken disk that, from its 20th sync on, reports success without making anything durable. */

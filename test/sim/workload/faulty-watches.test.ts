@@ -1,21 +1,20 @@
 import { describe, expect, it } from 'vitest';
-import { cleanRuns, judgedRun } from './judged-run.js';
-import * as lies from './faulty-watches.js';
+import { faultyWatches as lies, judgedRun, missingCounters } from '../bundled.js';
+import type { WatchFault } from './faulty-watches.js';
 
 /** These tests simulate whole clusters, which takes seconds on an idle machine and much longer on a busy one. */
 const slow = { timeout: 180_000 };
 
 describe('correct members cause no watch violations', slow, () => {
   it('whatever is watched, and however it is read', async () => {
-    const sum = await cleanRuns(12, {});
     const names = ['watch events', 'watches', 'watches resumed', 'watches canceled', 'watches refused'];
     const others = ['watch progress answers', 'watch streams', 'watch streams over the wire', 'watches compacted'];
-    expect([...names, ...others].filter((name) => (sum[name] ?? 0) === 0)).toEqual([]);
+    expect(await missingCounters([...names, ...others], {})).toEqual([]);
   });
 });
 
 describe('the watch checks detect a member that', slow, () => {
-  const cases: readonly (readonly [string, lies.WatchFault, RegExp])[] = [
+  const cases: readonly (readonly [string, WatchFault, RegExp])[] = [
     ['loses events', lies.losesEvents, /^watch (reliable|resumable|bookmarkable): /],
     ['repeats events', lies.repeatsEvents, /^watch unique: /],
     ['delivers half a revision', lies.tellsHalfARevision, /^watch (atomic|bookmarkable): /],
@@ -36,7 +35,7 @@ describe('the watch checks detect a member that', slow, () => {
 });
 
 /** Returns the first violation that matches `expected`. It tries several seeds, since not all trigger the fault. */
-async function firstFinding(expected: RegExp, watchFault: lies.WatchFault): Promise<string> {
+async function firstFinding(expected: RegExp, watchFault: WatchFault): Promise<string> {
   for (let seed = 1; seed < 10; seed += 1) {
     const { findings } = await judgedRun({ seed, watchFault });
     const found = findings.map(({ checker, message }) => `${checker}: ${message}`).find((said) => expected.test(said));

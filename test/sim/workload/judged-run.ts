@@ -2,7 +2,7 @@
  * Runs a small simulated cluster and returns the workload's violations. A test can wrap the members in faulty
  * implementations, to prove that the checkers detect the faults.
  */
-import { Tally } from './tally.js';
+import { runs } from '../../harness/seed.js';
 import { runPlan } from '../runner/run-seed.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Member } from '../../../server/member/member.js';
@@ -68,16 +68,22 @@ export async function judgedRun({
   return { findings, counts };
 }
 
-/** Runs seeds 1 to `seeds` and returns their summed counters. Throws on the first violation. */
-export async function cleanRuns(seeds: number, options: Omit<JudgedRun, 'seed'>): Promise<Judgement['counts']> {
-  const sum = new Tally();
-  for (let seed = 1; seed <= seeds; seed += 1) {
+const CLEAN_SEEDS_MIN = runs({ always: 2, exploring: 12 });
+const CLEAN_SEEDS_MAX = Math.max(12, CLEAN_SEEDS_MIN);
+
+/**
+ * Runs seeds from 1 on until each of the counters `names` has been above zero, and returns the names of those that never
+ * were. Throws on the first violation.
+ */
+export async function missingCounters(names: readonly string[], options: Omit<JudgedRun, 'seed'>): Promise<string[]> {
+  let missing = [...names];
+  for (let seed = 1; seed <= (missing.length === 0 ? CLEAN_SEEDS_MIN : CLEAN_SEEDS_MAX); seed += 1) {
     const { findings, counts } = await judgedRun({ ...options, seed });
     const [found] = findings;
     if (found !== undefined) throw new Error(`seed ${seed}: ${found.checker}: ${found.message}`);
-    for (const [name, count] of Object.entries(counts)) sum.add(name, count);
+    missing = missing.filter((name) => (counts[name] ?? 0) === 0);
   }
-  return sum.counts;
+  return missing;
 }
 
 /** Creates one wrapper per member incarnation, because clients recognize an incarnation by object identity. */

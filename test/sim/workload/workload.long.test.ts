@@ -1,8 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { faultyMembers as wrappers, judgedRun, missingCounters, QuorateError } from '../bundled.js';
 import type { Plan } from '../plan/plan-types.js';
-import { cleanRuns, type MemberWrapper, judgedRun } from './judged-run.js';
-import * as wrappers from './faulty-members.js';
+import type { MemberWrapper } from './judged-run.js';
 
 const HISTORY = /^(revision order|linearizability|append cycles): /;
 
@@ -21,23 +20,26 @@ const slow = { timeout: 180_000 };
 
 describe('correct members cause no violations', slow, () => {
   it('when nothing goes wrong', async () => {
-    const sum = await cleanRuns(3, {});
-    expect(sum['operations']).toBeGreaterThan(150);
+    let operations = 0;
+    for (const seed of [1, 2, 3]) {
+      const { findings, counts } = await judgedRun({ seed });
+      expect(findings).toEqual([]);
+      operations += counts['operations'] ?? 0;
+    }
+    expect(operations).toBeGreaterThan(150);
   });
 
   it('when they crash and are cut off', async () => {
-    const sum = await cleanRuns(6, { faults: HARD_TIMES, faultyMs: 20_000 });
     const oks = ['put', 'txn', 'deleteRange', 'compact', 'linearizable read', 'serializable read', 'old read'];
     const codes = ['STOPPED', 'OUTCOME_UNKNOWN', 'DEADLINE_EXCEEDED', 'TIMEOUT', 'COMPACTED', 'FUTURE_REVISION'];
     const others = ['txn failed', 'txn unknown', 'put unknown', 'appends', 'transfers', 'retries', 'late answers'];
     const names = [...oks.map((kind) => `${kind} ok`), ...codes.map((code) => `code ${code}`), ...others];
-    expect(names.filter((name) => (sum[name] ?? 0) === 0)).toEqual([]);
+    expect(await missingCounters(names, { faults: HARD_TIMES, faultyMs: 20_000 })).toEqual([]);
   });
 });
 
 describe('clients with leases', slow, () => {
   it('have them granted, kept, told of, revoked and ended, and the members that serve them are judged clean', async () => {
-    const sum = await cleanRuns(6, { leaseClients: 2, faults: { pause: 0.3, leaderTransfer: 0.5 }, faultyMs: 15_000 });
     const calls = ['grant', 'keepAlive', 'timeToLive', 'leases', 'revoke'].map((kind) => `lease ${kind} ok`);
     const others = [
       'leases expired',
@@ -46,39 +48,44 @@ describe('clients with leases', slow, () => {
       'code LEASE_EXISTS',
       'code LEASE_NOT_FOUND',
     ];
-    expect([...calls, ...others].filter((name) => (sum[name] ?? 0) === 0)).toEqual([]);
+    expect(
+      await missingCounters([...calls, ...others], {
+        leaseClients: 2,
+        faults: { pause: 0.3, leaderTransfer: 0.5 },
+        faultyMs: 15_000,
+      }),
+    ).toEqual([]);
   });
 });
 
 describe('clients of the SDK', () => {
   it('write, read, give up and come back, and what they were told is borne out by the log', slow, async () => {
     const faults = { messageLoss: 0.8, partitionSymmetric: 0.5, pause: 0.5, crash: 0.5 };
-    const sum = await cleanRuns(6, { sessionClients: 2, faults, faultyMs: 20_000 });
     const calls = ['put', 'txn', 'deleteRange', 'linearizable read', 'session read', 'serializable read'];
     const sessions = ['session writes', 'session writes that came again', 'sessions expired'];
     const others = ['sdk put unknown', 'sdk code DEADLINE_EXCEEDED', 'client streams broken', 'client cuts'];
     const names = [...calls.map((kind) => `sdk ${kind} ok`), ...sessions, ...others];
-    expect(names.filter((name) => (sum[name] ?? 0) === 0)).toEqual([]);
+    expect(await missingCounters(names, { sessionClients: 2, faults, faultyMs: 20_000 })).toEqual([]);
   });
 });
 
 describe('processes with schedules', () => {
   it('run each slot once, and go on after all that happens to them', slow, async () => {
     const faults = { messageLoss: 0.5, partitionSymmetric: 0.7, pause: 0.9, wallClockJump: 0.7, crash: 0.3 };
-    const sum = await cleanRuns(5, { cronClients: 3, faults, faultyMs: 15_000 });
     const names = ['cron runs', 'cron runs failed', 'cron processes died', 'cron processes closed'];
-    expect(names.filter((name) => (sum[name] ?? 0) === 0)).toEqual([]);
+    expect(await missingCounters(names, { cronClients: 3, faults, faultyMs: 15_000 })).toEqual([]);
   });
 });
 
 describe('processes with grants of the SDK', () => {
   it('hold nothing that the log has ended, are paused and lose, and leave nothing behind', slow, async () => {
     const faults = { messageLoss: 0.5, partitionSymmetric: 0.7, pause: 0.9, clockRate: 1, wallClockJump: 0.7 };
-    const sum = await cleanRuns(10, { sdkGrantClients: 2, faults, faultyMs: 20_000 });
     const grants = ['acquired', 'released', 'lost', 'not free', 'not acquired'].map((what) => `sdk grants ${what}`);
     const looks = ['sdk looks at a holding in jeopardy', 'sdk holdings looked at after a pause'];
     const others = ['sdk terms', 'sdk observations', 'sdk runs', 'sdk guarded writes', 'sdk proclamations'];
-    expect([...grants, ...looks, ...others].filter((name) => (sum[name] ?? 0) === 0)).toEqual([]);
+    expect(
+      await missingCounters([...grants, ...looks, ...others], { sdkGrantClients: 2, faults, faultyMs: 20_000 }),
+    ).toEqual([]);
   });
 });
 
