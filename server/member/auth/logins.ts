@@ -33,21 +33,13 @@ export class Logins {
   readonly #parts: LoginsParts;
   readonly #limits: LoginLimits;
   readonly #log: LogThrottle;
-  /**
-   * A random per-process secret. The login caches are keyed by signatures made with it, so their entries are useless
-   * outside this process.
-   */
+  /** A random secret that signs the keys of the login caches, so that the keys are useless outside this process. */
   readonly #key: string;
   /** Recent successful logins: maps the signature of (user, hash, password) to the time when the entry expires. */
   readonly #valid = new LruMap<string, number>(CACHED_MAX);
-  /**
-   * Recent failed logins. Repeating the same wrong password is not guessing, so it counts once toward the rate limit.
-   */
+  /** Recent failed logins. Repeating a wrong password is not guessing, so it counts once toward the rate limit. */
   readonly #invalid = new LruMap<string, number>(CACHED_MAX);
-  /**
-   * Password checks in progress, so that identical concurrent logins share one. The map key is a signature over the
-   * user, the stored hash and the given password.
-   */
+  /** Password checks in progress, by the signature of (user, hash, password). */
   readonly #checks = new Map<string, Promise<boolean>>();
   /** A dummy hash for unknown users, so that response time does not reveal which user names exist. */
   #dummyHash: Promise<string> | undefined;
@@ -125,18 +117,16 @@ export class Logins {
 
   /** Runs `work` when one of the hashing slots is free. Throws TOO_MANY_REQUESTS if the queue is full. */
   async run<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#running >= CONCURRENT_MAX) {
-      if (this.#waiting.length >= WAITING_MAX) {
-        throw new QuorateError('TOO_MANY_REQUESTS', `${WAITING_MAX} password checks are already queued`);
-      }
-      await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
-    this.#running += 1;
+    if (this.#running < CONCURRENT_MAX) this.#running += 1;
+    else if (this.#waiting.length < WAITING_MAX) await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    else throw new QuorateError('TOO_MANY_REQUESTS', `${WAITING_MAX} password checks are already queued`);
     try {
       return await work();
     } finally {
-      this.#running -= 1;
-      this.#waiting.shift()?.();
+      // Pass the slot on without freeing it, or a new call could take it before the queued one resumes.
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#running -= 1;
+      else next();
     }
   }
 }

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { createDeferred } from '../../../../server/lib/deferred.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import type { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { Logins } from '../../../../server/member/auth/logins.js';
@@ -81,4 +82,22 @@ describe('a password that many say at the same time, as all clients of a service
     for (let guess = 0; guess < 20; guess += 1) await tryLogin(`guess ${guess}`, 'alice', 'guesser:1');
     expect(await say('right', ['guesser:1', 'h:1', 'h:2'])).toEqual(['TOO_MANY_REQUESTS', 'let in', 'let in']);
   });
+});
+
+it('runs at most two hashes when a new one arrives just as a slot passes to a queued one', async () => {
+  const [first, others] = [createDeferred<void>(), createDeferred<void>()];
+  const started: string[] = [];
+  const run = (name: string, until: Promise<void>): Promise<void> =>
+    logins.run(() => {
+      started.push(name);
+      return until;
+    });
+  const runs = [run('first', first.promise), run('second', others.promise), run('queued', others.promise)];
+  runs.push(first.promise.then(() => run('late', others.promise)));
+  first.resolve();
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(started).toEqual(['first', 'second', 'queued']);
+  others.resolve();
+  await Promise.all(runs);
+  expect(started).toEqual(['first', 'second', 'queued', 'late']);
 });
