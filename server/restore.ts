@@ -7,6 +7,7 @@ import { rm } from 'node:fs/promises';
 import { openBackupInput } from './backup/backup-input.js';
 import { ConfigError, loadConfig, type ServerConfig } from './config/config.js';
 import { type ExitReason, FatalError } from './host/exit-codes.js';
+import { messageOf } from './lib/quorate-error.js';
 import { startFailure } from './wiring/exit-mapping.js';
 import type { HostProcess } from './run.js';
 import { nodeSecrets } from './secrets/node-secrets.js';
@@ -75,8 +76,7 @@ function failureOf(error: unknown, file: string): readonly [ExitReason, string] 
   if (error instanceof BackupError)
     return ['badBackup', `${JSON.stringify(file)} cannot be restored: ${error.message}`];
   const failure = startFailure(error);
-  const message = failure instanceof Error ? failure.message : String(failure);
-  return [failure instanceof FatalError ? failure.reason : 'unexpected', message];
+  return [failure instanceof FatalError ? failure.reason : 'unexpected', messageOf(failure)];
 }
 
 /** Parses the restore flags. Throws ConfigError. */
@@ -95,8 +95,7 @@ function parseRestoreArgs(args: readonly string[]): RestoreArgs {
       bump = value ?? rest[place + 1] ?? '';
       if (value === undefined) place += 1;
     } else {
-      // etcdutl's `--mark-compacted` is accepted and ignored: a revision bump always marks earlier revisions as
-      // compacted.
+      // etcdutl's `--mark-compacted` is accepted and ignored: a revision bump always compacts the earlier revisions.
       const isOn = switchOf(name, value);
       if (name === 'skip-hash-check') isChecked = !isOn;
     }

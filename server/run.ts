@@ -36,7 +36,7 @@ export interface HostProcess {
   onUncaught(listener: (error: unknown) => void): void;
 }
 
-/** Time limit of a shutdown. Service managers send SIGKILL 10 s after SIGTERM at the earliest. */
+/** Time limit of a shutdown. It is below the 10 s after which Docker, by default, follows SIGTERM with SIGKILL. */
 export const stopTimeoutMs = 5000;
 
 /** Recommended libuv pool size. Fsync, DNS and crypto share the pool, and starve each other with the default of 4. */
@@ -85,22 +85,6 @@ async function runMember(host: HostProcess, logger: Logger, config: ServerConfig
   host.onUncaught(fail);
   const started = start(config, { logger, signal: stopping.signal });
   const timeoutMs = config.leavesOnScaleDown ? leaveMsMax + stopTimeoutMs : stopTimeoutMs;
-  stopOnSignal({ host, logger, timeoutMs, started, leave: ended.resolve, fail, giveUpStart: () => stopping.abort() });
-  started.then((server) => server.done).then(ended.resolve, fail);
-  return ended.promise;
-}
-
-interface StopParts {
-  readonly host: HostProcess;
-  readonly logger: Logger;
-  readonly timeoutMs: number;
-  readonly started: Promise<RunningServer>;
-  readonly leave: (reason: ExitReason) => void;
-  readonly fail: (error: unknown) => void;
-  readonly giveUpStart: () => void;
-}
-
-function stopOnSignal({ host, logger, timeoutMs, started, leave, fail, giveUpStart }: StopParts): void {
   let isStopping = false;
   host.onSignal((signal) => {
     if (signal === 'SIGHUP' && !host.hasTerminal) {
@@ -109,23 +93,25 @@ function stopOnSignal({ host, logger, timeoutMs, started, leave, fail, giveUpSta
       return;
     }
     logger.info(isStopping ? 'received a second signal: exiting immediately' : 'stopping', { signal });
-    if (isStopping) return leave('stopForced');
+    if (isStopping) return ended.resolve('stopForced');
     isStopping = true;
-    giveUpStart();
+    stopping.abort();
     host.clock.setTimer(() => {
       logger.error('the shutdown timed out: exiting', { timeoutMs });
-      leave('stopForced');
+      ended.resolve('stopForced');
     }, timeoutMs);
     // Stop the member once it has started. If the start failed, its error has already been reported.
     started.then(
       (server) =>
         server
           .stop()
-          .then(() => leave('stopped'))
+          .then(() => ended.resolve('stopped'))
           .catch(fail),
       () => undefined,
     );
   });
+  started.then((server) => server.done).then(ended.resolve, fail);
+  return ended.promise;
 }
 
 function reasonOf(error: unknown): ExitReason {

@@ -1,8 +1,9 @@
 /** The identity and initial state of a member with an empty data directory, which bootstraps a cluster or joins one. */
 import type { ServerConfig } from '../config/config.js';
+import type { PeerParts } from './cluster-info.js';
 import { type DiscoveryParts, withDiscovered } from './dns-discovery.js';
 import { agreeOnBootstrap } from './new-cluster.js';
-import { joinCluster, type JoinParts } from './join.js';
+import { joinCluster } from './join.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
 import { firstNumberOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
@@ -25,7 +26,7 @@ export async function bootstrapOrJoin(
   config: ServerConfig,
   engine: EngineName,
   identityFile: IdentityFile,
-  parts: DiscoveryParts & JoinParts,
+  parts: DiscoveryParts & PeerParts,
 ): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
   checkRestored(stored);
@@ -38,17 +39,16 @@ async function begin(
   config: ServerConfig,
   engine: EngineName,
   identityFile: IdentityFile,
-  parts: JoinParts,
+  parts: PeerParts,
 ): Promise<InitialState> {
-  const { certificates, logger, signal } = parts;
   const stored = await readIdentity(identityFile);
   if (stored !== undefined && hasBootstrapped(stored, config)) return initialStateOf(config, stored.founders);
   for (;;) {
     let callers: readonly string[] = [];
     if (config.initialClusterState === 'new') {
-      const agreed = await agreeOnBootstrap({ config, engine, identityFile, certificates, logger, signal });
+      const agreed = await agreeOnBootstrap({ ...parts, config, engine, identityFile });
       if (agreed.kind === 'bootstrapped') return initialStateOf(config, agreed.founders);
-      logLostData(config, logger);
+      logLostData(config, parts.logger);
       ({ callers } = agreed);
     }
     // A joining member starts with an empty configuration; the leader sends it the log and the real one.

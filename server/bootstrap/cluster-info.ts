@@ -2,10 +2,17 @@
 import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
-import type { Logger } from '../lib/logger.js';
+import { messageOf } from '../lib/quorate-error.js';
 import { fetchDescription, BootstrapPeerServer } from '../rpc/peer/describe.js';
 import { decodeDescription, type Description, encodeDescription } from '../storage/codec/description.js';
 import type { Certificates } from '../tls/certificates.js';
+import type { WaitOptions } from './startup-wait.js';
+
+/** The parts of a startup step that contacts peers. */
+export interface PeerParts extends WaitOptions {
+  /** Undefined if peer connections do not use TLS. */
+  readonly certificates: Certificates | undefined;
+}
 
 /**
  * Serves `describe()` on the peer port while `work` runs. `onPeerHello` is called when a peer tries to open a Raft
@@ -13,7 +20,7 @@ import type { Certificates } from '../tls/certificates.js';
  */
 export async function withDescriptionServer<T>(
   endpoints: readonly EndpointUrl[],
-  { certificates, logger }: { readonly certificates: Certificates | undefined; readonly logger: Logger },
+  { certificates, logger }: Omit<PeerParts, 'signal'>,
   describe: () => Description,
   work: () => Promise<T>,
   onPeerHello?: (hello: Hello) => void,
@@ -38,7 +45,7 @@ export async function fetchDescriptionFrom(
     try {
       return decodeDescription(await fetchDescription({ url, certificates }));
     } catch (error) {
-      reason = error instanceof Error ? error.message : String(error);
+      reason = messageOf(error);
     }
   }
   return reason;

@@ -10,16 +10,12 @@ import type { InitialMember, ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { compareBigints } from '../lib/bytes.js';
 import { addressOf, type EndpointUrl, endpointUrl, type Scheme, schemeOf } from '../lib/endpoint-url.js';
+import { codeOf } from '../storage/files.js';
 import { type WaitOptions, StartupWait } from './startup-wait.js';
 
 const POLL_INTERVAL_MS = 2_000;
 /** DNS error codes for a name that does not exist or has no SRV record. */
 const NOT_FOUND_CODES: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
-
-type Discovering = Pick<
-  ServerConfig,
-  'discoverySrv' | 'discoverySrvName' | 'initialAdvertisePeerUrls' | 'initialClusterState'
->;
 
 /** Resolves the SRV records of a name, like `resolveSrv` of `node:dns/promises`. */
 export type ResolveSrv = (name: string) => Promise<readonly { readonly name: string; readonly port: number }[]>;
@@ -70,7 +66,7 @@ interface Missing {
   readonly reasons: readonly string[];
 }
 
-async function discover(config: Discovering, { resolveSrv, logger, signal }: DiscoveryParts): Promise<Discovered> {
+async function discover(config: ServerConfig, { resolveSrv, logger, signal }: DiscoveryParts): Promise<Discovered> {
   const wait = new StartupWait(POLL_INTERVAL_MS, signal);
   for (;;) {
     const found = await wait.orStopped(resolveMembers(config, resolveSrv));
@@ -81,7 +77,7 @@ async function discover(config: Discovering, { resolveSrv, logger, signal }: Dis
 }
 
 async function untilChanged(
-  config: Discovering,
+  config: ServerConfig,
   before: Discovered,
   resolveSrv: ResolveSrv,
   signal: AbortSignal,
@@ -94,7 +90,7 @@ async function untilChanged(
   }
 }
 
-async function resolveMembers(config: Discovering, resolveSrv: ResolveSrv): Promise<Discovered | Missing> {
+async function resolveMembers(config: ServerConfig, resolveSrv: ResolveSrv): Promise<Discovered | Missing> {
   const service = (kind: string): string =>
     `_${[kind, config.discoverySrvName].filter((part) => part !== '').join('-')}._tcp.${config.discoverySrv}`;
   const [plain, secure] = [service('etcd-server'), service('etcd-server-ssl')];
@@ -104,8 +100,7 @@ async function resolveMembers(config: Discovering, resolveSrv: ResolveSrv): Prom
       const found = await resolveSrv(name);
       return found.map(({ name: host, port }) => endpointUrl(host.toLowerCase().replace(/\.$/, ''), port, scheme));
     } catch (error) {
-      const isNothing = error instanceof Error && 'code' in error && NOT_FOUND_CODES.includes(error.code);
-      if (!isNothing) reasons.push(`${name}: ${String(error)}`);
+      if (!NOT_FOUND_CODES.includes(codeOf(error))) reasons.push(`${name}: ${String(error)}`);
       return [];
     }
   };
@@ -120,7 +115,7 @@ async function resolveMembers(config: Discovering, resolveSrv: ResolveSrv): Prom
 }
 
 async function withOwn(
-  { initialAdvertisePeerUrls: advertised, initialClusterState }: Discovering,
+  { initialAdvertisePeerUrls: advertised, initialClusterState }: ServerConfig,
   all: readonly EndpointUrl[],
   name: string,
 ): Promise<Discovered | Missing> {

@@ -36,10 +36,7 @@ elsewhere. If keys or users of etcd are missing, run \`quorate restore\` with an
   logger.warn(message, { etcdData: found.path });
 }
 
-/**
- * Returns an error message with the migration commands if `dataDir` holds only etcd's data. The commands repeat
- * `startFlags`.
- */
+/** If `dataDir` holds only etcd's data, returns an error message with migration commands that use `startFlags`. */
 export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]): string | undefined {
   const found = existsSync(join(dataDir, IDENTITY_FILE)) ? undefined : findEtcdData(dataDir);
   if (found === undefined) return undefined;

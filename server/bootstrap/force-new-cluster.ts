@@ -13,8 +13,6 @@ import type { ChangeMemberCommand, Command } from '../state/model/command.js';
 import { type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 
-type Options = Omit<ForceNewClusterParts, 'isWanted'>;
-
 export interface ForceNewClusterParts {
   readonly store: Pick<MemberStore, 'save'>;
   readonly identityFile: IdentityFile;
@@ -36,8 +34,8 @@ const HOW =
  * Applies `--force-new-cluster` once and records that in the identity file. If the flag is left in place, later starts
  * ignore it, because the cluster may have grown again and this member may merely be the first to start.
  */
-export async function forceNewCluster({ isWanted, ...parts }: ForceNewClusterParts): Promise<LoadedMember> {
-  const { identityFile, identity, logger, loaded } = parts;
+export async function forceNewCluster(parts: ForceNewClusterParts): Promise<LoadedMember> {
+  const { identityFile, identity, logger, loaded, isWanted } = parts;
   if (identity.isAlone === isWanted) {
     if (isWanted) logger.warn('force-new-cluster is ignored: it was already set at an earlier start. Remove the flag');
     return loaded;
@@ -49,20 +47,18 @@ export async function forceNewCluster({ isWanted, ...parts }: ForceNewClusterPar
   return next;
 }
 
-async function obstacleTo({ loaded, findLivePeer }: Options): Promise<string | undefined> {
+async function obstacleTo({ loaded, findLivePeer }: ForceNewClusterParts): Promise<string | undefined> {
   if (isEmpty(loaded)) return 'this member has no data';
   const other = await findLivePeer();
   return other === undefined ? undefined : `${other} is running and may have writes that this member lacks. ${HOW}`;
 }
 
-/**
- * Returns whether the member has no data yet, in which case `--force-new-cluster` would create a second, empty cluster.
- */
+/** Whether the member has no data yet. Forcing a new cluster would then create a second, empty one. */
 function isEmpty({ applied, entries, logStart, hardState }: LoadedMember): boolean {
   return hardState.term === 0 && entries.length === 0 && applied.index === logStart.index;
 }
 
-async function removeOtherMembers({ store, loaded, members, logger }: Options): Promise<LoadedMember> {
+async function removeOtherMembers({ store, loaded, members, logger }: ForceNewClusterParts): Promise<LoadedMember> {
   const { memberId, boot, entries, logStart } = loaded;
   const term = loaded.hardState.term + 1;
   // Log entries that are not applied yet may add further members, which must be removed too.

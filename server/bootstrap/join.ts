@@ -1,33 +1,16 @@
 /** Joins an existing cluster: a member with an empty data directory gets its id and the member list from its peers. */
 import type { ServerConfig } from '../config/config.js';
-import { withDescriptionServer } from './cluster-info.js';
+import { messageOf } from '../lib/quorate-error.js';
+import { type PeerParts, withDescriptionServer } from './cluster-info.js';
 import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
 import type { MemberIdentity } from '../storage/data-dir/identity.js';
-import type { Certificates } from '../tls/certificates.js';
-import { type WaitOptions, StartupWait, podAdvice } from './startup-wait.js';
+import { StartupWait, podAdvice } from './startup-wait.js';
 
 export interface Joined {
   readonly identity: MemberIdentity;
   readonly members: readonly MemberRecord[];
-}
-
-type JoinConfig = Pick<
-  ServerConfig,
-  | 'name'
-  | 'clusterId'
-  | 'memberId'
-  | 'listenPeerUrls'
-  | 'initialCluster'
-  | 'initialClusterState'
-  | 'initialAdvertisePeerUrls'
-  | 'joinsByItself'
-  | 'laterPeerUrls'
->;
-
-export interface JoinParts extends WaitOptions {
-  readonly certificates: Certificates | undefined;
 }
 
 const ADVICE = 'waiting to join: add this member with `etcdctl member add`';
@@ -40,8 +23,8 @@ const RETRY_MS = 500;
  * data.
  */
 export async function joinCluster(
-  config: JoinConfig,
-  parts: JoinParts,
+  config: ServerConfig,
+  parts: PeerParts,
   extraPeerUrls: readonly string[] = [],
 ): Promise<Joined | undefined> {
   const { clusterId, joinsByItself, initialClusterState, listenPeerUrls } = config;
@@ -55,8 +38,8 @@ export async function joinCluster(
 }
 
 async function pollUntilAdded(
-  config: JoinConfig,
-  { certificates, logger, signal }: JoinParts,
+  config: ServerConfig,
+  { certificates, logger, signal }: PeerParts,
   extraPeerUrls: readonly string[],
 ): Promise<Joined | undefined> {
   const others = config.initialCluster.filter(({ id }) => id !== config.memberId);
@@ -88,7 +71,7 @@ async function pollUntilAdded(
           `${url}: has no member at ${own.join()}, or one that has started before${unstartedText(description)}`,
         );
       } catch (error) {
-        reasons.push(`${url}: ${error instanceof Error ? error.message : String(error)}`);
+        reasons.push(`${url}: ${messageOf(error)}`);
       }
     }
     // With no peer to poll, keep waiting instead of concluding that no cluster exists. Otherwise a cluster's only

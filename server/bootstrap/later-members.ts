@@ -5,6 +5,7 @@
  */
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
+import { codeOf } from '../storage/files.js';
 import { fetchDescriptionFrom } from './cluster-info.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import type { Description } from '../storage/codec/description.js';
@@ -47,13 +48,11 @@ export class LaterMembers {
   }
 }
 
-/**
- * Returns false for an IP address, or if DNS reports that the name does not exist, as for a pod that does not exist.
- */
+/** Returns false for an IP address, and for a name that DNS does not know, such as that of an absent pod. */
 async function hostExists(host: string): Promise<boolean> {
   if (isIP(host) !== 0) return false;
   return lookup(host).then(
     () => true,
-    (error: unknown) => !(error instanceof Error && 'code' in error && error.code === 'ENOTFOUND'),
+    (error: unknown) => codeOf(error) !== 'ENOTFOUND',
   );
 }

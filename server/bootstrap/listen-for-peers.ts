@@ -3,19 +3,14 @@
  * later keep dialing it, so with an empty data directory it listens for them before it bootstraps.
  */
 import type { ServerConfig } from '../config/config.js';
-import { withDescriptionServer } from './cluster-info.js';
-import type { Certificates } from '../tls/certificates.js';
-import { type WaitOptions, StartupWait } from './startup-wait.js';
+import { type PeerParts, withDescriptionServer } from './cluster-info.js';
+import { StartupWait } from './startup-wait.js';
 
-export interface ListenParts extends WaitOptions {
+export interface ListenParts extends PeerParts {
   readonly config: Pick<ServerConfig, 'clusterId' | 'memberId' | 'listenPeerUrls'>;
-  readonly certificates: Certificates | undefined;
 }
 
-/**
- * How long a cluster's only initial member, if its data directory is empty, listens for members that joined later
- * before it bootstraps. They redial an unreachable member every 150 ms, and a busy one may be late.
- */
+/** How long to listen for peers. They redial an unreachable member every 150 ms, and a busy peer may be late. */
 const LISTEN_MS = 800;
 
 /** Returns the peer URLs of members that dialed this member as part of their cluster, or undefined if none did. */

@@ -1,23 +1,17 @@
 /** Checks at startup whether any peer is running. */
 import type { ServerConfig } from '../config/config.js';
-import { fetchDescriptionFrom, withDescriptionServer } from './cluster-info.js';
-import type { Logger } from '../lib/logger.js';
+import { fetchDescriptionFrom, type PeerParts, withDescriptionServer } from './cluster-info.js';
 import { memberName } from '../lib/member-name.js';
 import { urlsOf } from '../membership/peers.js';
 import type { MemberInfo, MemberRecord } from '../state/model/result.js';
 import type { Description } from '../storage/codec/description.js';
 import type { StoredIdentity } from '../storage/data-dir/identity.js';
-import type { Certificates } from '../tls/certificates.js';
 import { StartupWait } from './startup-wait.js';
 
-export interface LivePeerParts {
+export interface LivePeerParts extends PeerParts {
   readonly config: Pick<ServerConfig, 'listenPeerUrls' | 'initialCluster'>;
   readonly identity: StoredIdentity;
   readonly members: readonly MemberRecord[];
-  readonly certificates: Certificates | undefined;
-  readonly logger: Logger;
-  /** Aborts the check. */
-  readonly signal: AbortSignal | undefined;
 }
 
 /** How long to poll the peers. Members that start together find each other within this time. */
@@ -45,10 +39,7 @@ export async function findLivePeer(parts: LivePeerParts): Promise<string | undef
   });
 }
 
-/**
- * Returns whether the peer responds with data of this cluster. An empty peer, or one of another cluster, does not
- * count.
- */
+/** Returns whether the peer responds, has data, and belongs to this cluster. */
 async function isRunning(
   member: MemberInfo,
   clusterId: bigint,

@@ -36,6 +36,7 @@ export async function loadMember(
   }
   const identity = await readIdentity(identityFile);
   assert(identity !== undefined, 'an open store has an identity');
+  const peerParts = { certificates: certificates.peer, logger, signal };
   const forced = await forceNewCluster({
     store,
     identityFile,
@@ -43,15 +44,7 @@ export async function loadMember(
     loaded: found,
     members: machine.members().map(({ id }) => id),
     isWanted: config.forceNewCluster,
-    findLivePeer: () =>
-      findLivePeer({
-        config,
-        identity,
-        members: machine.memberRecords(),
-        certificates: certificates.peer,
-        logger,
-        signal,
-      }),
+    findLivePeer: () => findLivePeer({ ...peerParts, config, identity, members: machine.memberRecords() }),
     logger,
   });
   const { founders } = identity;
@@ -61,14 +54,7 @@ export async function loadMember(
     await store.markDiverged(0);
     return { loaded: forced, machine, founders };
   }
-  const loaded = await resyncState({
-    store,
-    loaded: found,
-    members: machine.members(),
-    initialCluster: config.initialCluster,
-    certificates: certificates.peer,
-    logger,
-    signal,
-  });
+  const { initialCluster } = config;
+  const loaded = await resyncState({ ...peerParts, store, loaded: found, members: machine.members(), initialCluster });
   return { loaded, machine: await rebuildState(store, page), founders };
 }

@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { listenForPeers } from './listen-for-peers.js';
 import type { InitialMember, ServerConfig } from '../config/config.js';
-import { fetchDescriptionFrom, withDescriptionServer } from './cluster-info.js';
+import { fetchDescriptionFrom, type PeerParts, withDescriptionServer } from './cluster-info.js';
 import { type LaterResponses, LaterMembers } from './later-members.js';
 import { systemClock } from '../lib/clock.js';
 import type { MemberRecord } from '../state/model/result.js';
@@ -15,7 +15,7 @@ import type { EngineName } from '../storage/engine/engine.js';
 import { areSameDisks, datedDisk, type BootstrapDisks, isDated } from '../storage/data-dir/bootstrap-disks.js';
 import { type IdentityFile, type MemberIdentity, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
-import { type WaitOptions, StartupWait, podAdvice } from './startup-wait.js';
+import { StartupWait, podAdvice } from './startup-wait.js';
 
 /**
  * The outcome of one round of polling the initial members.
@@ -58,8 +58,8 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
     const theirs = answer.founders.get(other.id);
     if (answer.members.length > 0) {
       if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) bootstrapped = answer.founders;
-      // The peer lists this member, but not with the ID of its current data directory. This member has therefore lost
-      // its data, whatever the other peers report.
+      // The peer knows this member under another disk ID, so this member has lost its data, whatever other peers
+      // report.
       else if (knows(answer, question)) return { kind: 'lost' };
       else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
     } else if (answer.clusterId !== clusterId || theirs === undefined) {
@@ -95,8 +95,7 @@ export class BootstrapRounds {
   }
 
   /**
-   * The IDs of the initial members' data directories, as of the last poll of the peers. This member would bootstrap the
-   * cluster with these IDs, and the peers fetch them from it.
+   * The initial members' disk IDs as of the last poll. This member reports them to its peers, and bootstraps with them.
    */
   get founders(): BootstrapDisks {
     return this.#founders;
@@ -134,11 +133,10 @@ export class BootstrapRounds {
   }
 }
 
-export interface BootstrapParts extends WaitOptions {
+export interface BootstrapParts extends PeerParts {
   readonly config: ServerConfig;
   readonly engine: EngineName;
   readonly identityFile: IdentityFile;
-  readonly certificates: Certificates | undefined;
 }
 
 /**
@@ -168,8 +166,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   const disk = stored?.founders.get(memberId) ?? newDiskId(joinsByItself);
   const note = (founders: BootstrapDisks): Promise<void> =>
     writeIdentity(identityFile, { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false });
-  // Persist this data directory's random ID before peers can fetch it: they may at once bootstrap a cluster that
-  // records the ID.
+  // Persist the disk ID before peers can fetch it: they may at once bootstrap a cluster that records the ID.
   await note(new Map([[memberId, disk]]));
   const peerUrls = initialAdvertisePeerUrls.map(({ url }) => url);
   const question: Question = { clusterId, memberId, name, peerUrls, disk, others };
@@ -195,10 +192,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   });
 }
 
-/**
- * Returns advice to log if a peer belongs to another cluster: the operator may have meant this member to join that
- * cluster, and forgotten to run `member add`.
- */
+/** Returns a log hint if a peer belongs to another cluster: the operator may have forgotten to run `member add`. */
 function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
   return reasons.some((reason) => reason.endsWith(OTHER_CLUSTER))
     ? { advice: 'if this member is to join that cluster, add it: `etcdctl member add`' }
@@ -206,13 +200,13 @@ function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
 }
 
 /**
- * Returns a random ID for this data directory. With `comesBackByItself` (the member rejoins without an operator), the
- * ID includes the current time. If all such members lose their disks, they bootstrap a new cluster unnoticed. That
- * cluster uses the time to start its revisions and fencing tokens above those of the lost cluster.
+ * Returns a disk ID: a random ID of this data directory. With `joinsByItself` (no operator adds the member), the ID
+ * includes the current time. If all such members lose their disks, they bootstrap a new cluster unnoticed. That cluster
+ * uses the time to start its revisions and fencing tokens above those of the lost cluster.
  */
-function newDiskId(comesBackByItself: boolean): string {
+function newDiskId(joinsByItself: boolean): string {
   const name = randomBytes(8).toString('hex');
-  return comesBackByItself ? datedDisk(name, systemClock.wallTime()) : name;
+  return joinsByItself ? datedDisk(name, systemClock.wallTime()) : name;
 }
 
 async function pollPeers(others: readonly InitialMember[], certificates: Certificates | undefined): Promise<Responses> {

@@ -3,16 +3,11 @@
  * directory is changed only after the cluster has committed the replacement, which needs a quorum without this member.
  */
 import type { ServerConfig } from '../config/config.js';
-import type { Logger } from '../lib/logger.js';
+import { messageOf } from '../lib/quorate-error.js';
 import { requestAdmission } from '../rpc/peer/describe.js';
 import { canSetDataAside, setDataAside } from '../storage/data-dir/former-data.js';
 import { DataDirectoryError, type DataDirectoryErrorCode, isCorruption } from '../storage/storage-errors.js';
-import type { Certificates } from '../tls/certificates.js';
-
-type ReplacementConfig = Pick<
-  ServerConfig,
-  'name' | 'dataDir' | 'memberId' | 'initialCluster' | 'initialAdvertisePeerUrls' | 'joinsByItself' | 'laterPeerUrls'
->;
+import type { PeerParts } from './cluster-info.js';
 
 /** The data directory errors that a failing disk can cause. The other error codes result from wrong flags. */
 const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_MISSING', 'IDENTITY_UNREADABLE'];
@@ -24,8 +19,8 @@ const LOSSES: readonly DataDirectoryErrorCode[] = ['ENGINE_EMPTIED', 'IDENTITY_M
  */
 export async function replaceIfCorrupt(
   error: unknown,
-  config: ReplacementConfig,
-  { certificates, logger }: { readonly certificates: Certificates | undefined; readonly logger: Logger },
+  config: ServerConfig,
+  { certificates, logger }: Omit<PeerParts, 'signal'>,
 ): Promise<boolean> {
   const isLost = isCorruption(error) || (error instanceof DataDirectoryError && LOSSES.includes(error.code));
   if (!isLost || !config.joinsByItself || config.dataDir === ':memory:') return false;
@@ -46,7 +41,7 @@ export async function replaceIfCorrupt(
       logger.error('the data is corrupt: rejoining the cluster as a new member', { error, formerData });
       return true;
     } catch (failure: unknown) {
-      reasons.push(`${url}: ${failure instanceof Error ? failure.message : String(failure)}`);
+      reasons.push(`${url}: ${messageOf(failure)}`);
     }
   }
   logger.warn('the data is corrupt, and the cluster cannot replace this member now', { reasons });

@@ -11,16 +11,15 @@ import { fetchState } from '../rpc/peer/state-fetch.js';
 import type { MemberInfo } from '../state/model/result.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import { SnapshotError } from '../storage/storage-errors.js';
-import type { Certificates } from '../tls/certificates.js';
-import { type WaitOptions, StartupWait } from './startup-wait.js';
+import type { PeerParts } from './cluster-info.js';
+import { StartupWait } from './startup-wait.js';
 
-export interface ResyncParts extends WaitOptions {
+export interface ResyncParts extends PeerParts {
   readonly store: Pick<MemberStore, 'receiveSnapshot' | 'replaceState'>;
   readonly loaded: LoadedMember;
   /** The members according to the diverged local state. */
   readonly members: readonly MemberInfo[];
   readonly initialCluster: readonly InitialMember[];
-  readonly certificates: Certificates | undefined;
 }
 
 const RETRY_MS = 500;

@@ -5,7 +5,6 @@ import { orAborted } from '../lib/aborted.js';
 import type { Logger } from '../lib/logger.js';
 
 export interface WaitOptions {
-  /** Receives periodic messages about what the start is waiting for. */
   readonly logger: Logger;
   /** Aborts any wait during the member's startup. */
   readonly signal: AbortSignal | undefined;

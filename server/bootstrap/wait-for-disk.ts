@@ -4,6 +4,8 @@
 import type { StatsFs } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import type { Logger } from '../lib/logger.js';
+import { messageOf } from '../lib/quorate-error.js';
+import type { DiskUsage } from '../member/maintenance/space.js';
 import { EngineError } from '../storage/engine/engine.js';
 import { isDiskFull } from '../storage/files.js';
 import { SnapshotError } from '../storage/storage-errors.js';
@@ -30,23 +32,16 @@ const REWRITTEN_BYTES_MAX = 64 * 1024 * 1024;
  */
 const STATE_TRIES = 10;
 /**
- * After a snapshot transfer fails for lack of disk space, the next one is rejected for this long, unless the free space
- * has grown.
+ * After a snapshot transfer fails for lack of disk space, the next one is rejected unless the free space has grown.
+ * That rule ends after this long, because other programs may have been filling the disk at the time.
  */
 const TOO_LITTLE_MS = 600_000;
-
-interface Space {
-  readonly free: number;
-  readonly size: number;
-  /** The number of free inodes, set only when it is too low. `free` is then 0. */
-  readonly freeFiles?: number;
-}
 
 export class DiskSpace {
   readonly #path: string;
   readonly #wait: StartupWait;
   readonly #logger: Logger;
-  readonly #statfs: (path: string) => Promise<Space>;
+  readonly #statfs: (path: string) => Promise<DiskUsage>;
   /** Free bytes when the current snapshot transfer began. */
   #begunWith = 0;
   #tooLittle = { bytes: 0, at: -Infinity };
@@ -65,7 +60,7 @@ export class DiskSpace {
         return await open();
       } catch (error) {
         if (!isOutOfSpace(error)) throw error;
-        await this.#more(error instanceof Error ? error.message : String(error));
+        await this.#more(messageOf(error));
       }
     }
   }
@@ -118,16 +113,13 @@ export class DiskSpace {
     }
   }
 
-  /**
-   * The free disk space, in bytes, that proved too small for the last snapshot transfer. It becomes 0 after
-   * TOO_LITTLE_MS, because other programs may have been filling the disk at the time.
-   */
+  /** The free bytes that proved too few for the last snapshot transfer, or 0 after TOO_LITTLE_MS. */
   get #missed(): number {
     const { bytes, at } = this.#tooLittle;
     return performance.now() - at < TOO_LITTLE_MS ? bytes : 0;
   }
 
-  async #left(): Promise<Space & { readonly least: number }> {
+  async #left(): Promise<DiskUsage & { readonly least: number }> {
     const space = await this.#statfs(this.#path);
     return { ...space, least: Math.min(FREE_BYTES_MIN, Math.ceil(space.size * FREE_SHARE_MIN)) };
   }
@@ -139,12 +131,12 @@ export class DiskSpace {
   }
 }
 
-export async function spaceAt(path: string): Promise<Space> {
+export async function spaceAt(path: string): Promise<DiskUsage> {
   return spaceOf(await statfs(path));
 }
 
 /** Converts a `statfs` result. File systems without an inode limit report 0 for `files`. */
-export function spaceOf({ bavail, blocks, bsize, files, ffree }: StatsFs): Space {
+export function spaceOf({ bavail, blocks, bsize, files, ffree }: StatsFs): DiskUsage {
   const size = blocks * bsize;
   return files > 0 && ffree < FREE_FILES_MIN ? { free: 0, size, freeFiles: ffree } : { free: bavail * bsize, size };
 }

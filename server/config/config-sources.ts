@@ -87,13 +87,8 @@ const flagSwitches: ReadonlyMap<string, boolean> = new Map([
   ['config-file', false],
 ]);
 
-interface Invocation {
-  readonly action: Given['action'];
-  /** Empty if `--config-file` was not given. */
-  readonly configFile: string;
-}
-
-function readFlags(args: readonly string[], into: Collection): Invocation {
+/** Collects the flags. The returned `configFile` is empty if `--config-file` was not given. */
+function readFlags(args: readonly string[], into: Collection): { action: Given['action']; configFile: string } {
   const { tokens } = parseArgs({ args: args.map(twoDashes), options: flagSyntax(), strict: false, tokens: true });
   let action: Given['action'] = 'run';
   let configFile = '';

@@ -67,17 +67,15 @@ const others = words(`backend-batch-interval
   raft-write-timeout
   v2-deprecation wait-cluster-ready-timeout wal-dir warning-apply-duration warning-unary-request-duration`);
 
+const security = words('client-cert-file client-key-file skip-client-san-verification');
+
 /** Ignored keys that exist only in etcd's config file, by section. */
 const sections: Readonly<Record<string, readonly string[]>> = {
-  'client-transport-security': security(),
+  'client-transport-security': security,
   // Older sample files of etcd have `peer-client-cert-auth` here, a key that etcd itself ignores.
-  'peer-transport-security': [...security(), 'peer-client-cert-auth'],
+  'peer-transport-security': [...security, 'peer-client-cert-auth'],
   'socket-options': words('reuse-address reuse-port'),
 };
-
-function security(): readonly string[] {
-  return words('client-cert-file client-key-file skip-client-san-verification');
-}
 
 function words(text: string): readonly string[] {
   return text.split(/\s+/);

@@ -5,21 +5,13 @@
 import { type EndpointUrl, endpointUrl, schemeOf } from '../lib/endpoint-url.js';
 import type { OptionValues } from './config-options.js';
 
-type Numbered = Pick<
-  OptionValues,
-  'initial-cluster' | 'initial-advertise-peer-urls' | 'advertise-client-urls' | 'initial-cluster-state'
->;
-
 /** Splits a pod name such as "quorate-2" into its prefix and ordinal. Returns undefined if it has no ordinal. */
 export function parsePodName(name: string): { readonly base: string; readonly number: number } | undefined {
   const match = /^(.+-)(\d{1,4})$/.exec(name);
   return match === null ? undefined : { base: match[1] ?? '', number: Number(match[2]) };
 }
 
-/**
- * Bootstrap looks for former members among this many pods, counting the initial ones. Larger Raft clusters are slow, so
- * they are not expected.
- */
+/** Bootstrap checks at most this many pods for former members. Larger Raft clusters are slow, and so are rare. */
 const MEMBERS_MAX = 9;
 
 function initialOrdinals(values: OptionValues): readonly number[] {
@@ -45,20 +37,20 @@ export function withPeerService(values: OptionValues): OptionValues {
   const service = values['peer-service'];
   const own = parsePodName(values.name);
   if (service === '' || own === undefined) return values;
-  const at = (name: string, listened: readonly EndpointUrl[]): EndpointUrl => urlOf(name, values, listened);
-  const peerOf = (name: string) => ({ name, endpoint: at(name, values['listen-peer-urls']) });
+  const peerOf = (name: string) => ({ name, endpoint: urlOf(name, values, values['listen-peer-urls']) });
   const numbers = initialOrdinals(values);
   const initial = numbers.map((number) => peerOf(`${own.base}${number}`));
   const isInitial = numbers.includes(own.number);
   const advertised = values['advertise-client-urls'];
-  const derived: Numbered = {
+  return {
+    ...values,
     'initial-cluster': isInitial ? initial : [...initial, peerOf(values.name)],
-    'initial-advertise-peer-urls': [at(values.name, values['listen-peer-urls'])],
+    'initial-advertise-peer-urls': [peerOf(values.name).endpoint],
     // An explicit URL wins: clients may be outside Kubernetes, where the Service name does not resolve.
-    'advertise-client-urls': advertised.length > 0 ? advertised : [at(values.name, values['listen-client-urls'])],
+    'advertise-client-urls':
+      advertised.length > 0 ? advertised : [urlOf(values.name, values, values['listen-client-urls'])],
     'initial-cluster-state': isInitial ? values['initial-cluster-state'] : 'existing',
   };
-  return { ...values, ...derived };
 }
 
 /** Returns the URL of pod `name`, assuming that all pods listen with this member's scheme and port. */

@@ -2,7 +2,6 @@
 export const exitCodes = {
   /** The member shut down cleanly on request. */
   stopped: 0,
-  /** An unexpected error occurred. */
   unexpected: 1,
   /** A flag, an environment variable or the config file is invalid; nothing was started. */
   badConfig: 2,

@@ -47,9 +47,7 @@ export function stderrOutput(isTerminal: boolean): LogOutput {
 }
 
 export function createLogger(level: LogLevel, output: LogOutput): ProcessLogger {
-  const stream: DestinationStream = output.isTerminal
-    ? { write: (line) => output.write(readableLine(line)) }
-    : { write: (line) => output.write(line) };
+  const stream: DestinationStream = { write: (line) => output.write(output.isTerminal ? readableLine(line) : line) };
   const log = pino(
     {
       level,

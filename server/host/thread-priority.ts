@@ -20,10 +20,7 @@ const BACKGROUND_OFFSET = 3;
 const COMPACTION_THREAD = 'rocksdb:';
 const OWN_THREADS = '/proc/self/task';
 
-/**
- * Raises the priority of the main thread and the existing helper threads, unless the process was started with its own
- * nice value.
- */
+/** Raises the priority of all existing threads, unless the process was started with its own nice value. */
 export function prioritizeMainThread(): void {
   if (process.platform !== 'linux' || getPriority() !== DEFAULT_NICE) return;
   for (const thread of ownThreads()) setWherePossible(HELPER_NICE, thread);

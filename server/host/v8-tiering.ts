@@ -16,10 +16,7 @@ const FLAGS: Readonly<Record<string, string>> = {
   26: '--invocation-count-for-turbofan=200',
 };
 
-/**
- * Lowers V8's threshold for optimizing hot functions, for the whole process. Does nothing on a Node.js version that
- * FLAGS does not list.
- */
+/** Sets the V8 flag for the whole process. Does nothing on a Node.js version that FLAGS does not list. */
 export function optimizeEarly(release = process.versions.node): void {
   const flag = FLAGS[release.split('.')[0] ?? ''];
   // This is safe even if V8 does not know the flag: it then only prints a warning.

@@ -1,7 +1,11 @@
 /** Builds the member's services from the configuration and starts the client port. */
 import { randomInt } from 'node:crypto';
+import { hostname } from 'node:os';
 import type { ServerConfig } from '../config/config.js';
+import { ClientHttp, type ClientHttpParts } from '../http/client-http.js';
+import { OriginCheck } from '../http/origin-check.js';
 import type { ProbeServer } from '../http/probe-server.js';
+import { receiveOverheadBytes } from '../rpc/client-services.js';
 import type { Stats } from '../stats/stats.js';
 import { NodeAuthMember } from '../member/auth/auth-member.js';
 import type { NodeDiagnosis } from '../member/diagnosis/node-diagnosis.js';
@@ -13,9 +17,8 @@ import type { TokenScheme } from '../member/auth/tokens.js';
 import type { MetricsPage } from '../metrics/metrics-page.js';
 import type { NodeParts } from '../node/node-parts.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { plainHttpOf } from './http.js';
 import type { PortCertificates } from './certificates.js';
-import { type ClientServer, startClientServer } from '../rpc/client-server.js';
+import { type ClientServer, type PlainHttp, startClientServer } from '../rpc/client-server.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
 export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'>, Pick<MetricsPage, 'heap'> {
@@ -63,4 +66,11 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     },
     traffic: stats.traffic,
   });
+}
+
+function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originCheck' | 'messageBytesMax'>): PlainHttp {
+  const { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes } = config;
+  const named = [...listenClientUrls, ...advertiseClientUrls].map(({ host }) => host);
+  const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
+  return new ClientHttp({ ...parts, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
 }

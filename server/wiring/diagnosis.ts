@@ -12,7 +12,6 @@ type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'cl
 
 export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
   readonly config: ServerConfig;
-  /** The name of the storage engine. */
   readonly engine: string;
   readonly member: KvMember;
   readonly space: SpaceAlarm;

@@ -12,21 +12,18 @@ import { CORRUPTION_ADVICE, DataDirectoryError, isCorruption } from '../storage/
 
 /** Wraps a startup error in a FatalError with its exit reason. If no exit reason applies, returns the error itself. */
 export function startFailure(error: unknown): unknown {
-  const fatal = (reason: ExitReason): FatalError => new FatalError(reason, messageOf(error), { cause: error });
-  if (isCorruption(error))
-    return new FatalError('badDataDir', `${error.message}. ${CORRUPTION_ADVICE}`, { cause: error });
+  const fatal = (reason: ExitReason, message = messageOf(error)) => new FatalError(reason, message, { cause: error });
+  if (isCorruption(error)) return fatal('badDataDir', `${error.message}. ${CORRUPTION_ADVICE}`);
   if (error instanceof DataDirectoryError) return fatal('badDataDir');
   if (error instanceof ListenError) return fatal('cannotListen');
   if (error instanceof NewerReleaseError) return fatal('newerRelease');
   if (error instanceof HeapError) return fatal('memoryTooSmall');
   if (error instanceof CertificateError) return fatal('badConfig');
-  if (isForbidden(error)) return new FatalError('badDataDir', `${error.message}. ${ownerAdvice()}`, { cause: error });
+  if (isForbidden(error)) return fatal('badDataDir', `${error.message}. ${ownerAdvice()}`);
   if (!(error instanceof EngineError)) return error;
   switch (error.code) {
     case 'LOCKED':
-      return new FatalError('dataDirLocked', `the data directory is in use by another process (${error.message})`, {
-        cause: error,
-      });
+      return fatal('dataDirLocked', `the data directory is in use by another process (${error.message})`);
     case 'UNSUPPORTED':
       return fatal('storageUnavailable');
     case 'CORRUPTION':
