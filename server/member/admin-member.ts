@@ -87,8 +87,7 @@ export class AdminMember implements Admin {
   }
 
   #alarms(): AlarmsReply {
-    const { revision, alarms } = this.#node.machine;
-    return { header: this.#requests.header(revision), alarms: alarms.all() };
+    return { header: this.#requests.header(), alarms: this.#node.machine.alarms.all() };
   }
 
   async moveLeader(to: bigint, options?: RequestOptions): Promise<void> {

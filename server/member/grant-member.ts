@@ -20,9 +20,9 @@ import { GRANT_CAPACITY_MAX } from '../state/grant/grant-limits.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { endOf, FROM_KEY_ON, isSingleKey, type KeyRange } from '../state/model/key-range.js';
 import { type RankedName, rankedNames, type Ranking } from './grant-ranking.js';
-import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.js';
+import { type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { Requests, resultOf } from './requests.js';
+import { type MemberParts, Requests, resultOf } from './requests.js';
 
 export interface GrantReply {
   readonly header: Header;
@@ -91,56 +91,18 @@ export const DESCRIBE_NAMES_MAX = 1_000;
 /** Maximum length, in characters, of the reason that an operator gives for a forced release. */
 export const FORCE_REASON_MAX = 4_096;
 
-export interface GrantMember {
-  /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED, TOO_MANY_GRANTS or NO_SPACE. */
-  acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply>;
-  /** Releases a lock or cancels a wait. Rejects with GRANT_NOT_FOUND if the named successor is not waiting. */
-  release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }>;
-  /** Updates the value that a lock holder publishes. Rejects with GRANT_NOT_FOUND if the lock is not held. */
-  proclaim(command: GrantProclaimCommand, options?: RequestOptions): Promise<{ header: Header }>;
-  /** Forcibly releases a lock. Rejects with GRANT_NOT_FOUND if it is not held. */
-  force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }>;
-  /**
-   * Long poll on an acquire request. Resolves when the lock is granted or gets a waiter, as `place.until` selects, or
-   * with the current state at the deadline. Rejects with GRANT_NOT_FOUND once the request is lost or released, which is
-   * also how a wait for `lost` ends.
-   */
-  granted(place: AwaitRequest, options?: RequestOptions): Promise<AwaitReply>;
-  /** Returns the request ID of a holder that blocks the acquire request `attempt`, or ''. Reads local state. */
-  blockingHolder(attempt: string, options?: RequestOptions): string;
-  /** Lists holders and waiters of up to DESCRIBE_NAMES_MAX locks in `range` (or all). Linearizable by default. */
-  describe(
-    range: KeyRange | undefined,
-    limit: number,
-    options?: RequestOptions,
-    consistency?: Consistency,
-  ): Promise<QueuesReply>;
-  /** Lists one page of locks with their holders and waiters, sorted by `ranking`. Locks can move between pages. */
-  ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency?: Consistency): Promise<RankedReply>;
-  /**
-   * Resolves with a lock's holders and waiters when they change, or at once if the count of changes to all locks
-   * exceeds `change`. Rejects on abort.
-   */
-  next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply>;
-  readonly timeMs: number;
-  header(): Header;
-}
+/** The public members of NodeGrantMember, so that tests can substitute a fake. */
+export type GrantMember = Pick<NodeGrantMember, keyof NodeGrantMember>;
 
-export interface GrantMemberParts {
-  readonly node: RaftNode;
-  readonly clock: Clock;
-  readonly clusterId: bigint;
-}
-
-export class NodeGrantMember implements GrantMember {
+export class NodeGrantMember {
   readonly #node: RaftNode;
   readonly #clock: Clock;
   readonly #requests: Requests;
 
-  constructor({ node, clock, clusterId }: GrantMemberParts) {
+  constructor({ node, clock, clusterId }: MemberParts) {
     this.#node = node;
     this.#clock = clock;
-    this.#requests = new Requests(node, clock, clusterId);
+    this.#requests = new Requests({ node, clock, clusterId });
   }
 
   get timeMs(): number {
@@ -148,9 +110,10 @@ export class NodeGrantMember implements GrantMember {
   }
 
   header(): Header {
-    return this.#requests.header(this.#node.machine.revision);
+    return this.#requests.header();
   }
 
+  /** Rejects with LEASE_NOT_FOUND, INVALID_GRANT, GRANT_OWNED, TOO_MANY_GRANTS or NO_SPACE. */
   acquire(command: GrantAcquireCommand, options?: RequestOptions): Promise<AcquireReply> {
     return this.#requests.propose(command, options, (applied) => {
       const { place, token, slots, change } = resultOf(applied, 'grantAcquire');
@@ -158,6 +121,7 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
+  /** Releases a lock or cancels a wait. Rejects with GRANT_NOT_FOUND if the named successor is not waiting. */
   release(command: GrantReleaseCommand, options?: RequestOptions): Promise<{ header: Header; released: boolean }> {
     return this.#requests.propose(command, options, (applied) => {
       const { released } = resultOf(applied, 'grantRelease');
@@ -165,14 +129,21 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
+  /** Updates the value that a lock holder publishes. Rejects with GRANT_NOT_FOUND if the lock is not held. */
   proclaim(command: GrantProclaimCommand, options?: RequestOptions): Promise<{ header: Header }> {
-    return this.#requests.propose(command, options, ({ revision }) => ({ header: this.#requests.header(revision) }));
+    return this.#requests.proposeForHeader(command, options);
   }
 
+  /** Forcibly releases a lock. Rejects with GRANT_NOT_FOUND if it is not held. */
   force(command: GrantForceCommand, options?: RequestOptions): Promise<{ header: Header }> {
-    return this.#requests.propose(command, options, ({ revision }) => ({ header: this.#requests.header(revision) }));
+    return this.#requests.proposeForHeader(command, options);
   }
 
+  /**
+   * Long poll on an acquire request. Resolves when the lock is granted or gets a waiter, as `until` selects, or with
+   * the current state at the deadline. Rejects with GRANT_NOT_FOUND once the request is lost or released, which is also
+   * how a wait for `lost` ends.
+   */
   async granted({ attempt, name, change, until }: AwaitRequest, options?: RequestOptions): Promise<AwaitReply> {
     const deadline = this.#requests.deadline(options);
     const action = { kind: 'awaitGrant', attempt, name } as const;
@@ -198,6 +169,7 @@ export class NodeGrantMember implements GrantMember {
     return this.#until({ name, action, options, check, end: { at: deadline, late } });
   }
 
+  /** Returns the request ID of a holder that blocks the acquire request `attempt`, or ''. Reads local state. */
   blockingHolder(attempt: string, options?: RequestOptions): string {
     const { grants } = this.#node.machine;
     const { names = [], token = 0 } = grants.find(attempt) ?? {};
@@ -209,6 +181,7 @@ export class NodeGrantMember implements GrantMember {
     return '';
   }
 
+  /** Lists holders and waiters of up to DESCRIBE_NAMES_MAX locks in `range` (or all). Linearizable by default. */
   describe(
     range: KeyRange | undefined,
     limit: number,
@@ -225,6 +198,7 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
+  /** Lists one page of locks with their holders and waiters, sorted by `ranking`. Locks can move between pages. */
   ranked(ranking: Ranking, limit: number, options?: RequestOptions, consistency = LINEARIZABLE): Promise<RankedReply> {
     const action = { kind: 'readGrants', ...ranking.range } as const;
     return this.#requests.read(action, consistency, options, async () => {
@@ -239,6 +213,10 @@ export class NodeGrantMember implements GrantMember {
     });
   }
 
+  /**
+   * Resolves with a lock's holders and waiters when they change, or at once if the count of changes to all locks
+   * exceeds `change`. Rejects on abort.
+   */
   async next(name: ByteString, change: number, options: RequestOptions): Promise<QueueReply> {
     const action = { kind: 'readGrants', key: name, rangeEnd: '' } as const;
     await this.#requests.allow(action, options);
@@ -247,10 +225,7 @@ export class NodeGrantMember implements GrantMember {
     return this.#until({ name, action, options, check });
   }
 
-  /**
-   * Whether this member has applied at least `change` changes to lock state, counted over all locks. False while a
-   * snapshot is replacing the state.
-   */
+  /** Whether this member is serving and has applied at least `change` changes, counted over all locks. */
   #isFresh(change: number): boolean {
     return this.#node.isServing && this.#node.machine.grants.clock.changes >= change;
   }

@@ -24,10 +24,7 @@ export interface Health {
 /** etcd's names for the alarm types. */
 export const alarmNames = { noSpace: 'NOSPACE', corrupt: 'CORRUPT' } as const;
 
-/**
- * The member is ready only if a quorum confirmed one of its reads within this time. This is longer than a leader
- * election takes with the default timeouts.
- */
+/** Readiness needs a read that a quorum confirmed within this time, which outlasts an election at default timeouts. */
 const FRESH_MS = 5_000;
 /** If no client read has confirmed the quorum for this long, the member issues a read itself. */
 const PROBE_AFTER_MS = 2_000;

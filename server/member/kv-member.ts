@@ -41,24 +41,19 @@ import { cursorOf, errorOf, Requests } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
 
 export interface KvMemberOptions {
-  /** Overrides of the default watch limits. */
   readonly watchLimits?: Partial<WatchLimits>;
-  /** Returns the retained heap size, or undefined before the first measurement. */
   readonly heap?: MeasuredHeap;
-  /**
-   * Resolves when peers report that this member was removed from the cluster. That report is needed because the leader
-   * may never notify a removed member that its removal was committed.
-   */
+  /** Resolves when peers report that this member was removed from the cluster. */
   readonly removed?: Promise<void>;
 }
 
 export class KvMember implements Member, WatchSource {
   readonly admin: AdminMember;
   readonly #node: RaftNode;
-  /** Runs range reads. The session API shares it, so that the memory limits apply to all reads together. */
-  readonly ranges: RangeReader;
+  /** Builds responses. The session API shares it, so that the memory limits apply to all range reads together. */
+  readonly replies: Replies;
+  readonly #ranges: RangeReader;
   readonly #hotPrefixes: HotPrefixes;
-  readonly #replies: Replies;
   readonly #watches: WatchFeeder;
   readonly #requests: Requests;
 
@@ -71,33 +66,33 @@ export class KvMember implements Member, WatchSource {
     { watchLimits = {}, heap, removed = new Promise(() => undefined) }: KvMemberOptions = {},
   ) {
     this.#node = node;
-    this.ranges = new RangeReader(node, store, clock, heap);
+    this.#ranges = new RangeReader(node, store, clock, heap);
     this.#hotPrefixes = new HotPrefixes(clock);
     this.#watches = new WatchFeeder(node, store, clock, { limits: watchLimits, heap });
-    this.#requests = new Requests(node, clock, clusterId);
+    this.#requests = new Requests({ node, clock, clusterId });
     this.admin = new AdminMember(node, store, clock, this.#requests, removed);
-    this.#replies = new Replies(node, this.ranges, (revision) => this.header(revision));
+    this.replies = new Replies(node, this.#ranges, (revision) => this.header(revision));
   }
 
   put(command: PutCommand, options?: RequestOptions): Promise<PutReply> {
     this.countRequest(command);
-    return this.#requests.propose(command, options, (applied) => this.#replies.put(applied));
+    return this.#requests.propose(command, options, (applied) => this.replies.put(applied));
   }
 
   deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeReply> {
     this.countRequest(command);
-    return this.#requests.propose(command, options, (applied) => this.#replies.deleteRange(applied));
+    return this.#requests.propose(command, options, (applied) => this.replies.deleteRange(applied));
   }
 
   txn(command: TxnCommand, options?: RequestOptions): Promise<TxnReply> {
     const isRead = isReadOnlyTxn(command);
     this.countRequest(command, isRead);
-    if (!isRead) return this.#requests.propose(command, options, (applied) => this.#replies.txn(applied));
+    if (!isRead) return this.#requests.propose(command, options, (applied) => this.replies.txn(applied));
     return this.#requests.read(command, isSerializableTxn(command) ? SERIALIZABLE : LINEARIZABLE, options, () => {
       this.#requests.assertCompareCost(command);
       const applied = this.#node.machine.readTxn(command);
       if (!applied.outcome.ok) throw errorOf(applied.outcome);
-      return this.#replies.txn(applied);
+      return this.replies.txn(applied);
     });
   }
 
@@ -111,15 +106,13 @@ export class KvMember implements Member, WatchSource {
     return this.#requests.read(query, consistency, options, () => {
       const cursor = cursorOf(this.#node.machine.openRange(query));
       const header = this.header(cursor.revision);
-      return map(this.ranges.read(cursor), (result) => ({ header, ...result }));
+      return map(this.#ranges.read(cursor), (result) => ({ header, ...result }));
     });
   }
 
   async compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ header: Header }> {
     const deadline = this.#requests.deadline(options);
-    const reply = await this.#requests.propose(command, options, (applied) => ({
-      header: this.header(applied.revision),
-    }));
+    const reply = await this.#requests.proposeForHeader(command, options);
     if (physical) await this.#requests.within(deadline, 'OUTCOME_UNKNOWN', this.#node.compacted(command.revision));
     return reply;
   }
@@ -140,21 +133,21 @@ export class KvMember implements Member, WatchSource {
   }
 
   get watchers(): number {
-    return this.#watches.watchers;
+    return this.#watches.hub.watchers;
   }
 
   /** The number of watchers that are still catching up on events. */
   get watchersBehind(): number {
-    return this.#watches.watchersBehind;
+    return this.#watches.hub.watchersBehind;
   }
 
   /** The number of reads in progress. Each pins a revision against compaction. */
   get openReads(): number {
-    return this.ranges.inProgress + this.admin.openHashes + Number(this.#watches.isReading);
+    return this.#ranges.inProgress + this.admin.openHashes + Number(this.#watches.isReading);
   }
 
   watchLoad(): WatchLoad {
-    return this.#watches.load();
+    return this.#watches.hub.load();
   }
 
   get isLearner(): boolean {

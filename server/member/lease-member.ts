@@ -2,7 +2,6 @@
  * Serves the lease API, with TTLs in whole seconds. As in member.ts, a failed request can have taken effect only if its
  * error is OUTCOME_UNKNOWN.
  */
-import type { Clock } from '../lib/clock.js';
 import { type ByteString, compareBigints } from '../lib/bytes.js';
 import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
 import { QuorateError } from '../lib/quorate-error.js';
@@ -12,11 +11,10 @@ import { type Caller, NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand } from '../state/model/command.js';
 import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
-import type { LeaseTime } from '../node/lease/lease-keeper.js';
+import type { LeaseTime } from '../node/ports.js';
 import { LIMITS } from '../node/limits.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { Requests, resultOf } from './requests.js';
+import { type MemberParts, Requests, resultOf } from './requests.js';
 
 export interface LeaseGrantReply {
   readonly header: Header;
@@ -49,24 +47,6 @@ export interface LeaseListReply {
   readonly ids: readonly bigint[];
 }
 
-export interface LeaseMember {
-  /**
-   * Grants a lease, with a random id if `id` is 0n. A TTL below the minimum is raised to it. Rejects with
-   * LEASE_TTL_TOO_LARGE, LEASE_EXISTS or TOO_MANY_LEASES.
-   */
-  grant(request: { readonly id: bigint; readonly ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply>;
-  /** Rejects with LEASE_NOT_FOUND if the lease does not exist. */
-  revoke(id: bigint, options?: RequestOptions): Promise<{ readonly header: Header }>;
-  /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */
-  keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply>;
-  timeToLive(
-    request: { readonly id: bigint; readonly keys: boolean },
-    options?: RequestOptions,
-  ): Promise<LeaseTimeToLiveReply>;
-  /** Lists leases from this member's local state. */
-  leases(options?: RequestOptions): Promise<LeaseListReply>;
-}
-
 /**
  * Maximum number of leases; each uses memory on every member. It is checked before proposing, not during apply, so that
  * all releases apply the log alike. Requests in flight can exceed the limit.
@@ -81,27 +61,30 @@ const TTL_MAX = BigInt(LEASE_TTL_MS_MAX / SECOND_MS);
 /** The minimum TTL in election timeouts, as in etcd. A lease must outlast a leader election. */
 const TTL_MIN_ELECTIONS = 1.5;
 
-export interface LeaseMemberParts {
-  readonly node: RaftNode;
-  readonly clock: Clock;
+export interface LeaseMemberParts extends MemberParts {
   readonly random: Random;
-  readonly clusterId: bigint;
   readonly electionMs: number;
-  /** Returns the latest measurement of the V8 heap usage, or undefined before the first one. */
   readonly heap?: MeasuredHeap;
 }
 
-export class NodeLeaseMember implements LeaseMember {
+/** The part of NodeLeaseMember that the lease service calls, so that tests can substitute a fake. */
+export type LeaseMember = Omit<NodeLeaseMember, 'grantCommand'>;
+
+export class NodeLeaseMember {
   readonly #parts: LeaseMemberParts;
   readonly #requests: Requests;
   readonly #ttlMin: bigint;
 
   constructor(parts: LeaseMemberParts) {
     this.#parts = parts;
-    this.#requests = new Requests(parts.node, parts.clock, parts.clusterId);
+    this.#requests = new Requests(parts);
     this.#ttlMin = BigInt(Math.ceil((TTL_MIN_ELECTIONS * parts.electionMs) / SECOND_MS));
   }
 
+  /**
+   * Grants a lease, with a random id if `id` is 0n. A TTL below the minimum is raised to it. Rejects with
+   * LEASE_TTL_TOO_LARGE, LEASE_EXISTS or TOO_MANY_LEASES.
+   */
   async grant({ id, ttl }: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply> {
     for (let attempt = 1; ; attempt += 1) {
       try {
@@ -130,6 +113,7 @@ export class NodeLeaseMember implements LeaseMember {
       throw new QuorateError('TOO_MANY_LEASES', `there are ${size}, and the memory of this member is full`);
   }
 
+  /** Rejects with LEASE_NOT_FOUND if the lease does not exist. */
   revoke(id: bigint, options?: RequestOptions): Promise<{ header: Header }> {
     return this.#requests.propose({ kind: 'leaseRevoke', id }, options, (applied) => {
       resultOf(applied, 'leaseRevoke');
@@ -137,9 +121,10 @@ export class NodeLeaseMember implements LeaseMember {
     });
   }
 
+  /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */
   async keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply> {
     await this.#requests.allow({ kind: 'renewLease', id }, options);
-    const header = this.#headerNow();
+    const header = this.#requests.header();
     const { ttlMs } = await this.#requestFromLeader(id, true, options);
     return { header, id, ttl: seconds(ttlMs) };
   }
@@ -156,18 +141,19 @@ export class NodeLeaseMember implements LeaseMember {
       // The lease is gone on the leader. Catch up first, so that a later read here does not still show its keys.
       if (ttlMs === 0) return this.#requests.read(ANY_USER, LINEARIZABLE, within, () => this.#noLease(id));
       const time = { id, ttl: seconds(leftMs), grantedTtl: seconds(ttlMs) };
-      if (!keys) return { header: this.#headerNow(), ...time, keys: [] };
+      if (!keys) return { header: this.#requests.header(), ...time, keys: [] };
       // The TTL came from the leader, but the keys are read locally. Retry if the lease id was reused meanwhile.
       const reply = await this.#requests.read({ kind: 'readLease', id }, LINEARIZABLE, within, () => {
         const grant = this.#grantOf(id);
         if (grant === undefined) return this.#noLease(id);
         if (grant !== before) return undefined;
-        return { header: this.#headerNow(), ...time, keys: this.#parts.node.machine.leases.keysOf(id) };
+        return { header: this.#requests.header(), ...time, keys: this.#parts.node.machine.leases.keysOf(id) };
       });
       if (reply !== undefined) return reply;
     }
   }
 
+  /** Lists leases from this member's local state. */
   leases(options?: RequestOptions): Promise<LeaseListReply> {
     return this.#requests.read(ANY_USER, SERIALIZABLE, options, () => this.#list(options?.caller ?? NOBODY));
   }
@@ -175,7 +161,7 @@ export class NodeLeaseMember implements LeaseMember {
   /** Lists the leases, omitting those with keys that the caller may not read. */
   async #list(caller: Caller): Promise<LeaseListReply> {
     const { node, clock } = this.#parts;
-    const header = this.#headerNow();
+    const header = this.#requests.header();
     const { machine } = node;
     const leases = [...machine.leases.all()]
       .filter(({ id }) => machine.authorize(caller, { kind: 'readLease', id }) === undefined)
@@ -216,11 +202,7 @@ export class NodeLeaseMember implements LeaseMember {
   }
 
   #noLease(id: bigint): LeaseTimeToLiveReply {
-    return { header: this.#headerNow(), id, ttl: -1n, grantedTtl: 0n, keys: [] };
-  }
-
-  #headerNow(): Header {
-    return this.#requests.header(this.#parts.node.machine.revision);
+    return { header: this.#requests.header(), id, ttl: -1n, grantedTtl: 0n, keys: [] };
   }
 
   /** Returns a positive 63-bit id. */

@@ -85,10 +85,7 @@ export interface MemberStatus {
   readonly allocatedBytes: number;
   readonly liveBytes: number;
   readonly alarms: readonly Alarm[];
-  /**
-   * The version of the command set that the cluster's log may use, like etcd's cluster version. A release that does not
-   * support this level cannot run as a member.
-   */
+  /** Like etcd's cluster version: the version of the log commands in use. Every member's release must support it. */
   readonly featureLevel: number;
 }
 

@@ -6,12 +6,13 @@ import { InvariantError } from '../lib/assert.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import { QuorateError } from '../lib/quorate-error.js';
+import type { Origin } from '../node/codec/logged-command.js';
 import type { Action } from '../state/auth/authorize.js';
 import type { GrantView } from '../state/grant/grant-table.js';
 import { NOBODY } from '../state/model/caller.js';
 import { denialOf } from '../state/auth/denial.js';
 import { authorizeAtEntry, usesUnknownLease } from '../state/auth/entry-rules.js';
-import type { Command, GrantAcquireCommand, Stamp, TxnCommand } from '../state/model/command.js';
+import type { Command, GrantAcquireCommand, TxnCommand } from '../state/model/command.js';
 import type { Refusal } from '../state/model/refusal.js';
 import type { Applied, CommandResult, Outcome } from '../state/model/result.js';
 import type { Opened } from '../state/state-machine.js';
@@ -22,10 +23,8 @@ import type { RaftNode } from '../node/raft-node.js';
 
 export type Maybe<T> = T | Promise<T>;
 
-export interface Write {
+export interface Write extends Pick<Origin, 'stamp'> {
   readonly command: Command;
-  /** The session ID and sequence number that deduplicate retries. Set only for writes sent through a session. */
-  readonly stamp?: Stamp;
   readonly options: RequestOptions | undefined;
 }
 
@@ -35,18 +34,25 @@ export interface PendingWrite<T> {
   readonly abandon: () => void;
 }
 
+/** The parts that every service of a member needs. */
+export interface MemberParts {
+  readonly node: RaftNode;
+  readonly clock: Clock;
+  readonly clusterId: bigint;
+}
+
 export class Requests {
   readonly #node: RaftNode;
   readonly #clock: Clock;
   readonly #clusterId: bigint;
 
-  constructor(node: RaftNode, clock: Clock, clusterId: bigint) {
+  constructor({ node, clock, clusterId }: MemberParts) {
     this.#node = node;
     this.#clock = clock;
     this.#clusterId = clusterId;
   }
 
-  header(revision: number): Header {
+  header(revision = this.#node.machine.revision): Header {
     return { clusterId: this.#clusterId, memberId: this.#node.id, revision, raftTerm: this.#node.core.term };
   }
 
@@ -63,6 +69,11 @@ export class Requests {
     const pending = this.submit({ command, options }, answer);
     options?.signal?.addEventListener('abort', () => pending.abandon(), { once: true });
     return pending.answer;
+  }
+
+  /** Proposes a command whose response is only a header. */
+  proposeForHeader(command: Command, options: RequestOptions | undefined): Promise<{ header: Header }> {
+    return this.propose(command, options, ({ revision }) => ({ header: this.header(revision) }));
   }
 
   /**
@@ -232,20 +243,11 @@ class ResultWaiter<T> implements ProposalWaiter {
   }
 }
 
-export function resultOf<K extends CommandResult['kind']>(
-  applied: Applied,
-  kind: K,
-): Extract<CommandResult, { kind: K }> {
-  const { outcome } = applied;
-  if (outcome.ok && isKind(outcome.result, kind)) return outcome.result;
-  throw new InvariantError('the result kind does not match the command', { kind });
-}
+type ResultOf<K> = Extract<CommandResult, { kind: K }>;
 
-function isKind<K extends CommandResult['kind']>(
-  result: CommandResult,
-  kind: K,
-): result is Extract<CommandResult, { kind: K }> {
-  return result.kind === kind;
+export function resultOf<K extends CommandResult['kind']>({ outcome }: Applied, kind: K): ResultOf<K> {
+  if (outcome.ok && outcome.result.kind === kind) return outcome.result as ResultOf<K>;
+  throw new InvariantError('the result kind does not match the command', { kind });
 }
 
 /**

@@ -3,7 +3,6 @@
  * error guarantees of member.ts apply.
  */
 import { assert } from '../lib/assert.js';
-import type { Clock } from '../lib/clock.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/model/command.js';
@@ -15,7 +14,7 @@ import {
   WINDOW_BYTES,
   WINDOW_REPLIES,
 } from '../state/session/session-limits.js';
-import { Replies, map } from './replies.js';
+import { map } from './replies.js';
 import type { AcquireReply } from './grant-member.js';
 import type { KvMember } from './kv-member.js';
 import { type LeaseGrantReply, type NodeLeaseMember, seconds } from './lease-member.js';
@@ -29,8 +28,7 @@ import {
   type RequestOptions,
   type TxnReply,
 } from './member.js';
-import type { RaftNode } from '../node/raft-node.js';
-import { type PendingWrite, errorOf, type Maybe, Requests, resultOf } from './requests.js';
+import { errorOf, type Maybe, type MemberParts, type PendingWrite, Requests, resultOf } from './requests.js';
 import type { Leadership } from '../node/status-notifier.js';
 
 export { SETTLED_WHEN_CLOSED };
@@ -58,34 +56,7 @@ export interface SessionWriteRequest {
   readonly physical?: boolean;
 }
 
-export interface SessionMember {
-  /** Registers a session through the log. Rejects with INVALID_SESSION or TOO_MANY_SESSIONS. */
-  register(clientName: string, options?: RequestOptions): Promise<SessionInfo>;
-  /** Finds a session with a linearizable read. Resolves with undefined if the caller has no such open session. */
-  find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined>;
-  /** Proposes a session write. `options.signal` is ignored; cancel with `abandon` on the result. */
-  write(writing: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteReply>;
-  /**
-   * Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE or
-   * TOO_MANY_LEASES.
-   */
-  grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand;
-  read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply>;
-  readonly clusterId: bigint;
-  readonly memberId: bigint;
-  /** The revision of this member's local state. */
-  readonly revision: number;
-  /** Limits on the stored replies that a session's client has not yet acknowledged. */
-  readonly window: { readonly replies: number; readonly bytes: number };
-  readonly leadership: Leadership;
-  /** Subscribes to leadership changes. Returns a function that unsubscribes. */
-  onLeadershipChange(listener: (leadership: Leadership) => void): () => void;
-}
-
-export interface SessionMemberParts {
-  readonly node: RaftNode;
-  readonly clock: Clock;
-  readonly clusterId: bigint;
+export interface SessionMemberParts extends MemberParts {
   readonly kv: KvMember;
   readonly leases: NodeLeaseMember;
   /** How long a session registered through this member survives without a write. Default: 5 minutes. */
@@ -94,20 +65,21 @@ export interface SessionMemberParts {
 
 const SESSION_TTL_MS = 5 * 60_000;
 
-export class NodeSessionMember implements SessionMember {
+/** The public members of NodeSessionMember, so that tests can substitute a fake. */
+export type SessionMember = Pick<NodeSessionMember, keyof NodeSessionMember>;
+
+export class NodeSessionMember {
   readonly #parts: SessionMemberParts;
   readonly #requests: Requests;
-  readonly #replies: Replies;
+  /** Limits on the stored replies that a session's client has not yet acknowledged. */
   readonly window = { replies: WINDOW_REPLIES, bytes: WINDOW_BYTES };
 
   constructor(parts: SessionMemberParts) {
-    const { node, clock, clusterId, kv } = parts;
     this.#parts = parts;
-    this.#requests = new Requests(node, clock, clusterId);
-    const header = (revision: number): Header => this.#requests.header(revision);
-    this.#replies = new Replies(node, kv.ranges, header);
+    this.#requests = new Requests(parts);
   }
 
+  /** Registers a session through the log. Rejects with INVALID_SESSION or TOO_MANY_SESSIONS. */
   async register(clientName: string, options?: RequestOptions): Promise<SessionInfo> {
     const nameBytes = Buffer.byteLength(clientName);
     if (nameBytes > CLIENT_NAME_LENGTH_MAX) {
@@ -116,20 +88,13 @@ export class NodeSessionMember implements SessionMember {
     const ttlMs = this.#parts.sessionTtlMs ?? SESSION_TTL_MS;
     return this.#requests.propose({ kind: 'sessionOpen', clientName, ttlMs }, options, (applied) => {
       const { id } = resultOf(applied, 'sessionOpen');
-      const { sessions } = this.#parts.node.machine;
-      return {
-        id,
-        clientName,
-        ttlMs,
-        settled: 0,
-        applied: 0,
-        contactMs: sessions.timeMs,
-        user: 0,
-        ...sessions.get(id),
-      };
+      const session = this.#parts.node.machine.sessions.get(id);
+      assert(session !== undefined, 'a session that was just opened does not exist', { id });
+      return session;
     });
   }
 
+  /** Finds a session with a linearizable read. Resolves with undefined if the caller has no such open session. */
   find(id: number, options?: RequestOptions): Promise<SessionInfo | undefined> {
     return this.#requests.read({ kind: 'anyUser' }, LINEARIZABLE, options, () => {
       const { machine } = this.#parts.node;
@@ -138,6 +103,7 @@ export class NodeSessionMember implements SessionMember {
     });
   }
 
+  /** Proposes a session write. `options.signal` is ignored; cancel with `abandon` on the result. */
   write({ command, stamp, physical = false }: SessionWriteRequest, options?: RequestOptions): PendingWrite<WriteReply> {
     this.#parts.kv.countRequest(command);
     const removed = physical && command.kind === 'compact' ? command.revision : undefined;
@@ -147,6 +113,10 @@ export class NodeSessionMember implements SessionMember {
     });
   }
 
+  /**
+   * Builds a lease grant command, with a random id for 0n and at least the minimum TTL. Throws LEASE_TTL_TOO_LARGE or
+   * TOO_MANY_LEASES.
+   */
   grantCommand(request: { readonly id: bigint; readonly ttl: bigint }): LeaseGrantCommand {
     return this.#parts.leases.grantCommand(request);
   }
@@ -163,6 +133,7 @@ export class NodeSessionMember implements SessionMember {
     return this.#parts.node.id;
   }
 
+  /** The revision of this member's local state. */
   get revision(): number {
     return this.#parts.node.machine.revision;
   }
@@ -172,6 +143,7 @@ export class NodeSessionMember implements SessionMember {
     return { leader, term: core.term, members: machine.members() };
   }
 
+  /** Subscribes to leadership changes. Returns a function that unsubscribes. */
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {
     return this.#parts.node.onLeadershipChange(listener);
   }
@@ -181,13 +153,14 @@ export class NodeSessionMember implements SessionMember {
     if (!outcome.ok) throw errorOf(outcome);
     assert(isSessionOutcome(outcome), 'a session write has the result of a non-session command');
     const { result } = outcome;
+    const { replies } = this.#parts.kv;
     switch (result.kind) {
       case 'put':
-        return { kind: result.kind, answer: this.#replies.put(applied) };
+        return { kind: result.kind, answer: replies.put(applied) };
       case 'deleteRange':
-        return { kind: result.kind, answer: this.#replies.deleteRange(applied) };
+        return { kind: result.kind, answer: replies.deleteRange(applied) };
       case 'txn':
-        return map(this.#replies.txn(applied), (answer) => ({ kind: result.kind, answer }));
+        return map(replies.txn(applied), (answer) => ({ kind: result.kind, answer }));
       case 'leaseGrant': {
         const { id, ttlMs } = result;
         return { kind: result.kind, answer: { header: this.#requests.header(revision), id, ttl: seconds(ttlMs) } };

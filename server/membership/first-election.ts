@@ -18,10 +18,7 @@ export interface FirstElectionParts {
 }
 
 const POLLS_PER_HEARTBEAT = 4;
-/**
- * To avoid split votes, a member waits a random number of polling intervals before it campaigns. This is the upper
- * bound, which equals three heartbeat intervals.
- */
+/** To avoid split votes, a member campaigns after a random number of polls, at most this many (three heartbeats). */
 const POLLS_RANGE = 12;
 
 export class FirstElection {
@@ -46,8 +43,7 @@ export class FirstElection {
   }
 
   #wait(): void {
-    const { random } = this.#parts;
-    this.#pollsLeft = 1 + random.below(POLLS_RANGE);
+    this.#pollsLeft = 1 + this.#parts.random.below(POLLS_RANGE);
     this.#arm();
   }
 

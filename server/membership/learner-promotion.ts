@@ -1,5 +1,6 @@
 /** On the leader, promotes learners that were added as future voters as soon as they have caught up. */
-import type { Clock, Timer } from '../lib/clock.js';
+import type { Clock } from '../lib/clock.js';
+import { PeriodicTask } from '../member/periodic-task.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { type Admin, AS_MEMBER } from '../member/member.js';
 
@@ -7,37 +8,23 @@ const POLL_MS = 200;
 /** A learner may be promoted when it is at most this many entries behind: one round trip closes that gap. */
 const ENTRIES_BEHIND_MAX = 100;
 
-export class LearnerPromotion {
-  readonly #node: Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>;
-  readonly #member: Pick<Admin, 'changeMember'>;
-  readonly #clock: Clock;
-  #timer: Timer | undefined;
+type Node = Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>;
 
-  constructor(
-    node: Pick<RaftNode, 'id' | 'leader' | 'machine' | 'status'>,
-    member: Pick<Admin, 'changeMember'>,
-    clock: Clock,
-  ) {
+export class LearnerPromotion extends PeriodicTask {
+  readonly #node: Node;
+  readonly #member: Pick<Admin, 'changeMember'>;
+
+  constructor(node: Node, member: Pick<Admin, 'changeMember'>, clock: Clock) {
+    super(clock, () => POLL_MS);
     this.#node = node;
     this.#member = member;
-    this.#clock = clock;
   }
 
-  start(): void {
-    this.#timer = this.#clock.setTimer(() => void this.#poll(), POLL_MS);
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-  }
-
-  async #poll(): Promise<void> {
+  protected check(): Promise<unknown> | undefined {
     const id = this.#ready();
-    // A failed promotion is retried at the next poll.
-    if (id !== undefined)
-      await this.#member.changeMember({ change: 'promote', id, peerUrls: [] }, AS_MEMBER).catch(() => undefined);
-    if (this.#timer !== undefined) this.start();
+    if (id === undefined) return undefined;
+    // A failed promotion is retried at the next check.
+    return this.#member.changeMember({ change: 'promote', id, peerUrls: [] }, AS_MEMBER).catch(() => undefined);
   }
 
   #ready(): bigint | undefined {

@@ -26,9 +26,7 @@ export interface LeavingParts {
  */
 export const leaveMsMax = 45_000;
 const RETRY_MS = 500;
-/**
- * How many times to try reading the StatefulSet's replica count. If all tries fail, the member stays in the cluster.
- */
+/** Attempts to read the StatefulSet's replica count. If all fail, the member stays in the cluster. */
 const READ_ATTEMPTS_MAX = 5;
 
 /**

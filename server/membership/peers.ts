@@ -98,10 +98,6 @@ export class Peers {
       .catch((error: unknown) => logger.warn('cannot update the peer URLs of this member', { peerUrls, error }));
   }
 
-  /**
-   * Returns the URLs to dial for each other member: those in `--initial-cluster` and those in the replicated member
-   * list. When a member's address changes, either may be the one that works.
-   */
   #urls(members: readonly MemberInfo[]): PeerUrls {
     const { identity, config } = this.#parts;
     const others = members.filter(({ id }) => id !== identity.memberId);
@@ -109,7 +105,10 @@ export class Peers {
   }
 }
 
-/** Returns a member's possible peer URLs: those in `--initial-cluster`, then those in the replicated member list. */
+/**
+ * Returns the URLs to dial for a member: those in `--initial-cluster`, then those in the replicated member list. When a
+ * member's address changes, either may be the one that works.
+ */
 export function urlsOf({ name, peerUrls }: MemberInfo, listed: readonly InitialMember[]): readonly string[] {
   return [...new Set([...(listed.find((member) => member.name === name)?.peerUrls ?? []), ...peerUrls])];
 }

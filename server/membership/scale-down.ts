@@ -22,8 +22,7 @@ export class ScaleDown {
   }
 
   /**
-   * Checks access to the Kubernetes API and schedules the deletion of a former member's data. Call it after the member
-   * has started.
+   * Checks access to the Kubernetes API and schedules the deletion of a former member's data. Call it after startup.
    */
   begin(): void {
     const { config, node, readScale, logger } = this.#parts;

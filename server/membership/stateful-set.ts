@@ -26,7 +26,7 @@ export interface ApiAccess {
 
 const ACCOUNT_FOLDER = '/var/run/secrets/kubernetes.io/serviceaccount';
 const RESPONSE_TIMEOUT_MS = 3_000;
-/** Size limit of a response. Kubernetes stores no larger object. */
+/** Size limit of a response. It is above the largest object that Kubernetes stores by default. */
 const RESPONSE_BYTES_MAX = 4 * 1024 * 1024;
 
 const setSchema = z.object({

@@ -30,8 +30,8 @@ export const LIMITS = {
   /** Compaction deletes per disk batch. A batch is encoded synchronously, and client writes wait behind it. */
   pendingRemovalsMax: 4_000,
   /**
-   * The lowest disk write rate that a leader tolerates, in records per ms (and, in the next field, bytes per ms). The
-   * timeout after which a disk batch counts as stalled is extended by the time that the batch needs at these rates.
+   * The lowest disk write rates that a leader tolerates, in records and in bytes. The timeout after which a disk batch
+   * counts as stalled is extended by the time that the batch needs at these rates.
    */
   slowWritesPerMs: 50,
   slowWriteBytesPerMs: 10 * 1024,
@@ -47,18 +47,12 @@ export const LIMITS = {
   stateCheckMs: 60_000,
   /** Interval at which the leader repeats unanswered state hash requests. */
   stateCheckRepeatMs: 1_000,
-  /**
-   * When members' state hashes disagree and neither has a majority, how long the leader waits for an absent voter, such
-   * as a restarting one, to break the tie.
-   */
+  /** How long the leader waits for an absent voter to break a tie between state hashes of which none has a majority. */
   stateTieTimeoutMs: 30_000,
   /** Records read per slice while the in-memory state is rebuilt from disk. */
   rebuildSliceRecords: 2_000,
   compactionSliceKeys: 1_000,
-  /**
-   * A command that deletes more keys than this has them collected before it is applied, this many per loop iteration,
-   * so that it does not block the event loop.
-   */
+  /** A larger deletion has its keys collected before it is applied, this many per loop iteration, to avoid blocking. */
   deletionSliceKeys: 2_000,
   /** Keys that the compares of one transaction may examine in total: about 0.2 s of work. */
   comparedKeysMax: 10_000_000,

@@ -26,7 +26,7 @@ export interface NodeParts {
 
 /** Hooks for collecting statistics about the node. They must not change state or throw. */
 export interface NodeObserver {
-  /** Called before a command is applied. */
+  /** Called before each command is applied, so that the observer can time it. */
   applying(): void;
   /** Called after a command was applied. `stamp` (session ID and sequence number) is set for session writes. */
   applied(command: Command, applied: Applied, stamp: Stamp | undefined): void;

@@ -11,9 +11,7 @@ export interface NodeOptions {
   readonly electionMs: number;
   /** The log is trimmed when it holds more than this many applied entries. */
   readonly snapshotCount: number;
-  /**
-   * How many applied entries stay in the Raft log when it is trimmed, so that lagging followers can avoid a snapshot.
-   */
+  /** Applied entries that stay in the log when it is trimmed, so that lagging followers can avoid a snapshot. */
   readonly snapshotCatchUpEntries: number;
   /** Size limit of the log, which is also held in memory. Default: `LIMITS.logBytesMax`. */
   readonly logBytesMax?: number;

@@ -111,8 +111,11 @@ export interface LeaseAnswers {
   readonly refused: readonly number[];
 }
 
-export interface LeaseAnswer {
+export interface LeaseAnswer extends LeaseTime {
   readonly number: number;
+}
+
+export interface LeaseTime {
   /** The granted TTL, or 0 if the lease does not exist. */
   readonly ttlMs: number;
   readonly leftMs: number;

@@ -18,7 +18,6 @@ import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
 import { diskFailure, type Fatal, loopFailure } from './fatal.js';
-import { DiskWaits } from './apply/disk-waits.js';
 import { handOver } from './leader-transfer.js';
 import { Housekeeping } from './persist/housekeeping.js';
 import type { LeaseWaiter } from './lease/lease-requests.js';
@@ -59,7 +58,6 @@ export class RaftNode implements PeerReceiver {
   readonly #commitNotifier: CommitNotifier;
   readonly #statusNotifier: StatusNotifier;
   readonly #conditions: Conditions;
-  readonly #diskWaits: DiskWaits;
   readonly #housekeeping: Housekeeping;
   readonly #hashCheck: HashCheck;
   #isReloading = false;
@@ -117,13 +115,6 @@ export class RaftNode implements PeerReceiver {
     this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: parts.clock, schedule });
     this.#statusNotifier = new StatusNotifier(this.#raft, logger, options.checkInvariants);
     this.#conditions = new Conditions(parts.clock);
-    this.#diskWaits = new DiskWaits({
-      saveQueue: this.#saveQueue,
-      applier: this.#applier,
-      schedule,
-      until: (holds) => this.#until(holds),
-      isStopped: () => this.#isStopped,
-    });
     const snapshots = new Snapshots(store, transport, logger, (error) => this.#stopFor(diskFailure(error)));
     this.#snapshots = snapshots;
     this.#housekeeping = new Housekeeping({ ...parts, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
@@ -232,9 +223,12 @@ export class RaftNode implements PeerReceiver {
     return this.#leases.timed(id);
   }
 
-  /** Resolves once everything applied so far can be read from the store. */
-  written(): Promise<void> {
-    return this.#diskWaits.written();
+  /** Resolves when the store has everything applied so far, including the entry being applied, or the node stops. */
+  async written(): Promise<void> {
+    const index = this.#applier.lastIndex;
+    if (this.#saveQueue.writtenPoint.index >= index) return;
+    this.#demandWrite();
+    await this.#until(() => this.#saveQueue.writtenPoint.index >= index);
   }
 
   /** Trims the log without keeping entries for inactive members, which will then need a snapshot. */
@@ -243,11 +237,20 @@ export class RaftNode implements PeerReceiver {
   }
 
   /** Resolves when compacted history up to `revision` is deleted from disk. Rejects if the node stops first. */
-  compacted(revision: number): Promise<void> {
-    return this.#diskWaits.compacted(revision);
+  async compacted(revision: number): Promise<void> {
+    await this.#until(() => this.#applier.removedRevision >= revision);
+    const batch = this.#saveQueue.lastBatch;
+    this.#demandWrite();
+    await this.#until(() => this.#saveQueue.writtenBatch >= batch);
+    if (this.#isStopped) throw new QuorateError('OUTCOME_UNKNOWN', 'compacted, but not removed from the disk');
   }
 
-  /** Proposes a configuration change, on a leader that is not stopping. Success means appended, not committed. */
+  #demandWrite(): void {
+    this.#saveQueue.demand();
+    this.#scheduler.schedule();
+  }
+
+  /** For tests: appends a Raft configuration change that bypasses the membership checks and the member list. */
   proposeConfChange(change: ConfChange): ProposeResult {
     const refused: ProposeResult = { ok: false, reason: 'notLeader' };
     return this.#stopping
@@ -387,10 +390,7 @@ export class RaftNode implements PeerReceiver {
     if (!this.#isReloading) this.#reads.release(this.#raft.appliedIndex, this.machine.revision);
   }
 
-  /**
-   * Queues a Raft Ready's disk writes. Its `afterSave` messages are sent after all pending fsyncs, or now if there are
-   * none.
-   */
+  /** Queues a Ready's disk writes. Its `afterSave` messages are sent once no fsync is pending. */
   #save(ready: Ready): void {
     const { afterSave } = ready;
     const mustWait = ready.mustSync || this.#saveQueue.isSyncing;

@@ -13,7 +13,7 @@ import type { Action } from '../../state/auth/authorize.js';
 import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
 import { type Login, Logins } from './logins.js';
 import { type Header, LINEARIZABLE, type RequestOptions } from '../member.js';
-import { errorOf, Requests } from '../requests.js';
+import { errorOf, type MemberParts, Requests } from '../requests.js';
 import type { Secrets } from './secrets.js';
 import type { TokenScheme } from './tokens.js';
 
@@ -40,38 +40,7 @@ export type PasswordChange = {
   readonly password: string | { readonly hash: string } | undefined;
 };
 
-export interface AuthMember {
-  /** Identifies the caller: NOBODY while authentication is disabled. Throws INVALID_AUTH_TOKEN or AUTH_OLD_REVISION. */
-  callerOf(credentials: Credentials): Caller;
-  /** Returns the caller's user name for display, or '' if it is unknown. */
-  nameOf(caller: Caller): string;
-  /** Rejects with USER_EMPTY, INVALID_AUTH_TOKEN or PERMISSION_DENIED unless the caller may perform `action`. */
-  allow(action: Action, options: RequestOptions): Promise<void>;
-  /** Authorizes `action` like `allow`, but decides from local state if no leader responds quickly. */
-  allowLocally(action: Action, options: RequestOptions): Promise<void>;
-  /** Calls `end` once if the caller's login becomes invalid. Returns a function that unsubscribes. */
-  onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void;
-  /** Issues a token. Rejects with AUTH_NOT_ENABLED, AUTHENTICATION_FAILED, NO_PASSWORD_USER or TOO_MANY_REQUESTS. */
-  authenticate(login: Login, options?: RequestOptions): Promise<{ readonly header: Header; readonly token: string }>;
-  enable(options?: RequestOptions): Promise<{ readonly header: Header }>;
-  changePassword(change: PasswordChange, options?: RequestOptions): Promise<{ readonly header: Header }>;
-  change(change: AuthChange, options?: RequestOptions): Promise<{ readonly header: Header }>;
-  status(options?: RequestOptions): Promise<AuthStatus>;
-  /** Rejects with USER_NOT_FOUND if the user does not exist. */
-  user(name: string, options?: RequestOptions): Promise<{ readonly header: Header; readonly user: UserRecord }>;
-  /** Rejects with ROLE_NOT_FOUND if the role does not exist. */
-  role(name: string, options?: RequestOptions): Promise<{ readonly header: Header; readonly role: RoleRecord }>;
-  /** Lists the names of all users or roles, sorted. */
-  names(
-    of: 'users' | 'roles',
-    options?: RequestOptions,
-  ): Promise<{ readonly header: Header; readonly names: readonly string[] }>;
-}
-
-export interface AuthMemberParts {
-  readonly node: RaftNode;
-  readonly clock: Clock;
-  readonly clusterId: bigint;
+export interface AuthMemberParts extends MemberParts {
   readonly secrets: Secrets;
   readonly tokens: TokenScheme;
   readonly logger: Logger;
@@ -82,7 +51,10 @@ const CATCH_UP_TIMEOUT_MS = 500;
 const ANY_USER = { kind: 'anyUser' } as const;
 const ADMINISTER = { kind: 'administer' } as const;
 
-export class NodeAuthMember implements AuthMember {
+/** The public members of NodeAuthMember, so that tests can substitute a fake. */
+export type AuthMember = Pick<NodeAuthMember, keyof NodeAuthMember>;
+
+export class NodeAuthMember {
   readonly #node: RaftNode;
   readonly #clock: Clock;
   readonly #requests: Requests;
@@ -93,12 +65,13 @@ export class NodeAuthMember implements AuthMember {
   constructor({ node, clock, clusterId, secrets, tokens, logger }: AuthMemberParts) {
     this.#node = node;
     this.#clock = clock;
-    this.#requests = new Requests(node, clock, clusterId);
+    this.#requests = new Requests({ node, clock, clusterId });
     this.#secrets = secrets;
     this.#tokens = tokens;
     this.#logins = new Logins({ secrets, clock, logger });
   }
 
+  /** Identifies the caller: NOBODY while authentication is disabled. Throws INVALID_AUTH_TOKEN or AUTH_OLD_REVISION. */
   callerOf(credentials: Credentials): Caller {
     const { auth, sessions } = this.#node.machine;
     if (!auth.isEnabled) return NOBODY;
@@ -109,24 +82,27 @@ export class NodeAuthMember implements AuthMember {
     return login;
   }
 
+  /** Returns the caller's user name for display, or '' if it is unknown. */
   nameOf(caller: Caller): string {
     return this.#node.machine.auth.userOf(caller)?.name ?? '';
   }
 
+  /** Rejects with USER_EMPTY, INVALID_AUTH_TOKEN or PERMISSION_DENIED unless the caller may perform `action`. */
   allow(action: Action, options: RequestOptions): Promise<void> {
     return this.#requests.allow(action, options);
   }
 
+  /** Authorizes `action` like `allow`, but decides from local state if no leader responds quickly. */
   async allowLocally(action: Action, options: RequestOptions): Promise<void> {
     if (this.#node.leader !== 0n) {
       const deadline = this.#clock.now() + CATCH_UP_TIMEOUT_MS;
-      // This call serves only to bring local auth data up to date. `assertAllowed` below decides, so ignore errors
-      // here.
+      // This call only brings the local auth data up to date. Its errors are ignored, because `assertAllowed` decides.
       await this.#requests.allow(action, { ...options, deadline }).catch(() => undefined);
     }
     this.#requests.assertAllowed(action, options);
   }
 
+  /** Calls `end` once if the caller's login becomes invalid. Returns a function that unsubscribes. */
   onCallerRevoked(caller: Caller, end: (error: QuorateError) => void): () => void {
     const stop = this.#node.stateListeners.onAuth(() => {
       const refusal = this.#node.machine.authorize(caller, ANY_USER);
@@ -137,6 +113,7 @@ export class NodeAuthMember implements AuthMember {
     return stop;
   }
 
+  /** Issues a token. Rejects with AUTH_NOT_ENABLED, AUTHENTICATION_FAILED, NO_PASSWORD_USER or TOO_MANY_REQUESTS. */
   async authenticate(login: Login, options?: RequestOptions): Promise<{ header: Header; token: string }> {
     return (await this.#authenticateLocally(login)) ?? this.#authenticate(login, options);
   }
@@ -170,7 +147,7 @@ export class NodeAuthMember implements AuthMember {
     const { auth, sessions } = this.#node.machine;
     // The user may have been deleted or given a new password while the password was being verified.
     if (user === undefined || auth.userOf(user.login) === undefined) throw new QuorateError('AUTHENTICATION_FAILED');
-    return { header: this.#header(), token: this.#tokens.issue(user, auth, sessions.timeMs) };
+    return { header: this.#requests.header(), token: this.#tokens.issue(user, auth, sessions.timeMs) };
   }
 
   enable(options?: RequestOptions): Promise<{ header: Header }> {
@@ -186,42 +163,39 @@ export class NodeAuthMember implements AuthMember {
   }
 
   change(change: AuthChange, options?: RequestOptions): Promise<{ header: Header }> {
-    return this.#requests.propose({ kind: 'changeAuth', change }, options, ({ revision }) => ({
-      header: this.#requests.header(revision),
-    }));
+    return this.#requests.proposeForHeader({ kind: 'changeAuth', change }, options);
   }
 
   status(options?: RequestOptions): Promise<AuthStatus> {
     return this.#read(ANY_USER, { ...options, caller: MEMBER }, ({ settings: { isEnabled, revision } }) => {
-      return { header: this.#header(), isEnabled, revision };
+      return { header: this.#requests.header(), isEnabled, revision };
     });
   }
 
+  /** Rejects with USER_NOT_FOUND if the user does not exist. */
   user(name: string, options?: RequestOptions): Promise<{ header: Header; user: UserRecord }> {
     return this.#read({ kind: 'readUser', name }, options, (auth) => {
       const user = auth.user(name);
       if (user === undefined) throw new QuorateError('USER_NOT_FOUND');
-      return { header: this.#header(), user };
+      return { header: this.#requests.header(), user };
     });
   }
 
+  /** Rejects with ROLE_NOT_FOUND if the role does not exist. */
   role(name: string, options?: RequestOptions): Promise<{ header: Header; role: RoleRecord }> {
     return this.#read({ kind: 'readRole', name }, options, (auth) => {
       const role = auth.role(name);
       if (role === undefined) throw new QuorateError('ROLE_NOT_FOUND');
-      return { header: this.#header(), role };
+      return { header: this.#requests.header(), role };
     });
   }
 
+  /** Lists the names of all users or roles, sorted. */
   names(of: 'users' | 'roles', options?: RequestOptions): Promise<{ header: Header; names: readonly string[] }> {
-    return this.#read(ADMINISTER, options, (auth) => ({ header: this.#header(), names: auth[of]() }));
+    return this.#read(ADMINISTER, options, (auth) => ({ header: this.#requests.header(), names: auth[of]() }));
   }
 
   #read<T>(action: Action, options: RequestOptions | undefined, query: (auth: AuthView) => T): Promise<T> {
     return this.#requests.read(action, LINEARIZABLE, options, () => query(this.#node.machine.auth));
-  }
-
-  #header(): Header {
-    return this.#requests.header(this.#node.machine.revision);
   }
 }

@@ -15,10 +15,7 @@ import type { Secrets } from './secrets.js';
 export interface TokenScheme {
   /** Returns a token for `user`. Throws if this member is not configured to issue tokens. */
   issue(user: UserRecord, auth: AuthView, timeMs: number): string;
-  /**
-   * Returns the user that the token authenticates, or undefined if it is invalid or expired. May throw
-   * AUTH_OLD_REVISION.
-   */
+  /** Returns the token's user, or undefined if the token is invalid or expired. May throw AUTH_OLD_REVISION. */
   loginOf(token: string, auth: AuthView, timeMs: number): Caller | undefined;
 }
 
@@ -57,8 +54,7 @@ export class Tokens implements TokenScheme {
     const key = settings.tokenKey;
     const known = this.#known.get(token) ?? this.#checked(key, token);
     if (known === undefined || known.key !== key) return undefined;
-    // Allow one extra step of the replicated clock. That clock advances in steps, so `expiresAt`, which was computed
-    // from it at the token's last use, may be up to one step too early.
+    // The replicated clock advances in steps, so `expiresAt` may be up to one step too early. Allow for that step.
     if (known.expiresAt + CLUSTER_TIME_PERIOD_MS < timeMs) return undefined;
     known.expiresAt = Math.max(known.expiresAt, timeMs + this.#parts.ttlMs);
     return known.login;

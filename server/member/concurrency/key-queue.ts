@@ -40,13 +40,6 @@ export function enqueueBytes(nameBytes: number, valueBytes: number): number {
   return 9 * nameBytes + valueBytes;
 }
 
-interface Entry {
-  readonly key: ByteString;
-  readonly lease: bigint;
-  /** The value to store at `key`. Undefined keeps the value of an existing key. */
-  readonly value: ByteString | undefined;
-}
-
 interface Entered {
   readonly place: Place;
   readonly isNew: boolean;
@@ -76,7 +69,7 @@ export class KeyQueue {
   async enter(lease: bigint, value: ByteString | undefined, options: RequestOptions = {}): Promise<Ownership> {
     const key = `${this.prefix}${lease.toString(16)}`;
     const caller = callerIn(options);
-    const { place, isNew, isFirst } = await this.#take({ key, lease, value }, caller);
+    const { place, isNew, isFirst } = await this.#take(key, lease, value, caller);
     try {
       return { ...place, acquiredHeader: await this.#untilFirst(place, isFirst, options) };
     } catch (error) {
@@ -96,7 +89,7 @@ export class KeyQueue {
    * Creates or reuses the caller's key in the queue. It cannot be aborted, because the cleanup after an aborted wait
    * must know whether this call created the key.
    */
-  async #take({ key, lease, value }: Entry, caller: RequestOptions): Promise<Entered> {
+  async #take(key: ByteString, lease: bigint, value: ByteString | undefined, caller: RequestOptions): Promise<Entered> {
     const entering: TxnCommand = {
       kind: 'txn',
       compares: [createdAt(key, 0)],
@@ -149,7 +142,7 @@ export class KeyQueue {
    * fails, the key remains until its lease ends.
    */
   async #leave({ key, createRevision }: Place, caller: RequestOptions): Promise<void> {
-    const compares = [unchangedSince(key, createRevision)];
+    const compares: Compare[] = [{ key, rangeEnd: '', result: 'equal', target: 'mod', operand: createRevision }];
     try {
       await this.#parts.kv.txn({ kind: 'txn', compares, success: [deleteOf(key)], failure: [] }, caller);
     } catch (error) {
@@ -173,10 +166,6 @@ export function putOf(key: ByteString, value: ByteString, lease: bigint): PutCom
 
 export function deleteOf(key: ByteString): DeleteRangeCommand {
   return { kind: 'deleteRange', key, rangeEnd: '', prevKv: false };
-}
-
-function unchangedSince(key: ByteString, revision: number): Compare {
-  return { key, rangeEnd: '', result: 'equal', target: 'mod', operand: revision };
 }
 
 /**

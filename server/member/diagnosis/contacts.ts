@@ -73,7 +73,6 @@ export class Contacts {
     return isExpected ? this.#parts.clock.now() - since : undefined;
   }
 
-  /** Drops the records of a peer that was removed from the cluster. */
   forget(peer: NodeId): void {
     this.#expectedSince.delete(peer);
     this.#connectedAt.delete(peer);

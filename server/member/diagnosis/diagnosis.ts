@@ -18,7 +18,6 @@ export interface MemberIdentity {
   readonly version: string;
   /** The Node.js version. */
   readonly runtime: string;
-  /** The name of the storage engine. */
   readonly engine: string;
 }
 

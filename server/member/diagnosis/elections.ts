@@ -154,10 +154,7 @@ export class Elections {
     return `no majority has responded to it for ${durationText(electionMs)}`;
   }
 
-  /**
-   * Returns the election round (one pre-vote or vote) that an outgoing vote request belongs to. A second request to the
-   * same peer starts a new round.
-   */
+  /** Returns the round of an outgoing vote request. A second request to the same peer starts a new round. */
   #roundOf(to: NodeId, isPre: boolean, term: Term): Round {
     const known = this.#round;
     if (known?.isPre === isPre && known.term === term && !known.votes.has(to)) return known;
@@ -171,8 +168,7 @@ export class Elections {
   }
 
   /**
-   * Records an event for a failed election, unless the reason is the same as last time. Without a quorum, elections
-   * fail constantly and would flood the event log.
+   * Records a failed election, unless the reason is unchanged: without a quorum, failures would flood the event log.
    */
   #failed({ votes }: Round): void {
     const { events, nameOf } = this.#parts;

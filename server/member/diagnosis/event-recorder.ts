@@ -1,6 +1,6 @@
 /** Records cluster events: notable applied commands, membership changes, peer outages, snapshots and new warnings. */
 import { bytesFrom } from '../../lib/bytes.js';
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import type { Leadership } from '../../node/status-notifier.js';
@@ -10,6 +10,7 @@ import type { ConfState, LogIndex, NodeId } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { AlarmType, AuthChange, Command } from '../../state/model/command.js';
 import type { Applied, MemberInfo } from '../../state/model/result.js';
+import { PeriodicTask } from '../periodic-task.js';
 import type { ClusterEvents } from './cluster-events.js';
 import type { Contact, Contacts } from './contacts.js';
 import { durationText, nameIn } from './format.js';
@@ -55,7 +56,7 @@ const AUTH_CHANGES: Readonly<Record<AuthChange['kind'], string>> = {
   revokePermission: 'a permission was revoked from a role',
 };
 
-export class EventRecorder {
+export class EventRecorder extends PeriodicTask {
   readonly #parts: EventRecorderParts;
   readonly #expiry: MassExpiry;
   readonly #failures: LogThrottle;
@@ -65,9 +66,9 @@ export class EventRecorder {
   #conf: ConfState;
   /** The current warnings with their digits removed, so that a changing number does not count as a new warning. */
   #warned: readonly string[] = [];
-  #timer: Timer | undefined;
 
   constructor(parts: EventRecorderParts) {
+    super(parts.clock, () => CHECK_INTERVAL_MS);
     const { node, clock, events } = parts;
     this.#parts = parts;
     this.#expiry = new MassExpiry(clock);
@@ -85,14 +86,6 @@ export class EventRecorder {
     );
   }
 
-  start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => this.#check(), CHECK_INTERVAL_MS);
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-  }
-
   snapshotSent(to: NodeId, index: LogIndex): void {
     const { events, nameOf } = this.#parts;
     events.add('snapshot-sent', `${nameOf(to)} was far behind and received a snapshot at index ${index}`);
@@ -105,7 +98,7 @@ export class EventRecorder {
     this.#parts.events.add('snapshot-failed', `${name} is far behind, and sending it a snapshot failed: ${reason}`);
   }
 
-  #check(): void {
+  protected check(): void {
     const { node, events } = this.#parts;
     for (const { id } of this.#members) if (id !== node.id) this.#checkPeer(id);
     const expired = this.#expiry.take();
@@ -116,7 +109,6 @@ export class EventRecorder {
       );
     }
     this.#checkWarnings();
-    this.start();
   }
 
   #checkPeer(id: NodeId): void {
@@ -218,7 +210,6 @@ function namesIn(change: AuthChange): string {
 const MASS_EXPIRY_MIN = 10;
 /** Leases that expire within this many milliseconds count toward the same mass expiry event. */
 const TOGETHER_MS = 5_000;
-/** For this long after a mass lease expiry is reported, only one at least twice as large is reported. */
 const KNOWN_MS = 600_000;
 
 /**
@@ -241,10 +232,7 @@ class MassExpiry {
     this.#count += leases;
   }
 
-  /**
-   * Returns how many leases expired together, once TOGETHER_MS has passed since the first of them. Returns undefined
-   * before then, if they are too few, or if a similar mass expiry was reported recently.
-   */
+  /** Returns the size of a group of expired leases once the group is complete, if it should be reported. */
   take(): number | undefined {
     const now = this.#clock.now();
     if (this.#count === 0 || now - this.#since < TOGETHER_MS) return undefined;

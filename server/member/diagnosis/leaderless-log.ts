@@ -2,8 +2,9 @@
  * Periodically logs a warning, with the reason, while there is no leader. Without it, a member that starts without a
  * quorum would log nothing after its startup message, while all its requests fail.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
+import { PeriodicTask } from '../periodic-task.js';
 
 export interface LeaderlessLogParts {
   readonly clock: Pick<Clock, 'now' | 'setTimer'>;
@@ -16,25 +17,17 @@ export interface LeaderlessLogParts {
 const CHECK_INTERVAL_MS = 10_000;
 const REPEAT_MS = 60_000;
 
-export class LeaderlessLog {
+export class LeaderlessLog extends PeriodicTask {
   readonly #parts: LeaderlessLogParts;
   /** When the current outage was last logged. */
   #loggedAt = -Infinity;
-  #timer: Timer | undefined;
 
   constructor(parts: LeaderlessLogParts) {
+    super(parts.clock, () => CHECK_INTERVAL_MS);
     this.#parts = parts;
   }
 
-  start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => this.#check(), CHECK_INTERVAL_MS);
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-  }
-
-  #check(): void {
+  protected check(): void {
     const { clock, logger, leaderlessReason } = this.#parts;
     const reason = leaderlessReason();
     if (reason === undefined) this.#loggedAt = -Infinity;
@@ -42,6 +35,5 @@ export class LeaderlessLog {
       this.#loggedAt = clock.now();
       logger.warn('still no leader', { reason });
     }
-    this.start();
   }
 }

@@ -1,16 +1,14 @@
 /** Implements Diagnosis by collecting data from the node, the store and the member's statistics. */
-import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Stats } from '../../stats/stats.js';
 import type { LastMinute } from '../../stats/timings.js';
-import type { RaftNode } from '../../node/raft-node.js';
 import { isLearner } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { Header } from '../member.js';
-import { Requests } from '../requests.js';
+import { type MemberParts, Requests } from '../requests.js';
 import { type ClusterEvent, ClusterEvents } from './cluster-events.js';
 import { EventRecorder } from './event-recorder.js';
 import { Contacts } from './contacts.js';
@@ -30,14 +28,11 @@ import { SlowLog } from './slow-log.js';
 import { SlowRequests } from './slow-requests.js';
 import { nameIn } from './format.js';
 
-export interface NodeDiagnosisParts {
-  readonly node: RaftNode;
+export interface NodeDiagnosisParts extends MemberParts {
   readonly store: Pick<MemberStore, 'allocatedBytes'>;
   readonly transport: TransportTap;
   readonly stats: Stats;
-  readonly clock: Clock;
   readonly logger: Logger;
-  readonly clusterId: bigint;
   readonly electionMs: number;
   readonly facts: MemberIdentity;
   readonly quotaBytes: number;
@@ -75,9 +70,9 @@ export class NodeDiagnosis implements Diagnosis {
 
   /** Must be created before the node starts. */
   constructor(parts: NodeDiagnosisParts) {
-    const { node, transport, stats, clock, clusterId, electionMs, diskCallMs, warnings } = parts;
+    const { node, transport, stats, clock, electionMs, diskCallMs, warnings } = parts;
     this.#parts = parts;
-    this.#requests = new Requests(node, clock, clusterId);
+    this.#requests = new Requests(parts);
     this.#startedAt = clock.now();
     this.#events = new ClusterEvents(clock);
     this.#contacts = new Contacts({ ...parts, peerStats: stats.peers });
@@ -188,7 +183,7 @@ export class NodeDiagnosis implements Diagnosis {
   }
 
   header(): Header {
-    return this.#requests.header(this.#parts.node.machine.revision);
+    return this.#requests.header();
   }
 
   /** Whether `caller` is an administrator. It uses local state, because there may be no leader. */

@@ -8,10 +8,7 @@ interface Span {
   to: number;
 }
 
-/**
- * How many recent periods of delay are kept for each cause of slow requests. Older periods would matter only to a
- * request that lasted through all the kept ones.
- */
+/** Periods kept per cause. An older period would matter only to a request that lasted through all of these. */
 const SPANS_MAX = 100;
 /** Two delays with the same cause and at most this gap are recorded as one, since a slow disk causes many in a row. */
 const GAP_MS = 20;

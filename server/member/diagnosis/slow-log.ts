@@ -41,8 +41,7 @@ export class SlowLog {
     if (this.#isStopped) return;
     const waiting = this.#waiting.get(call.name);
     if (waiting === undefined) {
-      this.#log({ call, reason: reasonOf(call) }, 1);
-      this.#waiting.set(call.name, { count: 0, slowest: undefined, timer: this.#timerOf(call.name) });
+      this.#logAndWait({ call, reason: reasonOf(call) }, 1);
       return;
     }
     waiting.count += 1;
@@ -61,16 +60,17 @@ export class SlowLog {
     this.#waiting.clear();
   }
 
-  #timerOf(method: string): Timer {
-    return this.#parts.clock.setTimer(() => this.#due(method), SLOW_LOG_INTERVAL_MS);
+  #logAndWait(slowest: Slowest, count: number): void {
+    const { name } = slowest.call;
+    this.#log(slowest, count);
+    const timer = this.#parts.clock.setTimer(() => this.#due(name), SLOW_LOG_INTERVAL_MS);
+    this.#waiting.set(name, { count: 0, slowest: undefined, timer });
   }
 
   #due(method: string): void {
     const { count = 0, slowest } = this.#waiting.get(method) ?? {};
     this.#waiting.delete(method);
-    if (slowest === undefined) return;
-    this.#log(slowest, count);
-    this.#waiting.set(method, { count: 0, slowest: undefined, timer: this.#timerOf(method) });
+    if (slowest !== undefined) this.#logAndWait(slowest, count);
   }
 
   #log({ call: { name: method, ms, origin }, reason }: Slowest, count: number): void {

@@ -35,10 +35,7 @@ export interface SlowRequestsParts {
 /** Requests that take at least this long count as slow. */
 export const SLOW_MS = 100;
 export const SLOW_REQUESTS_MAX = 20;
-/**
- * Each time slot of this length keeps its own slowest requests, so that when an old slot expires, the slowest of the
- * newer requests are still known.
- */
+/** Each time slot keeps its own slowest requests, so that they are still known when an older slot expires. */
 const SLOT_MS = 300_000;
 const SLOTS = 12;
 /** A cause of delay is reported for a slow request only if it accounts for at least this fraction of its duration. */
@@ -63,7 +60,7 @@ const OWN_WORK: ReadonlyMap<string, string> = new Map([
 
 export class SlowRequests {
   readonly #parts: SlowRequestsParts;
-  /** The slow requests of each recent five-minute period, slowest first. */
+  /** The requests of each time slot, slowest first. */
   readonly #slots: RecentSlots<KeptRequest[]>;
 
   constructor(parts: SlowRequestsParts) {

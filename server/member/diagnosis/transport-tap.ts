@@ -6,7 +6,6 @@ import type { OutgoingSnapshot, PeerMessage, PeerReceiver, PeerTransport } from 
 import type { LogIndex, Message, NodeId } from '../../raft/types.js';
 
 export interface TransportListener {
-  /** Called when this member sends a Raft message. */
   sent(to: NodeId, message: Message): void;
   /** Called when a Raft message arrives, before the node processes it. */
   received(from: NodeId, message: Message): void;

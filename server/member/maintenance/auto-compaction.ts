@@ -2,11 +2,12 @@
  * Compacts history automatically, by age or by number of revisions, if retention is configured. Every member samples
  * its revision over time, so that whichever member is the leader can compact.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type Member, AS_MEMBER } from '../member.js';
+import { PeriodicTask } from '../periodic-task.js';
 
 /** How much history to keep: by age in `ms`, or as a number of `revisions`. If both are 0, all history is kept. */
 export interface Retention {
@@ -32,43 +33,36 @@ export interface AutoCompactionParts {
   readonly logger: Logger;
 }
 
-export class AutoCompaction {
+export class AutoCompaction extends PeriodicTask {
   readonly #parts: AutoCompactionParts;
   readonly #retention: Retention;
-  readonly #intervalMs: number;
   /** Revision samples, oldest first. Only the first can be older than the retention period. */
   #samples: Sample[] = [];
-  #timer: Timer | undefined;
 
   constructor(parts: AutoCompactionParts, retention: Retention) {
+    const intervalMs = retention.ms > 0 ? Math.max(retention.ms / CHECKS_PER_PERIOD, INTERVAL_MS_MIN) : INTERVAL_MS;
+    super(parts.clock, () => intervalMs);
     this.#parts = parts;
     this.#retention = retention;
-    this.#intervalMs = retention.ms > 0 ? Math.max(retention.ms / CHECKS_PER_PERIOD, INTERVAL_MS_MIN) : INTERVAL_MS;
   }
 
-  start(): void {
-    this.#timer = this.#parts.clock.setTimer(() => void this.#check(), this.#intervalMs);
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-  }
-
-  async #check(): Promise<void> {
-    const { node, member, logger } = this.#parts;
+  protected check(): Promise<void> | undefined {
+    const { node } = this.#parts;
     const revision = this.#target();
-    if (node.leader === node.id && revision > Math.max(node.machine.compactedRevision, 0)) {
-      try {
-        await member.compact({ kind: 'compact', revision }, false, AS_MEMBER);
-        logger.info('old history compacted', { revision });
-      } catch (error) {
-        // A failed compaction is only logged, because the next periodic check retries it.
-        if (!(error instanceof QuorateError && error.code === 'COMPACTED'))
-          logger.warn('old history not compacted', { revision, error });
-      }
+    const isDue = node.leader === node.id && revision > Math.max(node.machine.compactedRevision, 0);
+    return isDue ? this.#compact(revision) : undefined;
+  }
+
+  async #compact(revision: number): Promise<void> {
+    const { member, logger } = this.#parts;
+    try {
+      await member.compact({ kind: 'compact', revision }, false, AS_MEMBER);
+      logger.info('old history compacted', { revision });
+    } catch (error) {
+      // A failed compaction is only logged, because the next periodic check retries it.
+      if (!(error instanceof QuorateError && error.code === 'COMPACTED'))
+        logger.warn('old history not compacted', { revision, error });
     }
-    if (this.#timer !== undefined) this.start();
   }
 
   /** Returns the revision to compact to, or a value of 0 or less if all history must be kept. */

@@ -1,13 +1,14 @@
 /**
- * Defragments the store automatically, before its files reach twice the size of their contents. The storage engine on
- * its own reclaims the space of compacted history only while it is being written to.
+ * Defragments the store automatically when nearly half of its size on disk is unused. The storage engine on its own
+ * reclaims the space of compacted history only while it is being written to.
  */
-import type { Clock, Timer } from '../../lib/clock.js';
+import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import type { Random } from '../../lib/random.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { Admin } from '../member.js';
+import { PeriodicTask } from '../periodic-task.js';
 
 const CHECK_INTERVAL_MS = 60_000;
 /** Smaller stores are never defragmented: the engine's write-ahead log dominates their size. */
@@ -25,35 +26,22 @@ export interface AutoDefragParts {
   readonly logger: Logger;
 }
 
-export class AutoDefrag {
+export class AutoDefrag extends PeriodicTask {
   readonly #parts: AutoDefragParts;
-  #timer: Timer | undefined;
   /** The size on disk after the last defragmentation. */
   #leftBytes = 0;
 
   constructor(parts: AutoDefragParts) {
+    // Add jitter, so that members do not all load their disks at the same time.
+    super(parts.clock, () => CHECK_INTERVAL_MS + parts.random.below(CHECK_INTERVAL_MS));
     this.#parts = parts;
   }
 
-  start(): void {
-    const { clock, random } = this.#parts;
-    // Add jitter, so that members do not all load their disks at the same time.
-    this.#timer = clock.setTimer(() => void this.#check(), CHECK_INTERVAL_MS + random.below(CHECK_INTERVAL_MS));
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-  }
-
-  async #check(): Promise<void> {
+  protected check(): Promise<void> {
     const { logger } = this.#parts;
-    try {
-      await this.#defragmentIfNeeded();
-    } catch (error) {
-      logger.warn('automatic defragmentation failed', { error });
-    }
-    if (this.#timer !== undefined) this.start();
+    return this.#defragmentIfNeeded().catch((error: unknown) =>
+      logger.warn('automatic defragmentation failed', { error }),
+    );
   }
 
   async #defragmentIfNeeded(): Promise<void> {

@@ -16,11 +16,9 @@ const HEAP_FULL = 0.8;
  * fraction of the limit. A delete that exhausted the heap would be replayed, and crash again, on every restart.
  */
 const HEAP_FULL_DELETING = 0.9;
-/**
- * Estimated heap bytes that deleting one key needs temporarily. KEY_BYTES, below, is the permanent overhead per key in
- * addition to its name and value.
- */
+/** Estimated heap bytes that deleting one key needs temporarily. */
 const DELETED_KEY_BYTES = 440;
+/** Estimated heap bytes per key, in addition to its name and value. */
 const KEY_BYTES = 150;
 /** Heap bytes per uncompacted old version of a key: four numbers plus array overhead. Its value is on disk only. */
 const OLD_VERSION_BYTES = 33;

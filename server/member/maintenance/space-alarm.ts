@@ -163,7 +163,7 @@ export class SpaceAlarm {
       if (change === 'raise') logger.error('out of space: NOSPACE alarm raised', fields);
       else logger.info('NOSPACE alarm cleared', fields);
     } catch (error) {
-      // A failed alarm change is only logged, because the next periodic space check retries it.
+      // A failed alarm change is only logged, because the next check retries it.
       if (this.#failures.isDue(change)) logger.warn(`cannot ${change} the NOSPACE alarm`, { ...fields, error });
     }
   }

@@ -6,13 +6,13 @@ import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import { RECOVERED_SHARE, HeapSpace, type HeapSpaceParts } from './heap-space.js';
 
-/** Lower bound of the free disk space that a member needs. Startup waits for at least half of it. */
+/** The least free disk space that a member needs. Startup waits for half of this amount. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 /** The minimum free disk space as a fraction of the disk's size. It applies where it is less than FREE_BYTES_MIN. */
 const FREE_SHARE_MIN = 0.02;
 /**
- * Caps the free disk space that a member requires. To reclaim space, a storage engine copies live data before it
- * deletes old files, but at most this much at once, however large the store is.
+ * The most free disk space that a member needs. To reclaim space, a storage engine copies live data before it deletes
+ * old files, but at most this much at once, however large the store is.
  */
 const REWRITTEN_BYTES_MAX = 1024 * 1024 * 1024;
 /**
@@ -20,10 +20,7 @@ const REWRITTEN_BYTES_MAX = 1024 * 1024 * 1024;
  * fluctuating disk usage from toggling the NOSPACE alarm.
  */
 const DISK_ENOUGH = 0.5;
-/**
- * Reclaiming of disk space starts when the free space that the member needs reaches this fraction of the free space
- * that the disk has.
- */
+/** Disk space is reclaimed once the member needs this fraction of the free space. */
 const DISK_TIGHT = 0.7;
 /**
  * Prevents repeated, useless attempts to reclaim disk space: the next attempt waits until the stored data has grown or
@@ -53,10 +50,7 @@ export class Space {
   /** The disk usage at the last check. */
   #disk: DiskUsage | undefined;
   #hasChecked = false;
-  /**
-   * Set when free disk space falls to the amount that the member needs. Cleared when that amount is less than the
-   * fraction DISK_ENOUGH of the free space.
-   */
+  /** Set when the member needs all of the free space, and cleared when it needs less than DISK_ENOUGH of it. */
   #isDiskFull = false;
   #isChecking = false;
   #isReclaiming = false;
@@ -85,9 +79,7 @@ export class Space {
     return this.#heap.share;
   }
 
-  /**
-   * The used fraction of the quota or the heap, whichever is higher. Unlike disk usage, it is current after each write.
-   */
+  /** The higher of the quota share and the heap share. Unlike the disk share, it is current after each write. */
   get grownShare(): number {
     return Math.max(this.quotaShare, this.heapShare);
   }
@@ -141,7 +133,7 @@ export class Space {
     };
   }
 
-  /** Returns the free space needed: to reclaim space, an engine copies live data before it deletes old files. */
+  /** Returns the free disk space that this member needs. */
   #neededBytes({ size }: DiskUsage): number {
     const least = Math.min(FREE_BYTES_MIN, size * FREE_SHARE_MIN);
     return Math.round(Math.min(Math.max(this.#keptBytes, least), REWRITTEN_BYTES_MAX));

@@ -6,7 +6,7 @@ import { InvariantError } from '../../lib/assert.js';
 import type { Clock } from '../../lib/clock.js';
 import { NOBODY } from '../../state/model/caller.js';
 import type { MemberStore } from '../../storage/member-store.js';
-import { type HubOptions, WatchHub, type WatchLoad } from '../../watch/watch-hub.js';
+import { type HubOptions, WatchHub } from '../../watch/watch-hub.js';
 import type { StreamReader, WatchStream } from '../../watch/watch-stream.js';
 import { LIMITS } from '../../node/limits.js';
 import type { RaftNode } from '../../node/raft-node.js';
@@ -15,7 +15,7 @@ import { WatchHistory } from './watch-history.js';
 export class WatchFeeder {
   readonly #node: RaftNode;
   readonly #clock: Clock;
-  readonly #hub: WatchHub;
+  readonly hub: WatchHub;
   readonly #history: WatchHistory;
   #isScheduled = false;
   #isReading = false;
@@ -24,23 +24,15 @@ export class WatchFeeder {
   constructor(node: RaftNode, store: MemberStore, clock: Clock, options: Pick<HubOptions, 'limits' | 'heap'> = {}) {
     this.#node = node;
     this.#clock = clock;
-    this.#hub = new WatchHub({ revision: node.machine.revision, wake: () => this.#schedule(), ...options });
-    this.#history = new WatchHistory(node, store, this.#hub.limits);
+    this.hub = new WatchHub({ revision: node.machine.revision, wake: () => this.#schedule(), ...options });
+    this.#history = new WatchHistory(node, store, this.hub.limits);
     node.onEvents(
-      (events) => this.#hub.publish(events),
-      () => this.#hub.reload(node.machine.revision),
+      (events) => this.hub.publish(events),
+      () => this.hub.reload(node.machine.revision),
     );
     node.stateListeners.onAuth(() => {
-      for (const stream of this.#hub.streams) stream.checkPermissions();
+      for (const stream of this.hub.streams) stream.checkPermissions();
     });
-  }
-
-  get watchers(): number {
-    return this.#hub.watchers;
-  }
-
-  get watchersBehind(): number {
-    return this.#hub.watchersBehind;
   }
 
   /** Whether history is being read from disk for watchers that are behind. */
@@ -48,13 +40,9 @@ export class WatchFeeder {
     return this.#isReading;
   }
 
-  load(): WatchLoad {
-    return this.#hub.load();
-  }
-
   /** Opens a watch stream. `reader` must close the stream when it is done. */
   open(reader: StreamReader, caller = NOBODY): WatchStream {
-    return this.#hub.open(reader, (range) => this.#node.machine.authorize(caller, { kind: 'watch', ...range })?.code);
+    return this.hub.open(reader, (range) => this.#node.machine.authorize(caller, { kind: 'watch', ...range })?.code);
   }
 
   #schedule(): void {
@@ -66,20 +54,20 @@ export class WatchFeeder {
   #runSlice(): void {
     this.#isScheduled = false;
     const endAt = this.#clock.now() + LIMITS.iterationBudgetMs;
-    do this.#hub.takeReadable()?.reader.readable();
-    while (this.#hub.hasReadable && this.#clock.now() < endAt);
+    do this.hub.takeReadable()?.reader.readable();
+    while (this.hub.hasReadable && this.#clock.now() < endAt);
     this.#catchUp(endAt);
-    if (this.#hub.hasReadable) this.#schedule();
+    if (this.hub.hasReadable) this.#schedule();
   }
 
   /** Sends past events to lagging watchers until the time `endAt`, but at least one batch, so they cannot starve. */
   #catchUp(endAt: number): void {
     if (this.#isReading) return;
     do {
-      this.#hub.cancelCompacted(this.#node.machine.compactedRevision);
-      const from = this.#hub.nextBehind();
+      this.hub.cancelCompacted(this.#node.machine.compactedRevision);
+      const from = this.hub.nextBehind();
       if (from === undefined) return;
-      if (!this.#hub.feedRecent(from)) {
+      if (!this.hub.feedRecent(from)) {
         void this.#read(from);
         return;
       }
@@ -93,8 +81,8 @@ export class WatchFeeder {
     if (!this.#node.isServing) return;
     this.#isReading = true;
     try {
-      const slice = await this.#history.read(from, (to) => this.#hub.wantsPrevKv(from, to));
-      if (slice !== undefined) this.#hub.feed(from, slice.to, slice.events);
+      const slice = await this.#history.read(from, (to) => this.hub.wantsPrevKv(from, to));
+      if (slice !== undefined) this.hub.feed(from, slice.to, slice.events);
     } catch (error) {
       if (error instanceof InvariantError) throw error;
       if (this.#node.isServing) this.#end(from);
@@ -109,7 +97,7 @@ export class WatchFeeder {
    * next, so that their clients can try another member.
    */
   #end(position: number): void {
-    for (const stream of this.#hub.streams) {
+    for (const stream of this.hub.streams) {
       const isConcerned = [...stream.behind].some(({ next }) => next === position);
       if (!isConcerned) continue;
       stream.close();

@@ -24,7 +24,7 @@ interface RecordSlice {
 
 type HistoryNode = Pick<RaftNode, 'machine' | 'isServing' | 'written'>;
 
-/** The maximum number of key history records fetched in one read of the store. */
+/** Records per read of the store. */
 const READ_RECORDS = 256;
 
 export class WatchHistory {

@@ -26,7 +26,6 @@ export interface ApplierParts {
   readonly loaded: Pick<LoadedMember, 'memberId' | 'boot'>;
   /** The highest feature level that this release supports. */
   readonly knownLevel: number;
-  /** Receives each applied command with its log index. */
   readonly leases: Pick<Leases, 'applied'>;
   /** Publishes the watch events of one revision, in order. */
   readonly publish: (events: readonly Event[]) => void;
@@ -114,10 +113,7 @@ export class Applier {
     this.#removedRevision = machine.removedRevision;
   }
 
-  /**
-   * Whether an MVCC compaction step can run now. False while the next disk batch already holds the maximum number of
-   * deletes of old key versions.
-   */
+  /** Whether an MVCC compaction step can run now: there is work, and the next disk batch has room for more deletes. */
   get hasCompactionWork(): boolean {
     return this.#machine.hasCompactionWork && !this.#parts.saveQueue.hasEnoughMaintenance;
   }

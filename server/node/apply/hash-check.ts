@@ -95,8 +95,7 @@ export class HashCheck {
     // A newly connected peer lacks the state hash for the log index being compared, so start a new comparison. If the
     // hashes differ and none has a majority (a tie), keep the start time, so that the tie-break timeout is not reset.
     if (this.#hasNewlyConnected) this.#begin(now, this.#isTied(round) ? round.beganAt : now);
-    // Do not restart a comparison in which the members' hashes differ. If no hash has a majority, the tie is broken
-    // after a timeout, which a restart would reset.
+    // Do not restart a comparison whose hashes differ: that would reset the tie-break timeout.
     else if (isDue && !differs(round)) this.#begin(now);
     else if (now - round.requestedAt >= LIMITS.stateCheckRepeatMs) this.#repeat(round, now);
   }

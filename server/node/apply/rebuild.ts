@@ -5,53 +5,30 @@ import type { StateMachine } from '../../state/state-machine.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import { LIMITS } from '../limits.js';
 
-export interface RebuildOptions {
-  /** Reports heap usage, which is checked after each batch of records is loaded. */
-  readonly heap?: MeasuredHeap;
-}
-
 /** Loads the state machine from `store`. Rejects with HeapError if the state does not fit in memory. */
-export async function rebuildState(store: MemberStore, { heap }: RebuildOptions = {}): Promise<StateMachine> {
+export async function rebuildState(
+  store: MemberStore,
+  { heap }: { readonly heap?: MeasuredHeap } = {},
+): Promise<StateMachine> {
   const records = await store.openState();
-  const inSlices = async <T>(
-    read: (most: number) => Promise<readonly T[]>,
-    add: (slice: readonly T[]) => void,
-  ): Promise<void> => {
+  async function* slices<T>(read: (most: number) => Promise<readonly T[]>): AsyncGenerator<readonly T[]> {
     for (;;) {
       const slice = await read(LIMITS.rebuildSliceRecords);
       if (slice.length === 0) return;
-      add(slice);
+      yield slice;
       assertFits(heap?.());
     }
-  };
+  }
   try {
     const { applied, compactedRevision, members } = records;
     const { revision, level } = applied;
     const rebuild = new StateRebuild({ revision, level, compactedRevision, members });
-    await inSlices(
-      (most) => records.nextRevisions(most),
-      (slice) => rebuild.add(slice),
-    );
-    await inSlices(
-      (most) => records.nextLeases(most),
-      (slice) => rebuild.addLeases(slice),
-    );
-    await inSlices(
-      (most) => records.nextSessions(most),
-      (slice) => rebuild.addSessions(slice),
-    );
-    await inSlices(
-      (most) => records.nextGrants(most),
-      (slice) => rebuild.addGrants(slice),
-    );
-    await inSlices(
-      (most) => records.nextAuth(most),
-      (slice) => rebuild.addAuth(slice),
-    );
-    await inSlices(
-      (most) => records.nextAlarms(most),
-      (slice) => rebuild.addAlarms(slice),
-    );
+    for await (const slice of slices((most) => records.nextRevisions(most))) rebuild.add(slice);
+    for await (const slice of slices((most) => records.nextLeases(most))) rebuild.addLeases(slice);
+    for await (const slice of slices((most) => records.nextSessions(most))) rebuild.addSessions(slice);
+    for await (const slice of slices((most) => records.nextGrants(most))) rebuild.addGrants(slice);
+    for await (const slice of slices((most) => records.nextAuth(most))) rebuild.addAuth(slice);
+    for await (const slice of slices((most) => records.nextAlarms(most))) rebuild.addAlarms(slice);
     return rebuild.finish();
   } finally {
     await records.close();

@@ -15,10 +15,8 @@ export interface Origin {
   readonly caller?: Caller;
 }
 
-export interface LoggedCommand {
+export interface LoggedCommand extends Origin {
   readonly id: ProposalId;
   readonly command: Command;
-  /** The session ID and sequence number that deduplicate retries. Set only for writes sent through a session. */
-  readonly stamp?: Stamp;
   readonly caller: Caller;
 }

@@ -19,28 +19,15 @@ import type { LogIndex, Term } from '../../raft/types.js';
 import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/model/command.js';
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied, LeaseInfo } from '../../state/model/result.js';
+import type { LeaseRequest, LeaseTime } from '../ports.js';
 import type { ReadWaiter } from '../read/revision-waits.js';
 import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
 import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../node-parts.js';
 
-export interface LeaseTime {
-  /** The granted TTL, or 0 if the lease does not exist. */
-  readonly ttlMs: number;
-  readonly leftMs: number;
-}
-
-export interface KeeperRequest {
-  readonly id: bigint;
-  /** True to renew the lease, false to only query its remaining time. */
-  readonly renew: boolean;
-  /** Address of the renewing client. */
-  readonly caller?: string | undefined;
+export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
   answered(time: LeaseTime): void;
-  /**
-   * Called if this member cannot serve the request as leader. Do not count the lease as renewed; retry at the current
-   * leader.
-   */
+  /** Called if this member cannot serve the request as leader. The lease does not count as renewed. */
   refused(): void;
 }
 
@@ -66,10 +53,7 @@ export class LeaseKeeper {
   readonly #parts: KeeperParts;
   readonly #since: number;
   readonly #deadlines = new LeaseDeadlines();
-  /**
-   * Iterates over the leases that existed when this member became leader, to give each an expiry deadline, a batch at a
-   * time. Undefined once all have one.
-   */
+  /** The inherited leases that have no deadline under this leader yet. Undefined once all have one. */
   #untimed: Iterator<LeaseInfo> | undefined;
   /** All lease renewals and TTL queries that have no response yet. */
   readonly #open = new Set<KeeperRequest>();
@@ -139,10 +123,7 @@ export class LeaseKeeper {
     );
   }
 
-  /**
-   * Whether this new leader has yet to set a deadline for some of the leases that it inherited. It sets them in
-   * batches, so the node's loop should run again at once while this is true.
-   */
+  /** Whether some inherited leases still lack a deadline. Each `step` sets a limited number of deadlines. */
   get isTiming(): boolean {
     return this.#untimed !== undefined;
   }
@@ -156,10 +137,7 @@ export class LeaseKeeper {
     this.#checkpointIdleLeases(now);
   }
 
-  /**
-   * Called for every applied command. Tracks created and revoked leases, and completes this leader's pending expiry and
-   * checkpoint proposals.
-   */
+  /** Tracks granted and revoked leases, and completes this leader's expiry and checkpoint proposals. */
   applied(index: LogIndex, command: Command, { outcome }: Applied): void {
     if (!outcome.ok) return;
     if (command.kind === 'leaseGrant') this.#deadlines.add(command.id, this.#parts.clock.now() + command.ttlMs);
@@ -290,8 +268,9 @@ export class LeaseKeeper {
     if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
     // Spare a lease whose renewal waits for the in-flight entry that clears its checkpoint. Check it again later.
-    const { expired, spared } = this.#splitSpared(due);
-    for (const timed of spared) this.#deadlines.requeue(timed);
+    const spared = new Set(this.#clear?.ids);
+    const expired = due.filter(({ id }) => !spared.has(id));
+    for (const timed of due) if (spared.has(timed.id)) this.#deadlines.requeue(timed);
     if (expired.length === 0) return;
     const leases = expired.map(({ id }) => this.#granted(id));
     const proposed = this.#parts.propose({ kind: 'leaseExpire', term: this.term, leases });
@@ -303,20 +282,11 @@ export class LeaseKeeper {
     this.#expiry = { index: proposed.id.index, taken: expired, waiting };
   }
 
-  /**
-   * Identifies a lease by its id and the log index that created it, because the id may be reused before a command about
-   * the lease is applied.
-   */
+  /** Identifies a lease by id and grant index, because the id may be reused before a proposed command is applied. */
   #granted(id: bigint): LeaseGranted {
     const lease = this.#parts.leases.get(id);
     assert(lease !== undefined, 'deadline of a lease that does not exist', { id });
     return { id, grantedIndex: lease.grantedIndex };
-  }
-
-  #splitSpared(due: readonly TimedLease[]): { readonly expired: TimedLease[]; readonly spared: TimedLease[] } {
-    const clearing = new Set(this.#clear?.ids);
-    const expired = due.filter(({ id }) => !clearing.has(id));
-    return { expired, spared: due.filter(({ id }) => clearing.has(id)) };
   }
 
   #expiryApplied(): void {
@@ -344,11 +314,7 @@ export class LeaseKeeper {
     for (const id of ids) {
       const requests = this.#clearing.get(id) ?? [];
       this.#clearing.delete(id);
-      const lease = this.#parts.leases.get(id);
-      for (const request of requests) {
-        if (lease === undefined) this.#respond(request, NO_LEASE);
-        else this.#serve(request);
-      }
+      for (const request of requests) this.#serve(request);
     }
   }
 

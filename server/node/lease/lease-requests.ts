@@ -3,9 +3,8 @@
  * or rejected request is retried until its deadline.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
-import type { LeaseTime } from './lease-keeper.js';
 import { LIMITS } from '../limits.js';
-import type { LeaseAnswers, LeaseRequest } from '../ports.js';
+import type { LeaseAnswers, LeaseRequest, LeaseTime } from '../ports.js';
 
 export interface LeaseWaiter {
   answered(time: LeaseTime): void;

@@ -11,7 +11,7 @@ import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied } from '../../state/model/result.js';
 import { LeaseRequests, type LeaseWaiter } from './lease-requests.js';
 import type { TimedLease } from './lease-deadlines.js';
-import { LeaseKeeper, type KeeperParts } from './lease-keeper.js';
+import { type KeeperParts, type KeeperRequest, LeaseKeeper } from './lease-keeper.js';
 import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../node-parts.js';
 import { LEASE_CHECKPOINT_MS, type NodeOptions, requestTimeoutMs } from '../options.js';
@@ -171,16 +171,16 @@ export class Leases {
 
   /** Serves a lease request on the leader. `outbox` collects a follower's responses; local requests have none. */
   #serve({ number, id, renew, caller }: LeaseRequest, outbox?: () => Outbox): void {
-    const request = {
+    const request: KeeperRequest = {
       id,
       renew,
       caller,
-      answered: ({ ttlMs, leftMs }: { ttlMs: number; leftMs: number }): void => {
+      answered: ({ ttlMs, leftMs }) => {
         const answer = { number, ttlMs, leftMs };
         if (outbox === undefined) this.#requests.take({ answers: [answer], refused: [] }, this.#parts.clock.now());
         else outbox().answers.push(answer);
       },
-      refused: (): void => {
+      refused: () => {
         if (outbox === undefined) this.#requests.take({ answers: [], refused: [number] }, this.#parts.clock.now());
         else outbox().refused.push(number);
       },

@@ -5,6 +5,7 @@
 import type { PeerStatus } from '../../raft/progress.js';
 import type { LogIndex } from '../../raft/types.js';
 import { LIMITS } from '../limits.js';
+import type { NodeOptions } from '../options.js';
 
 export interface LogView {
   /** The index just before the first entry of the log. */
@@ -22,12 +23,7 @@ export interface NeededLog {
   readonly neededIndex: LogIndex;
 }
 
-export interface TrimOptions {
-  readonly snapshotCount: number;
-  readonly snapshotCatchUpEntries: number;
-  /** A lower size limit for members with little memory. Default: `LIMITS.logBytesMax`. */
-  readonly logBytesMax?: number;
-}
+export type TrimOptions = Pick<NodeOptions, 'snapshotCount' | 'snapshotCatchUpEntries' | 'logBytesMax'>;
 
 /** Returns the new start index of the log, or undefined if nothing should be trimmed. */
 export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions): LogIndex | undefined {

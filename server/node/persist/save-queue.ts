@@ -11,15 +11,8 @@ import { LIMITS } from '../limits.js';
 import type { AppliedPoint, MemberStore, SaveBatch } from '../../storage/member-store.js';
 import type { EntryEnd } from '../../storage/state-hash.js';
 
-/** A completed batch. It is durable if `synced`, and otherwise only written to the storage engine. */
-export interface SavedBatch {
-  /** The `saveId` of the last Ready in the batch, or 0 if the batch held none. */
-  readonly saveId: number;
-  readonly afterSave: readonly Message[];
-  readonly snapshot: SnapshotMeta | undefined;
-  readonly synced: boolean;
-  readonly trimmedTo: SnapshotMeta | undefined;
-}
+/** A batch that the store has written. */
+export type SavedBatch = Readonly<Pick<Pending, 'saveId' | 'afterSave' | 'snapshot'>>;
 
 export interface SaveQueueEvents {
   saved(batch: SavedBatch): void;
@@ -27,6 +20,7 @@ export interface SaveQueueEvents {
 }
 
 interface Pending {
+  /** The `saveId` of the last Ready in the batch, or 0 if the batch holds none. */
   saveId: number;
   hardState: HardState | undefined;
   entries: readonly Entry[];
@@ -76,7 +70,6 @@ export class SaveQueue {
   /** The number of the last batch that was started. Batches are numbered from 1. */
   #lastBatch = 0;
   #lastHardState: HardState;
-  /** The last applied log position whose state is in the storage engine, synced or not. */
   #written: AppliedPoint;
   #durable: AppliedPoint;
 
@@ -268,13 +261,7 @@ export class SaveQueue {
     }
     if (pending.applied !== undefined) this.#written = pending.applied;
     if (pending.mustSync) this.#durable = this.#written;
-    this.#events.saved({
-      saveId: pending.saveId,
-      afterSave: pending.afterSave,
-      snapshot: pending.snapshot,
-      synced: pending.mustSync,
-      trimmedTo: pending.trimTo,
-    });
+    this.#events.saved({ saveId: pending.saveId, afterSave: pending.afterSave, snapshot: pending.snapshot });
   }
 }
 

@@ -55,10 +55,7 @@ export class Snapshots {
     return this.#sending.has(to);
   }
 
-  /**
-   * Sends a snapshot; check `isSending` first. Resolves with the log index that the peer reports, or undefined on
-   * failure.
-   */
+  /** Sends a snapshot; check `isSending` first. Resolves with the log index of the peer, or undefined on failure. */
   async send(to: NodeId, term: Term, atLeast: LogIndex): Promise<LogIndex | undefined> {
     this.#sending.set(to, atLeast);
     try {

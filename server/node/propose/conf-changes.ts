@@ -14,22 +14,17 @@ import { levelOf } from '../../state/model/command-kinds.js';
 import type { MemberInfo } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
-import type { PeerTransport } from '../ports.js';
+import type { PeerTransport, RefusedForward } from '../ports.js';
 
 export interface ConfChangesParts {
   readonly raft: Pick<Raft, 'id' | 'conf' | 'isConfKnown' | 'propose' | 'proposeConfChange' | 'status'>;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  /**
-   * Returns the state machine. Its member list is current: a membership change waits until the previous one is applied.
-   */
+  /** Returns the state machine. Its member list is current, because membership changes are applied one at a time. */
   readonly machine: () => Pick<StateMachine, 'memberRecords' | 'authorize'>;
 }
 
 /** The error that the client gets when the leader does not append its command. */
-export interface Refusal {
-  readonly code: ErrorCode;
-  readonly detail: string;
-}
+export type Refusal = NonNullable<RefusedForward['refusal']>;
 
 export type Appended =
   | ProposeResult
@@ -41,10 +36,7 @@ export type Appended =
 const LEARNERS_MAX = 1;
 /** The fraction of the leader's log that a learner must have before it can be promoted. */
 const IN_SYNC_SHARE = 0.9;
-/**
- * The leader forgets a pending member removal if it is not retried for this many ticks. A removal that a client still
- * waits for is retried more often.
- */
+/** A pending member removal is forgotten after this many ticks. While a client waits for it, it is retried sooner. */
 const FORGET_TICKS = 20;
 const CHANGES_LEVEL = levelOf({ kind: 'changeMember', change: 'promote', id: 0n, peerUrls: [] });
 
@@ -69,8 +61,7 @@ export class ConfChanges {
     const { raft } = this.#parts;
     const logged = changeIn(data, level);
     if (logged === undefined) return raft.propose(data);
-    // Wait until earlier membership changes are applied: a check against an outdated member list could reject a valid
-    // change.
+    // Wait until earlier membership changes are applied: an outdated member list could make a valid change fail.
     if (!raft.isConfKnown) return { ok: false, reason: 'confChangePending' };
     const { command, caller } = logged;
     // Validate now: a configuration change takes effect when it is appended, and cannot be rejected at apply time.

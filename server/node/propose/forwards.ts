@@ -78,8 +78,7 @@ export class SeenForwards {
   }
 
   /**
-   * Returns the deduplication state of the follower that forwarded a proposal, or undefined if that follower has
-   * restarted since and so awaits no response.
+   * Returns the sender's deduplication state, or undefined if the sender has restarted since and awaits no response.
    */
   #senderOf(key: ForwardKey): Sender | undefined {
     const known = this.#senders.get(key.from);

@@ -74,7 +74,7 @@ export class Proposals {
     return this.#lastSeq + 1;
   }
 
-  /** Reserves a proposal sequence number for a log entry that no client waits for. */
+  /** Reserves the next sequence number. A log entry that no client waits for needs one too. */
   takeSeq(): number {
     this.#lastSeq += 1;
     return this.#lastSeq;
@@ -82,23 +82,18 @@ export class Proposals {
 
   /** Adds a proposal whose `data` was encoded with `nextSeq()`. Throws TOO_MANY_REQUESTS if too many are pending. */
   add(data: Uint8Array, deadline: number, waiter: ProposalWaiter, { isBatchable, level } = PLAIN): Proposal {
-    this.assertRoom(data.length);
-    this.#lastSeq += 1;
-    const proposal: Proposal = { seq: this.#lastSeq, data, isBatchable, level, deadline, waiter, place: WAITING };
+    if (this.#bySeq.size >= LIMITS.proposalsMax) {
+      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalsMax} proposals are already pending`);
+    }
+    if (this.#bytes + data.length > LIMITS.proposalBytesMax) {
+      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalBytesMax} bytes of proposals are already pending`);
+    }
+    const proposal: Proposal = { seq: this.takeSeq(), data, isBatchable, level, deadline, waiter, place: WAITING };
     this.#bySeq.set(proposal.seq, proposal);
     this.#waiting.add(proposal);
     this.#bytes += data.length;
     this.#earliestDeadline = Math.min(this.#earliestDeadline, deadline);
     return proposal;
-  }
-
-  assertRoom(bytes: number): void {
-    if (this.#bySeq.size >= LIMITS.proposalsMax) {
-      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalsMax} proposals are already pending`);
-    }
-    if (this.#bytes + bytes > LIMITS.proposalBytesMax) {
-      throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.proposalBytesMax} bytes of proposals are already pending`);
-    }
   }
 
   get hasWaiting(): boolean {
@@ -117,9 +112,7 @@ export class Proposals {
     this.#waiting.add(proposal);
   }
 
-  /**
-   * Marks a proposal as forwarded to the leader. Returns a new number that identifies this forwarding, to send with it.
-   */
+  /** Marks a proposal as forwarded to the leader, and returns the attempt number to send with it. */
   forwarded(proposal: Proposal, term: Term, now: number): number {
     this.#lastAttempt += 1;
     this.#sent(proposal, term, this.#lastAttempt, now);
@@ -150,15 +143,12 @@ export class Proposals {
     if (proposal !== undefined) this.placed(proposal, term, index);
   }
 
-  /**
-   * Handles the leader's rejection of a forwarded proposal. The proposal fails with `error`, or is retried if `error`
-   * is undefined.
-   */
+  /** Fails a forwarded proposal that the leader rejected, or retries it if `error` is undefined. */
   forwardRefused(term: Term, attempt: number, error: QuorateError | undefined): void {
     const proposal = this.#takeAttempt(term, attempt);
     if (proposal === undefined) return;
     if (error !== undefined) {
-      this.#fail(proposal, error);
+      this.fail(proposal, error);
       return;
     }
     proposal.place = WAITING;
@@ -191,7 +181,7 @@ export class Proposals {
     for (const proposal of [...this.#bySeq.values()]) {
       const { place } = proposal;
       if (place.kind === 'forwarded' || (place.kind === 'placed' && place.index <= index)) {
-        this.#fail(
+        this.fail(
           proposal,
           new QuorateError('OUTCOME_UNKNOWN', 'a snapshot replaced the log before the result was known'),
         );
@@ -203,7 +193,7 @@ export class Proposals {
     if (now < this.#earliestDeadline) return;
     let earliest = Infinity;
     for (const proposal of [...this.#bySeq.values()]) {
-      if (proposal.deadline <= now) this.#fail(proposal, timeoutOf(proposal));
+      if (proposal.deadline <= now) this.fail(proposal, timeoutOf(proposal));
       else earliest = Math.min(earliest, proposal.deadline);
     }
     this.#earliestDeadline = earliest;
@@ -212,18 +202,14 @@ export class Proposals {
   /** Stops tracking a proposal whose client canceled. Its entry may still be applied. */
   abandon(proposal: Proposal): void {
     if (!this.#bySeq.has(proposal.seq)) return;
-    this.#fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'CANCELED' : 'OUTCOME_UNKNOWN'));
+    this.fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'CANCELED' : 'OUTCOME_UNKNOWN'));
   }
 
   /** Fails all proposals at shutdown: with STOPPED if certainly not in the log, otherwise with OUTCOME_UNKNOWN. */
   failAll(): void {
     for (const proposal of [...this.#bySeq.values()]) {
-      this.#fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'STOPPED' : 'OUTCOME_UNKNOWN'));
+      this.fail(proposal, new QuorateError(proposal.place.kind === 'waiting' ? 'STOPPED' : 'OUTCOME_UNKNOWN'));
     }
-  }
-
-  fail(proposal: Proposal, error: QuorateError): void {
-    this.#fail(proposal, error);
   }
 
   #endTermsBefore(term: Term): void {
@@ -232,7 +218,7 @@ export class Proposals {
       const { place } = proposal;
       if (place.kind === 'waiting' || place.term >= term) continue;
       if (place.kind === 'placed') {
-        this.#fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'a new leader overwrote the log entry'));
+        this.fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'a new leader overwrote the log entry'));
       } else {
         this.#byAttempt.delete(place.attempt);
         this.putBack(proposal);
@@ -252,7 +238,7 @@ export class Proposals {
     return proposal;
   }
 
-  #fail(proposal: Proposal, error: QuorateError): void {
+  fail(proposal: Proposal, error: QuorateError): void {
     this.#remove(proposal);
     proposal.waiter.failed(error);
   }

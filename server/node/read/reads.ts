@@ -127,8 +127,7 @@ export class Reads implements Freshness {
           waiter.ready();
         }
       } finally {
-        // If a read's callback threw, the node stops. Keep the reads not yet notified, so that the shutdown rejects
-        // them.
+        // If a read's callback threw, the node stops. Keep the remaining reads, so that the shutdown rejects them.
         if (notified < waiters.length) this.#confirmed[0] = { ...head, waiters: waiters.slice(notified) };
         else this.#confirmed.shift();
       }

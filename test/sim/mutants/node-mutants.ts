@@ -81,7 +81,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'node/propose/proposals.ts',
-        find: "this.#fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'a new leader overwrote the log entry'));",
+        find: "this.fail(proposal, new QuorateError('PROPOSAL_DROPPED', 'a new leader overwrote the log entry'));",
         replace: 'continue;',
       },
     ],

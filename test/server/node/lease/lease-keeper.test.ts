@@ -1,7 +1,8 @@
 /** Tests LeaseKeeper alone, with a lease table and a log that the test controls. */
 import { describe, expect, it } from 'vitest';
-import { LeaseKeeper, type LeaseTime } from '../../../../server/node/lease/lease-keeper.js';
+import { LeaseKeeper } from '../../../../server/node/lease/lease-keeper.js';
 import { LIMITS } from '../../../../server/node/limits.js';
+import type { LeaseTime } from '../../../../server/node/ports.js';
 import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
 import type { Command } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';

@@ -122,9 +122,7 @@ describe('the save lane', () => {
     expect(saved).toEqual([]);
     expect(saveQueue.isIdle).toBe(false);
     await store.succeed();
-    expect(saved).toEqual([
-      { saveId: 1, afterSave: [ack(1, 1)], snapshot: undefined, synced: true, trimmedTo: undefined },
-    ]);
+    expect(saved).toEqual([{ saveId: 1, afterSave: [ack(1, 1)], snapshot: undefined }]);
     saveQueue.flush(8);
     expect(store.last).toEqual({
       kind: 'save',
