@@ -21,7 +21,15 @@ const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 /** Seeds from here on can draw every kind of fault. */
 const FIRST_SEED = 2_000_000_001;
 const REPEATED_SEEDS = [0, 1, 2, 3].map((offset) => FIRST_SEED + offset);
-const COVERING_SEEDS = Array.from({ length: 80 }, (_, offset) => FIRST_SEED + offset);
+/** With REPEATED_SEEDS, these plans enable each kind of fault several times, with every cluster size. */
+const FAULTY_SEEDS = [12, 15, 23, 33, 36, 40, 44, 54, 55, 60, 61, 76, 78].map((offset) => FIRST_SEED + offset);
+/** These plans have few faults and many kinds of clients, which complete enough operations to reach FLOORS. */
+const BUSY_SEEDS = [
+  2_000_000_809, 2_000_002_734, 2_000_010_140, 2_000_011_038, 2_000_013_329, 2_000_016_128, 2_000_023_487,
+  2_000_024_107, 2_000_024_454,
+];
+/** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
+const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
