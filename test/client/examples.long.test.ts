@@ -1,20 +1,21 @@
-/** Runs several instances of each program in examples/, in a project that has installed the packed package. */
+/** Runs several instances of each program in examples/, in a project that contains the packed package. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cp, mkdtemp, rm } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import { connect } from '../../client/index.js';
 import { until } from '../harness/cluster.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
-import { installPackage, pack } from '../harness/package.js';
+import { pack, unpackPackage } from '../harness/package.js';
 
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-example-project-'));
 const tsx = createRequire(import.meta.url).resolve('tsx');
-const PATIENCE_MS = 30_000;
+const PATIENCE_MS = 60_000;
 /** The TTL that the examples use. */
 const TTL_MS = 3_000;
 const TAKEOVER_MS = 10_000;
@@ -25,7 +26,7 @@ class Program {
   readonly child: ChildProcess;
 
   constructor(file: string, name: string, endpoint: string) {
-    const args = ['--import', tsx, file, name];
+    const args = [...(file.endsWith('.ts') ? ['--import', tsx] : []), file, name];
     this.child = spawn(process.execPath, args, { cwd: project, env: { ...process.env, QUORATE_ENDPOINTS: endpoint } });
     this.child.stdout?.on('data', (chunk: Buffer) => {
       this.stdout += chunk.toString();
@@ -55,27 +56,27 @@ class Program {
 
 afterAll(() => rm(project, { recursive: true }));
 
-describe.runIf(requirePeer('quorate'))('the examples', { timeout: 4 * PATIENCE_MS }, () => {
+describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeout: 4 * PATIENCE_MS }, () => {
   const cluster = useMembers('quorate', 1);
-  let running: Program[] = [];
 
-  const start = (file: string, names: readonly string[]): readonly Program[] => {
+  const start = ({ onTestFinished }: TestContext, file: string, names: readonly string[]): readonly Program[] => {
     const [endpoint = ''] = cluster().endpoints;
-    running = names.map((name) => new Program(file, name, endpoint));
+    const running = names.map((name) => new Program(file, name, endpoint));
+    onTestFinished(() => {
+      for (const { child } of running) child.kill('SIGKILL');
+    });
     return running;
   };
 
   beforeAll(async () => {
-    await installPackage(await pack(project), project);
+    await unpackPackage(await pack(project), project);
     await cp(join(root, 'examples'), project, { recursive: true });
+    // One example runs through tsx, as examples/README.md describes. The others start faster when compiled once.
+    await build({ entryPoints: [join(project, '*.ts')], outdir: project, target: 'node20' });
   }, 600_000);
 
-  afterEach(() => {
-    for (const { child } of running) child.kill('SIGKILL');
-  });
-
-  it('of five instances one runs each migration, and all see it done', async () => {
-    const programs = start('migration-lock.ts', ['a', 'b', 'c', 'd', 'e']);
+  it('of five instances one runs each migration, and all see it done', async (context) => {
+    const programs = start(context, 'migration-lock.js', ['a', 'b', 'c', 'd', 'e']);
     for (const program of programs) expect(await program.ended()).toEqual({ code: 0, stderr: '' });
     const lines = programs.flatMap((program) => program.lines);
     const ran = lines.filter((line) => line.includes('runs: ')).map((line) => line.slice(3));
@@ -84,8 +85,8 @@ describe.runIf(requirePeer('quorate'))('the examples', { timeout: 4 * PATIENCE_M
     expect(lines.filter((line) => line.endsWith('serves schema 3'))).toHaveLength(5);
   });
 
-  it('of two workers one works, the other one when it has died, and nobody when both were told to end', async () => {
-    const programs = start('singleton-worker.ts', ['a', 'b']);
+  it('of two workers one works, the other one when it has died, and nobody when both were told to end', async (context) => {
+    const programs = start(context, 'singleton-worker.ts', ['a', 'b']);
     const said = programs.map((program) => program.untilSaid(/works, term (\d+)/));
     const [first] = await Promise.race(said.map(async (one, place) => [place, await one] as const));
     const [leader, other] = first === 0 ? programs : programs.toReversed();
@@ -106,8 +107,8 @@ describe.runIf(requirePeer('quorate'))('the examples', { timeout: 4 * PATIENCE_M
     expect(done?.version).toBeGreaterThan(0);
   });
 
-  it('each report is made once, also when the one that reports has died', async () => {
-    const programs = start('nightly-report.ts', ['a', 'b', 'c']);
+  it('each report is made once, also when the one that reports has died', async (context) => {
+    const programs = start(context, 'nightly-report.js', ['a', 'b', 'c']);
     const reported = /(\w) reports for (\S+), token \d+\n.*\n/s;
     const first = await Promise.race(programs.map((program) => program.untilSaid(reported)));
     const dead = programs['abc'.indexOf(first[1] ?? '')];
@@ -121,8 +122,8 @@ describe.runIf(requirePeer('quorate'))('the examples', { timeout: 4 * PATIENCE_M
     expect(new Set(slots).size).toBe(slots.length);
   });
 
-  it('everybody finds the leader where it proclaims to be, and the next one when it has died', async () => {
-    const programs = start('leader-address.ts', ['a', 'b', 'c']);
+  it.sequential('everybody finds the leader where it proclaims to be, and the next one when it has died', async (context) => {
+    const programs = start(context, 'leader-address.js', ['a', 'b', 'c']);
     const seen = await Promise.all(programs.map((program) => program.untilSaid(/sees (\S+), term (\d+)/)));
     expect(new Set(seen.map(([, address]) => address)).size).toBe(1);
     const answer = await (await fetch(seen[0]?.[1] ?? '')).text();

@@ -9,7 +9,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, describe, expect, test } from 'vitest';
 import { MemberClient } from '../harness/cluster-client.js';
 import {
   memberArguments,
@@ -19,7 +19,7 @@ import {
   untilServing,
   type MemberSpec,
 } from '../harness/etcd.js';
-import { installNode } from '../harness/node-release.js';
+import { installNode, lastNode20 } from '../harness/node-release.js';
 import { startProcess, type RunningProcess } from '../harness/process.js';
 
 const run = promisify(execFile);
@@ -35,39 +35,30 @@ interface Release {
 
 const releases: readonly Release[] = [
   { wanted: '20.15.1', loadsRocksdb: true },
-  { wanted: '20.20.2', loadsRocksdb: true },
+  { wanted: lastNode20, loadsRocksdb: true },
   { wanted: '22', loadsRocksdb: false },
   { wanted: '24', loadsRocksdb: false },
   { wanted: '26', loadsRocksdb: false },
 ];
 
 const isBuilt = requirePeer('quorate');
-const installed = await mkdtemp(join(tmpdir(), 'quorate-node-'));
-const binaries = new Map<string, string>();
-for (const { wanted } of isBuilt ? releases : []) {
-  const folder = await installNode(wanted, installed);
-  if (folder !== undefined) binaries.set(wanted, join(folder, 'node'));
-}
+const folders = await Promise.all((isBuilt ? releases : []).map(({ wanted }) => installNode(wanted)));
+const binaries = new Map(
+  releases.flatMap(({ wanted }, index) =>
+    folders[index] === undefined ? [] : [[wanted, join(folders[index], 'node')]],
+  ),
+);
 
-let root: string;
-let started: RunningProcess[] = [];
+const root = await mkdtemp(join(tmpdir(), 'quorate-versions-'));
+const started: RunningProcess[] = [];
 
-beforeEach(async () => {
-  root = await mkdtemp(join(tmpdir(), 'quorate-versions-'));
-});
-
-afterEach(async () => {
+afterAll(async () => {
   await Promise.all(started.map((member) => member.stop()));
-  started = [];
   await rm(root, { recursive: true });
 });
 
-afterAll(async () => {
-  await rm(installed, { recursive: true });
-});
-
 async function planOne(): Promise<MemberSpec> {
-  const [spec] = await planMembers(1, root);
+  const [spec] = await planMembers(1, await mkdtemp(join(root, 'member-')));
   if (spec === undefined) throw new Error('one member was planned');
   return spec;
 }
@@ -103,13 +94,13 @@ async function readBack(client: MemberClient, key: string): Promise<string | und
   return kvs[0]?.value;
 }
 
-describe.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb }) => {
+describe.concurrent.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb }) => {
   const binary = binaries.get(wanted) ?? '';
   const engine = loadsRocksdb ? 'rocksdb' : 'classic-level';
 
   describe.skipIf(binary === '')('fetched from the registry', () => {
     test('runs the engines that can load, and refuses RocksDB in words where it would abort', async () => {
-      const { stdout } = await run(binary, [smoke, join(root, 'engines')]);
+      const { stdout } = await run(binary, [smoke, join(root, `engines-${wanted}`)]);
       const report: unknown = JSON.parse(stdout);
       expect(report).toMatchObject({
         node: expect.stringMatching(new RegExp(`^${wanted.replaceAll('.', '\\.')}(\\.|$)`)),
@@ -140,10 +131,10 @@ describe.each(releases)('Node.js $wanted', ({ wanted, loadsRocksdb }) => {
   });
 });
 
-const older = binaries.get('20.20.2') ?? '';
+const older = binaries.get(lastNode20) ?? '';
 const newer = binaries.get('22') ?? '';
 
-describe.skipIf(older === '' || newer === '')('a data directory that moves between releases', () => {
+describe.skipIf(older === '' || newer === '').concurrent('a data directory that moves between releases', () => {
   test('stays with classic-level where RocksDB could load too', async () => {
     const spec = await planOne();
     await withMember(newer, spec, async (client) => {

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { Authority } from '../harness/certificates.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
@@ -12,7 +12,7 @@ import { secureArgs } from '../harness/secure-members.js';
 import { runCtl } from './fake-host.js';
 import { RunningCommand } from './running-command.js';
 
-describe.skipIf(!requirePeer('quorate'))('doctor', () => {
+describe.skipIf(!requirePeer('quorate')).concurrent('doctor', () => {
   const proxies: FaultProxy[] = [];
   const clients: Client[] = [];
   let root = '';
@@ -47,7 +47,7 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
     await rm(root, { recursive: true, force: true });
   });
 
-  it('names locks that wait in a circle', async () => {
+  it.sequential('names locks that wait in a circle', async ({ expect }) => {
     const [one, two] = (await Promise.all([0, 1].map((place) => connect(at(place).spec.endpoint)))) as [Client, Client];
     clients.push(one, two);
     await one.mutex('x').acquire({ metadata: 'one' });
@@ -62,7 +62,7 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
     await Promise.all(waits);
   });
 
-  it('names a holder that is stopped while others wait for its lock', async () => {
+  it.sequential('names a holder that is stopped while others wait for its lock', async ({ expect }) => {
     const client = await connect(at(0).spec.endpoint);
     clients.push(client);
     const holder = new RunningCommand(
@@ -73,11 +73,12 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
     const waiting = client.mutex('z').acquire();
     holder.signal('SIGSTOP');
     await expect.poll(() => says()).toMatch(/the holder of mutex z, \S+ \d+: sh.* has not renewed its lease for \d+s/);
-    holder.signal('SIGKILL');
+    holder.signal('SIGTERM');
+    holder.signal('SIGCONT');
     await (await waiting).release();
   });
 
-  it('names a member whose process is blocked again and again', async () => {
+  it.sequential('names a member whose process is blocked again and again', async ({ expect }) => {
     for (let times = 0; times < 8; times += 1) {
       at(2).process.signal('SIGSTOP');
       await delay(300);
@@ -88,7 +89,7 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
     expect(await says()).toContain('the event loop of m3 is repeatedly blocked');
   });
 
-  it('names a member that the others do not reach, although it answers', async () => {
+  it.sequential('names a member that the others do not reach, although it answers', async ({ expect }) => {
     const leader = await leaderPlace();
     const cut = (leader + 1) % 3;
     // Nothing that its peers say reaches it, and what it says itself goes unanswered.
@@ -103,7 +104,7 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
     await expect.poll(() => findings(leader)).not.toContain('warning link-broken');
   });
 
-  it('names the member that is down, and then why there is no leader', async () => {
+  it.sequential('names the member that is down, and then why there is no leader', async ({ expect }) => {
     at(1).process.signal('SIGKILL');
     await at(1).process.exited;
     await expect.poll(() => findings()).toContain('warning member-silent');
@@ -125,8 +126,8 @@ describe.skipIf(!requirePeer('quorate'))('doctor', () => {
   }
 });
 
-describe.skipIf(!requirePeer('quorate'))('doctor, with certificates', () => {
-  it('names one that ends soon, and one that has expired', async () => {
+describe.skipIf(!requirePeer('quorate')).concurrent('doctor, with certificates', () => {
+  it('names one that ends soon, and one that has expired', async ({ expect }) => {
     const folder = await mkdtemp(join(tmpdir(), 'quorate-doctor-tls-'));
     const authority = new Authority();
     authority.issue('member', { toDays: 5 });

@@ -9,7 +9,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
@@ -26,7 +26,7 @@ const TTL_MS = isExploring ? 3_000 : 6_000;
 /** So long after the next holder has the lock nothing may be written. */
 const QUIET_MS = 150;
 
-describe.skipIf(!requirePeer('quorate'))('locks run', () => {
+describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring }, () => {
   // Whoever is cut off must not find the member by another way.
   const cluster = useMembers('quorate', 1, ['--advertise-client-urls', 'http://127.0.0.1:1']);
   const folder = mkdtempSync(join(tmpdir(), 'quorate-locks-run-'));
@@ -49,11 +49,30 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
+  it('does not say that somebody else has the lock when the cluster was away at the end of the wait', async ({
+    expect,
+  }) => {
+    const proxy = await FaultProxy.start(endpoint);
+    const holding = await client.mutex('away').acquire();
+    const patience = ['--wait', '12s', '--timeout', '5s'];
+    const waiting = run(proxy.endpoint, 'away', ...patience, '--if-held', 'skip', '--', 'true');
+    try {
+      await expect.poll(() => isWaitedFor('away')).toBe(true);
+      await proxy.refuse();
+      expect(await waiting.ended).toEqual({ code: 125, signal: null });
+      expect(waiting.errors).toContain('no member could be reached');
+    } finally {
+      waiting.signal('SIGKILL');
+      await holding.release();
+      await proxy.stop();
+    }
+  });
+
   const trials = Array.from({ length: TRIALS }, (_, place) => {
     return [`trial ${place + 1}`, faults[place % faults.length] ?? 'killed'] as const;
   });
 
-  it.each(trials)('%s: a holder that is %s never overlaps the next one', async (name, fault) => {
+  it.for(trials)('%s: a holder that is %s never overlaps the next one', async ([name, fault], { expect }) => {
     const file = join(folder, name);
     const beats = (): readonly string[] => (existsSync(file) ? readFileSync(file, 'utf8').trim().split('\n') : []);
     const proxy = await FaultProxy.start(endpoint);
@@ -81,21 +100,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     }
   });
 
-  it('ends a command whose watchdog dies before it can say that it has started it', async () => {
-    const file = join(folder, 'unannounced');
-    // With this many processes at once, some watchdogs are scheduled too late.
-    const holders = Array.from({ length: 16 }, (_, place) => {
-      const script = `kill -9 $PPID; while :; do echo ${place} >> '${file}'; sleep 0.01; done`;
-      return run(endpoint, `unannounced ${place}`, '--', 'bash', '-c', script);
-    });
-    for (const { ended } of holders) expect(await ended).toEqual({ code: 125, signal: null });
-    const beats = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
-    const before = beats();
-    await delay(QUIET_MS);
-    expect(beats()).toBe(before);
-  });
-
-  it('gives the command its token, and ends as the command does', async () => {
+  it('gives the command its token, and ends as the command does', async ({ expect }) => {
     const script = 'echo $QUORATE_LOCK $QUORATE_TOKEN $QUORATE_LEASE; exit 7';
     const first = run(endpoint, 'a lock', '--', 'sh', '-c', script);
     expect(await first.ended).toEqual({ code: 7, signal: null });
@@ -106,7 +111,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(Number(second.output.split(' ')[2])).toBeGreaterThan(Number(token));
   });
 
-  it('passes signals on, and its command may take its time', async () => {
+  it('passes signals on, and its command may take its time', async ({ expect }) => {
     const file = join(folder, 'signals');
     const script = `trap 'echo TERM >> ${file}; exit 3' TERM; trap 'echo HUP >> ${file}' HUP; echo ready >> ${file}; while :; do sleep 0.05; done`;
     const holder = run(endpoint, 'signalled', '--', 'bash', '-c', script);
@@ -119,15 +124,15 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(told()).toBe('ready\nHUP\nTERM\n');
   });
 
-  it.each([
+  it.for<[string, string[]]>([
     ['locks', []],
     ['cron', ['--rule', '* * * * * *', '--timezone', 'UTC']],
-  ])('%s run ignores HUP with the stdio that nohup leaves', async (group, options) => {
+  ])('%s run ignores HUP with the stdio that nohup leaves', async ([group, options], { expect }) => {
     const file = join(folder, `nohup-${group}`);
     const args = [
       group,
       'run',
-      'nohup',
+      `nohup-${group}`,
       '--endpoints',
       endpoint,
       ...options,
@@ -144,7 +149,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(await holder.ended).toEqual({ code: group === 'locks' ? 143 : 0, signal: null });
   });
 
-  it('delivers TERM once when every process is signalled, as by systemd', async () => {
+  it('delivers TERM once when every process is signalled, as by systemd', async ({ expect }) => {
     const program = `let count = 0; setTimeout(() => {}, 60000);
       process.on('SIGTERM', () => count++ === 0 && setTimeout(() => process.exit(count), 1300));
       console.log('ready');`;
@@ -155,7 +160,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(await holder.ended).toEqual({ code: 1, signal: null });
   });
 
-  it('releases the lock only when nothing is left of what the command has started', async () => {
+  it('releases the lock only when nothing is left of what the command has started', async ({ expect }) => {
     const file = join(folder, 'left-behind');
     const script = `(trap 'sleep 0.3; echo ended >> ${file}; exit' TERM; echo begun >> ${file}; while :; do sleep 0.05; done) & sleep 0.5`;
     const holder = run(endpoint, 'left', '--', 'bash', '-c', script);
@@ -166,7 +171,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(await holder.ended).toEqual({ code: 0, signal: null });
   });
 
-  it('ends at once when it is asked to while no member answers', async () => {
+  it('ends at once when it is asked to while no member answers', async ({ expect }) => {
     const silent = createServer().listen(0, '127.0.0.1');
     await once(silent, 'listening');
     const waiting = run(`127.0.0.1:${(silent.address() as AddressInfo).port}`, 'any', '--', 'true');
@@ -179,24 +184,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     silent.close();
   });
 
-  it('does not say that somebody else has the lock when the cluster was away at the end of the wait', async () => {
-    const proxy = await FaultProxy.start(endpoint);
-    const holding = await client.mutex('away').acquire();
-    const patience = ['--wait', '12s', '--timeout', '5s'];
-    const waiting = run(proxy.endpoint, 'away', ...patience, '--if-held', 'skip', '--', 'true');
-    try {
-      await expect.poll(() => isWaitedFor('away')).toBe(true);
-      await proxy.refuse();
-      expect(await waiting.ended).toEqual({ code: 125, signal: null });
-      expect(waiting.errors).toContain('no member could be reached');
-    } finally {
-      waiting.signal('SIGKILL');
-      await holding.release();
-      await proxy.stop();
-    }
-  });
-
-  it('says with its exit code why there was nothing to run, or no lock', async () => {
+  it('says with its exit code why there was nothing to run, or no lock', async ({ expect }) => {
     const holding = await client.mutex('held').acquire();
     const codeOf = async (...args: readonly string[]): Promise<number | null> =>
       (await run(endpoint, ...args).ended).code;
@@ -215,7 +203,7 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     expect(await codeOf('held', '--', 'sh', '-c', 'kill -9 $$')).toBe(137);
   });
 
-  it('ends the command when an operator takes the lock away', async () => {
+  it('ends the command when an operator takes the lock away', async ({ expect }) => {
     const file = join(folder, 'forced');
     const holder = run(endpoint, 'forced', '--', 'sh', '-c', `touch ${file}; exec sleep 60`);
     await expect.poll(() => existsSync(file)).toBe(true);
@@ -232,6 +220,20 @@ describe.skipIf(!requirePeer('quorate'))('locks run', () => {
     ]);
     expect(await forcing.ended).toEqual({ code: 0, signal: null });
     expect(await holder.ended).toEqual({ code: 123, signal: null });
+  });
+
+  it.sequential('ends a command whose watchdog dies before it can say that it has started it', async ({ expect }) => {
+    const file = join(folder, 'unannounced');
+    // With this many processes at once, some watchdogs are scheduled too late.
+    const holders = Array.from({ length: 16 }, (_, place) => {
+      const script = `kill -9 $PPID; while :; do echo ${place} >> '${file}'; sleep 0.01; done`;
+      return run(endpoint, `unannounced ${place}`, '--', 'bash', '-c', script);
+    });
+    for (const { ended } of holders) expect(await ended).toEqual({ code: 125, signal: null });
+    const beats = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
+    const before = beats();
+    await delay(QUIET_MS);
+    expect(beats()).toBe(before);
   });
 });
 

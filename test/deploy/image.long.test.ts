@@ -12,13 +12,14 @@ import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
 import { installNode } from '../harness/node-release.js';
+import { preferNpmCache } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-image-'));
 const dockerfile = await readFile(join(root, 'deploy/docker/Dockerfile'), 'utf8');
-const node = await installNode(/NODE_IMAGE=node:(\d+)/.exec(dockerfile)?.[1] ?? '', scratch);
+const node = await installNode(/NODE_IMAGE=node:(\d+)/.exec(dockerfile)?.[1] ?? '');
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
@@ -60,7 +61,8 @@ async function build(nodeFolder: string): Promise<Stage> {
         await cp(join(from, source), destination, { recursive: true, verbatimSymlinks: true });
       }
     } else if (instruction === 'RUN') {
-      const env = { ...process.env, PATH: `${inStage('/usr/local/bin')}${delimiter}${withoutCheckout()}` };
+      const PATH = `${inStage('/usr/local/bin')}${delimiter}${withoutCheckout()}`;
+      const env = { ...process.env, ...preferNpmCache, PATH };
       await run('sh', ['-c', words.map(relocated).join(' ')], { cwd: inStage('.'), env });
     } else if (instruction === 'ENV') {
       for (const [name = '', value = ''] of args.map((pair) => pair.split('='))) stage.env[name] = relocated(value);

@@ -1,15 +1,19 @@
 /** Installs the package `quorate` into a project, as a user would. */
 import { execFile } from 'node:child_process';
-import { mkdir, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
+const root = resolve(import.meta.dirname, '../..');
+
+/** Environment that lets npm use the registry responses that the checkout's `npm ci` has cached. */
+export const preferNpmCache = { npm_config_prefer_offline: 'true' } as const;
 
 /** Returns the path of the tarball. It does not build again, because members of other tests run the built files. */
 export async function pack(destination: string): Promise<string> {
   const args = ['pack', '--silent', '--ignore-scripts', '--pack-destination', destination];
-  const { stdout } = await run('npm', args, { cwd: resolve(import.meta.dirname, '../..') });
+  const { stdout } = await run('npm', args, { cwd: root });
   return join(destination, stdout.trim().split('\n').at(-1) ?? '');
 }
 
@@ -18,5 +22,22 @@ export async function installPackage(source: string, project: string, env: NodeJ
   await mkdir(project, { recursive: true });
   await writeFile(join(project, 'package.json'), '{ "type": "module" }');
   const args = ['install', '--no-audit', '--no-fund', source, 'node-cron@4'];
-  await run('npm', args, { cwd: project, env: { ...process.env, ...env } });
+  await run('npm', args, { cwd: project, env: { ...process.env, ...preferNpmCache, ...env } });
+}
+
+/**
+ * A cheaper `installPackage`, for tests that are not about the installation: unpacks the tarball, and links its declared
+ * dependencies and `node-cron` to the checkout's copies.
+ */
+export async function unpackPackage(tarball: string, project: string): Promise<void> {
+  const target = join(project, 'node_modules/quorate');
+  await mkdir(target, { recursive: true });
+  await writeFile(join(project, 'package.json'), '{ "type": "module" }');
+  await run('tar', ['-xzf', tarball, '-C', target, '--strip-components=1']);
+  const { dependencies } = JSON.parse(await readFile(join(target, 'package.json'), 'utf8'));
+  for (const name of [...Object.keys(dependencies), 'node-cron']) {
+    const link = join(project, 'node_modules', name);
+    await mkdir(dirname(link), { recursive: true });
+    await symlink(join(root, 'node_modules', name), link);
+  }
 }

@@ -14,28 +14,31 @@ const buildTimeoutMs = 600_000;
 const times = runs({ always: 1, exploring: 10 });
 const timeoutMs = 300_000 * times;
 
-describe.runIf(requirePeer('quorate')).each(['ab26b6b', 'febb792a'])('a rolling update from %s', (release) => {
-  let oldMain = '';
-  beforeAll(async () => {
-    oldMain = await buildRelease(release);
-  }, buildTimeoutMs);
+describe.runIf(requirePeer('quorate')).concurrent.each(['ab26b6b', 'febb792a'])(
+  'a rolling update from %s',
+  (release) => {
+    let oldMain = '';
+    beforeAll(async () => {
+      oldMain = await buildRelease(release);
+    }, buildTimeoutMs);
 
-  it('and back loses nothing and refuses nothing', { timeout: timeoutMs }, async () => {
-    await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
-      const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-      const load = await Load.start(endpoints);
-      await load.more(10, 3);
-      for (let time = 1; time <= times; time += 1) {
-        await changeRelease(cluster, quorateMain, load);
-        if (time === 1) expect(await runReleasedProgram(endpoints, 'both')).toContain('as promised');
-        await changeRelease(cluster, oldMain, load);
-      }
-      await load.check();
-      const { hashes } = await cluster.hashes();
-      expect(new Set(Object.values(hashes)).size).toBe(1);
+    it('and back loses nothing and refuses nothing', { timeout: timeoutMs }, async () => {
+      await withCluster({ program: 'quorate', main: oldMain }, async (cluster) => {
+        const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
+        const load = await Load.start(endpoints);
+        await load.more(10, 3);
+        for (let time = 1; time <= times; time += 1) {
+          await changeRelease(cluster, quorateMain, load);
+          if (time === 1) expect(await runReleasedProgram(endpoints, 'both')).toContain('as promised');
+          await changeRelease(cluster, oldMain, load);
+        }
+        await load.check();
+        const { hashes } = await cluster.hashes();
+        expect(new Set(Object.values(hashes)).size).toBe(1);
+      });
     });
-  });
-});
+  },
+);
 
 async function changeRelease(cluster: Cluster, main: string, load: Load): Promise<void> {
   for (const member of cluster.members) {

@@ -9,7 +9,7 @@ import { delimiter, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
-import { installNode } from '../harness/node-release.js';
+import { installNode, lastNode20 } from '../harness/node-release.js';
 import { installPackage, pack } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
 import { followGettingStarted } from './getting-started.js';
@@ -19,7 +19,7 @@ const root = resolve(import.meta.dirname, '../..');
 const installTimeoutMs = 600_000;
 
 const scratch = await mkdtemp(join(tmpdir(), 'quorate-install-'));
-const [node20, node24] = await Promise.all([installNode('20', scratch), installNode('24', scratch)]);
+const [node20, node24] = await Promise.all([installNode(lastNode20), installNode('24')]);
 const tarballProject = join(scratch, 'tarball');
 const installations = [
   { from: 'a packed tarball', node: node20 ?? '', source: () => pack(scratch), folder: tarballProject },

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '../../harness/cluster.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
+import { compileProgram } from '../compile-program.js';
 
 export type Product = 'clusterCron' | 'client.cron';
 
@@ -37,8 +38,7 @@ export class InstanceProcess {
   /** Starts the process and resolves once it has created its schedule. */
   static async start(by: string, options: InstanceOptions): Promise<InstanceProcess> {
     const { product, name, rule, endpoints, folder } = options;
-    const program = ['--conditions=quorate-source', '--import', 'tsx', PROGRAM];
-    const args = [...program, product, name, rule, endpoints.join(',')];
+    const args = [compileProgram(PROGRAM), product, name, rule, endpoints.join(',')];
     const logFile = join(folder, `${by}.log`);
     const instance = new InstanceProcess(by, await startProcess({ command: process.execPath, args, logFile }));
     await until(`instance ${by} to be ready`, START_MS, async () => instance.#lines.includes('ready') || undefined);

@@ -1,11 +1,11 @@
 /** A cron instance process. Arguments: `PRODUCT NAME RULE ENDPOINTS`. Prints `ready`, then one JSON line per run. */
 import nodeCron from 'node-cron';
-import { connect, type CronRun } from '../../../client/index.js';
-import { clusterCron } from '../../../client/cron-index.js';
+import { connect, type CronRun } from '@quorate/client';
+import { clusterCron } from '@quorate/client/cron';
 
 const [product, name = '', rule = '', endpoints = ''] = process.argv.slice(2);
 const timezone = 'UTC';
-const client = await connect(endpoints);
+const client = await connect(endpoints, { connectTimeout: 60_000 });
 process.once('SIGTERM', () => {
   void client.close().then(() => process.exit());
 });

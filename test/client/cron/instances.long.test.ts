@@ -3,13 +3,13 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it, type TestContext } from 'vitest';
 import { connect } from '../../../client/index.js';
 import { createDeferred } from '../../../client/lib/deferred.js';
 import { until } from '../../harness/cluster.js';
 import { requirePeer, useMembers } from '../../harness/etcd.js';
 import { isExploring } from '../../harness/seed.js';
-import { InstanceProcess, type Product, runsOf } from './instance-process.js';
+import { type InstanceOptions, InstanceProcess, runsOf } from './instance-process.js';
 
 const SECONDS = isExploring ? 120 : 20;
 const STOPPED_MS = isExploring ? 15_000 : 5_000;
@@ -20,28 +20,28 @@ const TIMEOUT_MS = 60_000;
 const GAP_SECONDS = 10;
 const SHARE = 0.85;
 
-describe.runIf(requirePeer('quorate'))('instances in processes of their own', () => {
+describe.runIf(requirePeer('quorate')).concurrent('instances in processes of their own', () => {
   const cluster = useMembers('quorate', 3);
-  let folder: string;
-  let instances: InstanceProcess[];
 
-  beforeEach(async () => {
-    instances = [];
-    folder = await mkdtemp(join(tmpdir(), 'quorate-cron-'));
-  });
-  afterEach(async () => {
-    for (const { process } of instances) process.signal('SIGKILL');
-    await Promise.all(instances.map(({ process }) => process.exited));
-    await rm(folder, { recursive: true });
-  });
-
-  const start = async (product: Product, name: string, rule: string, names: readonly string[]): Promise<void> => {
-    const options = { product, name, rule, endpoints: cluster().endpoints, folder };
-    instances = await Promise.all(names.map((by) => InstanceProcess.start(by, options)));
+  /** Starts one instance for each of `names`, and kills the instances when the test ends. */
+  const start = async (
+    { onTestFinished }: TestContext,
+    schedule: Pick<InstanceOptions, 'product' | 'name' | 'rule'>,
+    names: readonly string[],
+  ): Promise<readonly InstanceProcess[]> => {
+    const folder = await mkdtemp(join(tmpdir(), 'quorate-cron-'));
+    const options = { ...schedule, endpoints: cluster().endpoints, folder };
+    const instances = await Promise.all(names.map((by) => InstanceProcess.start(by, options)));
+    onTestFinished(async () => {
+      for (const { process } of instances) process.signal('SIGKILL');
+      await Promise.all(instances.map(({ process }) => process.exited));
+      await rm(folder, { recursive: true });
+    });
+    return instances;
   };
 
   /** Returns the instance that has just run, before its next run starts. */
-  const runner = async (): Promise<InstanceProcess> => {
+  const runner = async (instances: readonly InstanceProcess[]): Promise<InstanceProcess> => {
     const { length } = runsOf(instances);
     const last = await until('the next run', TIMEOUT_MS, async () => runsOf(instances).slice(length).at(-1));
     await delay(500);
@@ -50,17 +50,17 @@ describe.runIf(requirePeer('quorate'))('instances in processes of their own', ()
     return instance;
   };
 
-  it.each(['clusterCron', 'client.cron'] as const)(
+  it.for(['clusterCron', 'client.cron'] as const)(
     'run each second at most once, in order, whoever dies or stands still: %s',
-    async (product) => {
-      await start(product, product, '* * * * * *', ['a', 'b', 'c', 'd']);
-      await runner();
+    async (product, context) => {
+      const instances = await start(context, { product, name: product, rule: '* * * * * *' }, ['a', 'b', 'c', 'd']);
+      await runner(instances);
       const beganAt = Date.now();
       await delay((SECONDS * 1_000) / 4);
-      const killed = await runner();
+      const killed = await runner(instances);
       killed.process.signal('SIGKILL');
       await delay((SECONDS * 1_000) / 4);
-      const stopped = await runner();
+      const stopped = await runner(instances);
       stopped.process.signal('SIGSTOP');
       await delay(STOPPED_MS);
       stopped.process.signal('SIGCONT');
@@ -79,19 +79,18 @@ describe.runIf(requirePeer('quorate'))('instances in processes of their own', ()
     },
   );
 
-  it('run one of the slots at which none of them was there', async () => {
-    // Use a new name: the previous test may have killed an instance during a run, which would block later runs.
+  it('run one of the slots at which none of them was there', async (context) => {
     const name = 'missed';
+    const client = await connect(cluster().endpoints, { connectTimeout: TIMEOUT_MS });
     const next = Math.ceil(Date.now() / 1_000) + 2;
     const [first = 0, ...missed] = [next, next + 5, next + 6, next + 7].map((second) => second * 1_000);
     const rule = `${[first, ...missed].map((slot) => new Date(slot).getUTCSeconds()).join(',')} * * * * *`;
-    const client = await connect(cluster().endpoints);
     const ran = createDeferred<void>();
     await client.cron(name, { rule, timezone: 'UTC', missed: 'once' }, () => ran.resolve());
     await ran.promise;
     await client.close();
     await delay((missed.at(-1) ?? 0) + DOWN_MS - Date.now());
-    await start('client.cron', name, rule, ['a', 'b', 'c']);
+    const instances = await start(context, { product: 'client.cron', name, rule }, ['a', 'b', 'c']);
     await until('the late run', TIMEOUT_MS, async () => runsOf(instances)[0]);
     // Any duplicate run would have started within this time.
     await delay(2_000);

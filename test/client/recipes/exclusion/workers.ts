@@ -2,6 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { compileProgram } from '../../compile-program.js';
 import type { FromWorker, Register, WorkerOrder } from './messages.js';
 
 export type Tally = Record<'cycles' | 'failed', number>;
@@ -58,9 +59,8 @@ export class Workers {
   }
 
   #begin(place: number): ChildProcess {
-    const child = fork(join(import.meta.dirname, 'worker.ts'), [JSON.stringify(this.#orders[place])], {
-      execArgv: ['--import', 'tsx'],
-    });
+    const program = compileProgram(join(import.meta.dirname, 'worker.ts'));
+    const child = fork(program, [JSON.stringify(this.#orders[place])], { execArgv: [] });
     this.#drained.push(once(child, 'close'));
     child.on('message', (message) => this.#onMessage(place, message as FromWorker));
     child.on('exit', (code, signal) => {
