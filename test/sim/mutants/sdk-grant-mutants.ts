@@ -183,8 +183,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ACQUIRE,
-        find: '  return attempted(ports, spec, false, options);\n',
-        replace: '  return attempted(ports, spec, false, options).catch(() => null);\n',
+        find: '  return tracer === undefined ? grant : traceRefusal(tracer, grant);\n',
+        replace: '  return mayWait ? grant : grant.catch(() => null);\n',
       },
     ],
   },
