@@ -160,13 +160,10 @@ export class AdminRpc {
         return await this.#attempt(call);
       } catch (error) {
         if (!isQuorateError(error) || call.signal.aborted) throw error;
-        const { member, code, detail } = error;
-        const mayRetry = error.outcome === 'notApplied' && error.retryable;
-        // After a failed login, the Authenticator has already recorded the reason of each member.
-        const reason = failoverCodes.has(code) && !this.#needsLogin ? detail : undefined;
+        if (error.outcome !== 'notApplied' || !error.retryable) throw error;
+        const { member } = error;
         // Move on after every retryable error: another member may not be overloaded or lagging.
-        if (member !== undefined && (mayRetry || reason !== undefined)) rotation.failed(member, reason);
-        if (!mayRetry) throw error;
+        if (member !== undefined) rotation.failed(member);
         errors.set(member, error);
         round.add(member);
       }
@@ -198,6 +195,9 @@ export class AdminRpc {
         ...(!call.isWrite && { outcome: 'notApplied' }),
         ...(isTimeout && { detail: `no response within ${Math.ceil(timeoutMs / 100) / 10}s` }),
       });
+      // Record an unreachable member even if this call cannot be retried, so that later calls avoid the member.
+      if (endpoint === undefined && !call.signal.aborted && failoverCodes.has(error.code))
+        rotation.failed(member, error.detail);
       if (!mayRetry || !this.#invalidatesToken(error)) throw error;
     }
   }

@@ -30,7 +30,10 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
-/** The option names of a watch. `invalid` applies only to `Keyspace` watches. */
+/**
+ * The option names of a watch. Unknown names are rejected, because ignoring a misspelled `from` would lose events.
+ * `invalid` applies only to `Keyspace` watches.
+ */
 export const WATCH_OPTIONS: NamesOf<WatchOptions & { readonly invalid: unknown }> = {
   from: true,
   allowFuture: true,

@@ -264,3 +264,20 @@ it.each<[string, (admin: AdminClient) => Promise<unknown>]>([
 it('createAdmin refuses an option that only connect has', () => {
   expect(() => createAdmin('a:1', { namespace: 'app/' } as never)).toThrow('createAdmin has no option "namespace"');
 });
+
+it('a failed write moves later calls to the next member while another call is logging in again', async () => {
+  let valid = 'first';
+  const { admin, sent } = scripted(
+    (call) => {
+      if (call.method === 'Authenticate') return token(valid);
+      if (call.method === 'RoleAdd') return RESET;
+      return call.token === valid ? EMPTY : rejection('INVALID_AUTH_TOKEN');
+    },
+    { auth },
+  );
+  await admin.users.list();
+  valid = 'second';
+  await Promise.all([admin.users.list(), expect(admin.roles.add('r')).rejects.toMatchObject({ member: 'a:1' })]);
+  await admin.users.list();
+  expect(sent.at(-1)?.member).toBe('b:1');
+});
