@@ -28,7 +28,10 @@ export interface ScheduleState {
   readonly last: (Last & { readonly text: string }) | undefined;
   /** The scheduled time of the latest manually triggered run, or undefined if there has been none. */
   readonly triggered: number | undefined;
-  /** The most recently claimed runs that need a retry or never started, in ascending order. */
+  /**
+   * The runs that need a retry or never started, oldest first. It includes only the runs of the newest claim (the runs
+   * that one instance took together).
+   */
   readonly retries: readonly Retry[];
 }
 

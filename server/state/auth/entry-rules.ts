@@ -81,7 +81,8 @@ function mayUseLease({ auth, leases }: EntryState, rights: KeyRights, { kind, id
   // Allow a user who may write everything that the lease's owner may write: such a user can already release each of the
   // owner's locks, so using the lease gives no new power.
   if (rights.includesWritesOf(ownerRights)) return true;
-  // As in etcd, any user may use a lease that root owns. A user may also use another user's lease if keys are attached
-  // to it, except to acquire a lock: authorize.ts checks that the user may write all of those keys.
+  // Two more cases rely on authorize.ts, which requires write permission for every key and lock on the lease:
+  // - The lease's owner has the root role.
+  // - The lease has keys, and the request does not acquire a lock.
   return ownerRights.isRoot || (kind !== 'grantAcquire' && leases.keyCount(id) > 0);
 }

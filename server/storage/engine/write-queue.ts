@@ -27,8 +27,8 @@ type WriteBatches = (batches: readonly Batch[], sync: boolean, repeated: number)
  */
 const GROUP_BYTES_MAX = 1024 * 1024;
 /**
- * The largest batch that is written without fsync. The next write must repeat an unsynced batch for crash safety, and
- * above this size that would cost more than an immediate fsync.
+ * The largest write that may skip fsync. After a power failure, WAL recovery can lose an unsynced write but keep a
+ * later one, so the next write repeats the unsynced data. Above this size, repeating costs more than an fsync.
  */
 const CARRIED_BYTES_MAX = 64 * 1024;
 
