@@ -6,6 +6,10 @@ import { checkAppendCycles } from './append-cycles.js';
 import { faults, type History } from './append-cycles-faults.js';
 import { generatedHistory, type Shape } from './append-cycles-generated.js';
 import type { AppendOp } from './append-op.js';
+import { runs } from '../harness/seed.js';
+
+const VALID_HISTORIES = runs({ always: 200, exploring: 500 });
+const FAULTY_HISTORIES = runs({ always: 30, exploring: 100 });
 
 function shape(random: Random): Shape {
   return {
@@ -16,16 +20,16 @@ function shape(random: Random): Shape {
   };
 }
 
-test('500 histories of a store that works', () => {
-  for (let seed = 1; seed <= 500; seed += 1) {
+test('histories of a store that works', () => {
+  for (let seed = 1; seed <= VALID_HISTORIES; seed += 1) {
     const random = seededRandom(seed);
     expect(checkAppendCycles(generatedHistory(random, shape(random))), `seed ${seed}`).toEqual([]);
   }
 });
 
-test.each(faults)('100 histories with $name', ({ plant }) => {
+test.each(faults)('histories with $name', ({ plant }) => {
   let planted = 0;
-  for (let seed = 1; planted < 100; seed += 1) {
+  for (let seed = 1; planted < FAULTY_HISTORIES; seed += 1) {
     const random = seededRandom(seed);
     const history = plant(generatedHistory(random, shape(random)), random);
     // The fault does not fit this history. If it never fitted, the test would time out.

@@ -12,6 +12,7 @@ import { checkTxn, KvModel, type ModelResult } from '../server/state/kv-model.js
 import { compact, del, put, range, txn } from '../server/state/commands.js';
 import { KvSpec } from './kv-spec.js';
 import type { Call, Compare, KeyValue, TxnOp } from './operation.js';
+import { runs } from '../harness/seed.js';
 
 const keys = ['\0', 'a', 'a\0', 'ab', 'b', '\xff'];
 const key = fc.constantFrom(...keys);
@@ -66,7 +67,7 @@ describe('the specification of the store', () => {
           for (const name of keys) expect(spec.get(name)?.version).toEqual(model.get(name)?.version);
         }
       }),
-      { numRuns: 2_000 },
+      { numRuns: runs({ always: 500, exploring: 2_000 }) },
     );
   });
 

@@ -3,10 +3,11 @@ import { seededRandom } from '../../server/lib/random.js';
 import { checkLinearizability, REGISTER_OPERATIONS_MAX } from './linearizable.js';
 import { hasOrder } from './linearizable-naive.js';
 import { anomalies, type RandomOptions, smallHistory, validHistory } from './linearizable-random.js';
+import { runs } from '../harness/seed.js';
 
 const operationsMax = REGISTER_OPERATIONS_MAX - 1; // An injected anomaly may add one call.
-const histories = 500;
-const lyingHistories = 50;
+const histories = runs({ always: 150, exploring: 500 });
+const lyingHistories = runs({ always: 20, exploring: 50 });
 const smallHistories = 2000;
 
 function options(seed: number): RandomOptions {

@@ -20,7 +20,7 @@ describe.each([
 ])('%s', (_, target) => {
   let client: Client;
   beforeAll(async () => {
-    client = await connect(target());
+    client = await connect(target(), { timeout: 60_000, connectTimeout: 60_000 });
   });
   afterAll(() => client.close());
 

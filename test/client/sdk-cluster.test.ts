@@ -2,13 +2,20 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, cmp, isQuorateError, put, type QuorateError, type WatchBatch } from '../../client/index.js';
 import { type Random, seededRandom } from '../../server/lib/random.js';
-import { SdkCluster } from './sdk-cluster.js';
+import type { ClusterOptions } from '../server/node/node-cluster.js';
+import { SdkCluster, SLOW_TICKS } from './sdk-cluster.js';
+import { runs } from '../harness/seed.js';
 
 /** The tests use virtual time, but need a long real timeout on a busy machine. */
 const patient = { timeout: 120_000 };
+/** The number of leader crashes in the tests with continuous writes. */
+const LEADER_CRASHES = runs({ always: 2, exploring: 4 });
 
-async function started(seed: number): Promise<{ readonly cluster: SdkCluster; readonly client: Client }> {
-  const cluster = new SdkCluster(3, { seed });
+async function started(
+  seed: number,
+  options: ClusterOptions = {},
+): Promise<{ readonly cluster: SdkCluster; readonly client: Client }> {
+  const cluster = new SdkCluster(3, { seed, ...options });
   await cluster.startAll();
   return { cluster, client: await cluster.connect() };
 }
@@ -27,7 +34,9 @@ async function killTheLeader(cluster: SdkCluster): Promise<void> {
 }
 
 describe('exactly once', patient, () => {
-  it.each([1, 2, 3])('puts on hot keys, while leaders die and connections break (seed %i)', async (seed) => {
+  const seeds = Array.from({ length: runs({ always: 1, exploring: 3 }) }, (_, index) => index + 1);
+
+  it.each(seeds)('puts on hot keys, while leaders die and connections break (seed %i)', async (seed) => {
     const { cluster, client } = await started(seed);
     const random = seededRandom(seed);
     breakThings(cluster, random, 40);
@@ -51,7 +60,7 @@ describe('exactly once', patient, () => {
       }
     };
     const workers = Array.from({ length: 6 }, worker);
-    for (let round = 0; round < 4; round += 1) {
+    for (let round = 0; round < LEADER_CRASHES; round += 1) {
       await cluster.clock.advance(1_500);
       await killTheLeader(cluster);
     }
@@ -98,7 +107,7 @@ describe('exactly once', patient, () => {
       }
     };
     const workers = Array.from({ length: 4 }, worker);
-    for (let round = 0; round < 3; round += 1) {
+    for (let round = 0; round < LEADER_CRASHES; round += 1) {
       await cluster.clock.advance(1_500);
       await killTheLeader(cluster);
     }
@@ -113,7 +122,7 @@ describe('exactly once', patient, () => {
   });
 
   it('goes on in a new session when the old one is over, and says what is in doubt', async () => {
-    const { cluster, client } = await started(9);
+    const { cluster, client } = await started(9, SLOW_TICKS);
     await cluster.run(client.kv.put('k', 'v'));
     // Disconnect the client for longer than the session TTL.
     for (const address of cluster.addresses) cluster.network.cut(address);

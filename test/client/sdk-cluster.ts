@@ -17,6 +17,9 @@ const LOST: CallStatus = { name: 'UNAVAILABLE', text: 'connection lost', wasSent
 const REFUSED: CallStatus = { name: 'UNAVAILABLE', text: 'nobody listens', wasSent: false };
 const LATENCY_MS = 1;
 
+/** Raft timing for tests that wait for minutes of virtual time, where idle ticks cost most of the CPU time. */
+export const SLOW_TICKS = { heartbeatMs: 1_000, electionMs: 5_000 } as const;
+
 export class SdkCluster {
   readonly nodes: NodeCluster;
   readonly network: FaultyNetwork;

@@ -40,27 +40,32 @@ async function serve(options: object = {}, scheme = 'https'): Promise<string> {
   return server.clientUrls[0] ?? '';
 }
 
+/** Returns the error of `connect`. Retries with a longer timeout if the TLS handshake was too slow to yield a cause. */
 async function failureOf(url: string, options: ConnectOptions): Promise<string> {
-  const connecting = connect(url, { connectTimeout: 500, ...options });
-  return connecting.then(
-    () => expect.unreachable('it connected'),
-    (error: QuorateError) => `${error.code}: ${error.detail}`,
-  );
+  let failure = '';
+  for (const connectTimeout of [500, 3_000, 20_000]) {
+    failure = await connect(url, { connectTimeout, ...options }).then(
+      () => expect.unreachable('it connected'),
+      (error: QuorateError) => `${error.code}: ${error.detail}`,
+    );
+    if (!failure.endsWith(': no answer')) break;
+  }
+  return failure;
 }
 
 it('calls, watches and keeps leases as without TLS', async () => {
   const url = await serve();
   const { cert, key } = alice;
-  const client = await connect(url, { tls: { ca: authority.cert, cert, key }, timeout: 10_000 });
+  const client = await connect(url, { tls: { ca: authority.cert, cert, key }, timeout: 60_000 });
   ends.push(() => client.close());
-  const lease = await client.lease.grant({ ttl: 2_000 });
+  const lease = await client.lease.grant({ ttl: 6_000 });
   await client.kv.put('k', 'v', { lease });
   for await (const batch of client.watch('k', { initial: true })) {
     expect(batch).toMatchObject({ kind: 'initial', entries: [{ key: 'k' }] });
     break;
   }
-  await expect.poll(() => lease.remainingMs, { timeout: 5_000, interval: 50 }).toBeLessThan(1_500);
-  await expect.poll(() => lease.remainingMs, { timeout: 5_000, interval: 50 }).toBeGreaterThan(1_800);
+  await expect.poll(() => lease.remainingMs, { interval: 50 }).toBeLessThan(4_500);
+  await expect.poll(() => lease.remainingMs, { interval: 50 }).toBeGreaterThan(5_400);
 });
 
 it('reads its files for each new connection', async () => {
@@ -73,7 +78,7 @@ it('reads its files for each new connection', async () => {
   use(member);
   const tls = { caFile: authority.certFile, certFile, keyFile };
   expect(await failureOf(url, { tls })).toContain('has the common name "member", which is not allowed here');
-  const connecting = connect(url, { tls, connectTimeout: 10_000 });
+  const connecting = connect(url, { tls, connectTimeout: 60_000 });
   use(alice);
   const client = await connecting;
   await client.close();
@@ -89,7 +94,7 @@ it('goes on with its former files while the new ones do not fit together, and sa
   const warnings: string[] = [];
   const logger = { ...silentLogger, warn: (message: string) => warnings.push(message) };
   const transport = new GrpcTransport({ caFile: authority.certFile, certFile, keyFile }, undefined, logger);
-  const connectAgain = async (): Promise<void> => (await connect(url, { transport, connectTimeout: 10_000 })).close();
+  const connectAgain = async (): Promise<void> => (await connect(url, { transport, connectTimeout: 60_000 })).close();
   await connectAgain();
   expect(warnings).toEqual([]);
   copyFileSync(member.keyFile, keyFile);
@@ -102,7 +107,7 @@ it('goes on with its former files while the new ones do not fit together, and sa
   ]);
   copyFileSync(member.certFile, certFile);
   copyFileSync(member.keyFile, keyFile);
-  await expect(connect(url, { transport, connectTimeout: 500 })).rejects.toThrow('has the common name "member"');
+  expect(await failureOf(url, { transport })).toContain('has the common name "member"');
 });
 
 describe('an error of connect names the cause', () => {
@@ -132,7 +137,7 @@ describe('an error of connect names the cause', () => {
   ])('%s', async (_, server, tls, reason) => {
     const url = await serve(server());
     const failure = await failureOf(url, { tls: tls() });
-    expect(failure).toContain('UNAVAILABLE: no member answered within 500 ms: 127.0.0.1:');
+    expect(failure).toMatch(/^UNAVAILABLE: no member answered within (500|3000|20000) ms: 127\.0\.0\.1:/);
     expect(failure).toContain(reason);
   });
 

@@ -4,15 +4,18 @@ import type { Client, ConnectOptions } from '../../client/index.js';
 import { cmp, get, isQuorateError, put } from '../../client/index.js';
 import type { AuthChange } from '../../server/state/model/command.js';
 import { MEMBER } from '../../server/state/model/caller.js';
-import { SdkCluster } from './sdk-cluster.js';
+import type { ClusterOptions } from '../server/node/node-cluster.js';
+import { SdkCluster, SLOW_TICKS } from './sdk-cluster.js';
 
 const OWN = { caller: MEMBER };
 /** Long enough for any auth token to expire. */
 const TOKEN_MS = 6 * 60_000;
 const as = (user: string, password = `${user}'s`): ConnectOptions => ({ auth: { user, password } });
 
-async function started(): Promise<{ cluster: SdkCluster; change: (...changes: AuthChange[]) => Promise<void> }> {
-  const cluster = new SdkCluster(3);
+async function started(
+  options: ClusterOptions = {},
+): Promise<{ cluster: SdkCluster; change: (...changes: AuthChange[]) => Promise<void> }> {
+  const cluster = new SdkCluster(3, options);
   await cluster.startAll();
   const leader = await cluster.nodes.untilLeader();
   const change = async (...changes: AuthChange[]): Promise<void> => {
@@ -141,7 +144,7 @@ it('keeps its other leases when it may no longer renew one', async () => {
 });
 
 it('reads at every member, also after its token has ended', async () => {
-  const { cluster, change } = await started();
+  const { cluster, change } = await started({ heartbeatMs: 250 });
   await change(enable);
   const client = await cluster.connect(as('alice'));
   await cluster.clock.advance(TOKEN_MS);
@@ -160,7 +163,7 @@ it('reads at every member, also after its token has ended', async () => {
 });
 
 it('follows the leader, also after its token has ended', async () => {
-  const { cluster, change } = await started();
+  const { cluster, change } = await started({ heartbeatMs: 250 });
   await change(enable);
   const client = await cluster.connect(as('alice'));
   const connected: string[] = [];
@@ -207,7 +210,7 @@ it('goes on without a password as soon as users do not count any more', async ()
 });
 
 it('logs in again by itself: after its token has ended, and with nobody the wiser', async () => {
-  const { cluster, change } = await started();
+  const { cluster, change } = await started(SLOW_TICKS);
   await change(enable);
   const client: Client = await cluster.connect(as('alice'));
   await cluster.run(client.kv.put('a1', 'v'));

@@ -15,6 +15,9 @@ afterEach(() => members?.stop());
 const MINUTE_MS = 60_000;
 const slow = { count: 600n, p50Ms: 12, p99Ms: 80, maxMs: 400 };
 
+/** Fixtures call this in a getter, so that the time counts from each request and not from the import of this file. */
+const fromNow = (minutes: number): bigint => BigInt(Date.now() + minutes * MINUTE_MS);
+
 /** a leads. */
 function three(changes: Partial<Record<'a' | 'b' | 'c', Partial<FakeMember>>> = {}): readonly FakeMember[] {
   return [
@@ -211,8 +214,20 @@ const cases: Readonly<Record<string, readonly FakeMember[]>> = {
     },
   }),
   'a certificate that ends, and one that has ended': three({
-    a: { look: { certificateEndsMs: BigInt(Date.now() + 5 * 24 * 60 * MINUTE_MS + MINUTE_MS) } },
-    b: { look: { certificateEndsMs: BigInt(Date.now() - 120 * MINUTE_MS - 1_000) } },
+    a: {
+      look: {
+        get certificateEndsMs() {
+          return fromNow(5 * 24 * 60 + 30);
+        },
+      },
+    },
+    b: {
+      look: {
+        get certificateEndsMs() {
+          return fromNow(-120.5);
+        },
+      },
+    },
   }),
   'no space': three({
     a: {
@@ -270,7 +285,15 @@ const cases: Readonly<Record<string, readonly FakeMember[]>> = {
   }),
   'two voters, two releases, two clocks, and a warning of their own': three({
     a: { look: { warnings: ['others reach this member without TLS'] } },
-    b: { look: { version: '0.2.0', wallTimeMs: BigInt(Date.now() + 60 * MINUTE_MS), watchersBehind: 2 } },
+    b: {
+      look: {
+        version: '0.2.0',
+        get wallTimeMs() {
+          return fromNow(59.5);
+        },
+        watchersBehind: 2,
+      },
+    },
   }).slice(0, 2),
   'members of etcd': three({ a: { isEtcd: true }, b: { isEtcd: true }, c: { isEtcd: true } }),
 };

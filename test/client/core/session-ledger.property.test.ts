@@ -6,6 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../../../client/core/outcome.js';
 import { LedgerEntry, type Refusal, SessionLedger } from '../../../client/core/session-ledger.js';
 import { type Random, seededRandom } from '../../../server/lib/random.js';
+import { runs } from '../../harness/seed.js';
 
 type Kind = 'plain' | 'refusedByStore' | 'refusedAtDoor' | 'read';
 
@@ -212,7 +213,7 @@ class World {
 }
 
 describe('whatever happens', () => {
-  const seeds = Array.from({ length: 300 }, (_, seed) => seed + 1);
+  const seeds = Array.from({ length: runs({ always: 100, exploring: 300 }) }, (_, seed) => seed + 1);
   it('nothing is applied twice, every caller is told once, and what it is told is true', () => {
     const told = new Map<string, number>();
     for (const seed of seeds) {

@@ -20,16 +20,6 @@ const clients: Client[] = [];
 const jobs: NodeCronJob[] = [];
 const logged: string[] = [];
 
-beforeAll(async () => {
-  server = await startServer({ dataDir: ':memory:' });
-});
-afterAll(async () => {
-  // A file job may not respond in time, in which case node-cron kills its process.
-  await Promise.allSettled(jobs.flatMap(({ tasks }) => tasks).map(async (task) => task.destroy()));
-  await Promise.all(clients.map((client) => client.close({ timeout: 100 })));
-  await server.stop();
-});
-
 async function newClient(options: ConnectOptions = {}): Promise<Client> {
   const log = (message: string): void => void logged.push(message);
   const client = await connect(server, { logger: { ...silentLogger, warn: log, error: log }, ...options });
@@ -51,6 +41,16 @@ const logs = (name: string): readonly string[] => logged.filter((message) => mes
 
 // The tests run concurrently because each waits for seconds of real time.
 describe.concurrent('clusterCron', () => {
+  beforeAll(async () => {
+    server = await startServer({ dataDir: ':memory:' });
+  });
+  afterAll(async () => {
+    // A file job may not respond in time, in which case node-cron kills its process.
+    await Promise.allSettled(jobs.flatMap(({ tasks }) => tasks).map(async (task) => task.destroy()));
+    await Promise.all(clients.map((client) => client.close({ timeout: 100 })));
+    await server.stop();
+  });
+
   describe('instances with tasks of one name', () => {
     it.each([
       ['import', imported],
@@ -111,11 +111,14 @@ describe.concurrent('clusterCron', () => {
       await job.untilStarts(2);
       const rule = { rule: '* * * * * *', timezone: 'UTC' };
       await young.cron(job.name, rule, ({ scheduledAt }) => void slots.push(scheduledAt.getTime()));
-      await job.untilStarts(4);
+      // Either instance can win a slot, and the winner tends to win the next slots too.
+      const total = (): number => job.starts.length + slots.length;
+      await until(() => total() >= 4);
       await cluster.close();
       await until(() => slots.length >= 2);
       await job.on(old);
-      await until(() => slots.length >= 4);
+      const before = total();
+      await until(() => total() >= before + 2);
       await young.schedules.history(job.name);
       expectRising([...job.slots, ...slots].sort((a, b) => a - b));
     });
@@ -284,7 +287,7 @@ describe.concurrent('clusterCron', () => {
 
 describe('a cluster that cannot be reached', () => {
   it('is asked until it answers, for the newest slot', async () => {
-    const cluster = new SdkCluster(3);
+    const cluster = new SdkCluster(3, { heartbeatMs: 250 });
     const { clock } = cluster;
     await cluster.startAll();
     const client = await cluster.connect();

@@ -5,10 +5,12 @@ import type { Client } from '../../../client/index.js';
 import { clusterCron } from '../../../client/cron-index.js';
 import { loadParser } from '../../../client/cron/rule-parser.js';
 import { seededRandom } from '../../../server/lib/random.js';
-import { SdkCluster } from '../sdk-cluster.js';
+import { SdkCluster, SLOW_TICKS } from '../sdk-cluster.js';
+import { runs } from '../../harness/seed.js';
 
 const MINUTE_MS = 60_000;
 const TIMEZONE = 'UTC';
+const MANY = runs({ always: 50, exploring: 200 });
 
 /** The requests of all clients that become Raft log entries, including those rejected when applied. */
 const writes: string[] = [];
@@ -28,7 +30,7 @@ afterAll(() => {
 
 /** A group of instances that run one schedule, which is due every minute. */
 class InstanceGroup {
-  readonly cluster = new SdkCluster(3);
+  readonly cluster = new SdkCluster(3, SLOW_TICKS);
   readonly clients: Client[] = [];
   readonly runners: Client[] = [];
   #ticks: ((key: string) => Promise<void>)[] = [];
@@ -67,7 +69,7 @@ class InstanceGroup {
 }
 
 describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) => {
-  it.each([1, 10, 200])('takes six writes with %d instances', async (count) => {
+  it.each([1, 10, MANY])('takes six writes with %d instances', async (count) => {
     const crowd = new InstanceGroup();
     await crowd.start(product, count);
     await crowd.nextSlot();
@@ -78,9 +80,9 @@ describe.each(['clusterCron', 'client.cron'] as const)('a run of %s', (product) 
     }
   });
 
-  it('is asked for by few of 200 when the instance that ran last has gone', async () => {
+  it('is asked for by few of many instances when the instance that ran last has gone', async () => {
     const crowd = new InstanceGroup();
-    await crowd.start(product, 200);
+    await crowd.start(product, MANY);
     await crowd.nextSlot();
     const { cluster, runners } = crowd;
     await cluster.run(runners[0]?.close() ?? Promise.reject(new Error('nobody has run')));

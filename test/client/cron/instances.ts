@@ -24,7 +24,8 @@ export interface Instance {
 }
 
 export class Instances {
-  readonly cluster = new SdkCluster(3);
+  /** A long heartbeat interval saves ticks, which cost most of the CPU time of these tests. */
+  readonly cluster = new SdkCluster(3, { heartbeatMs: 250 });
   readonly starts: Start[] = [];
   readonly warnings: string[] = [];
 

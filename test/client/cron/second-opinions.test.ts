@@ -4,6 +4,7 @@ import fc from 'fast-check';
 import { createTask, parse, validate } from 'node-cron';
 import { describe, expect, it } from 'vitest';
 import { slotsOf } from '../../../client/cron/slots.js';
+import { runs } from '../../harness/seed.js';
 
 const DAY = 86_400_000;
 
@@ -69,6 +70,7 @@ describe('croner finds the same slots', () => {
         const expected = new Cron(drawn, { ...options, timezone }).nextRun(new Date(after));
         expect(slotsOf(parse(drawn), timezone).next(after)).toBe(expected?.getTime());
       }),
+      { numRuns: runs({ always: 40, exploring: 1_000 }) },
     );
   }
 

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RuleFields } from '../../../client/cron/days.js';
 import { slotsOf } from '../../../client/cron/slots.js';
+import { runs } from '../../harness/seed.js';
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
@@ -103,6 +104,7 @@ function check(span: Span, seconds: readonly number[]): void {
       expect(slots.newest(after, until)).toBe(newest);
       expect(slots.newest(start, until)).toBe(expected.findLast((slot) => slot > start && slot <= until));
     }),
+    { numRuns: runs({ always: 40, exploring: 1_000 }) },
   );
 }
 

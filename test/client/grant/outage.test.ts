@@ -1,13 +1,16 @@
-/** Tests that every recipe call without a timeout survives a one-hour outage of the cluster. */
+/** Tests that every recipe call without a timeout survives a long outage of the cluster. */
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type Client, type Grant, type Presence, put, type Term } from '../../../client/index.js';
 import { loadParser } from '../../../client/cron/rule-parser.js';
 import type { Transport } from '../../../client/transport/transport.js';
 import { seededRandom } from '../../../server/lib/random.js';
+import { runs } from '../../harness/seed.js';
 import { plain } from '../plain-members.js';
 import { SdkCluster } from '../sdk-cluster.js';
 
 const HOUR_MS = 3_600_000;
+/** At least twice the session TTL, and a multiple of the ten minutes between the runs of the schedule. */
+const OUTAGE_MS = runs({ always: 10, exploring: 60 }) * 60_000;
 /** The time allowed after the outage for old leases to expire and new ones to be granted. */
 const RECOVERY_MS = 60_000;
 
@@ -272,14 +275,14 @@ const outages: Readonly<Record<string, Outage>> = {
 };
 
 describe.each(Object.entries(outages))(
-  'for an hour %s',
+  'for a long time %s',
   (_, { rows: own, over: through = (network) => network, ...outage }) => {
     const results = new Map<string, unknown>();
 
     beforeAll(async () => {
       // Preload node-cron, because the import takes real time.
       await loadParser();
-      // Long Raft timeouts keep the number of ticks in a simulated hour low.
+      // Long Raft timeouts keep the number of ticks during the outage low.
       const cluster = new SdkCluster(1, { heartbeatMs: 1_000, electionMs: 10_000 });
       await cluster.startAll();
       const client = await cluster.connect({ transport: through(cluster.network) });
@@ -300,12 +303,12 @@ describe.each(Object.entries(outages))(
       outage.begin(cluster);
       await cluster.clock.advance(RECOVERY_MS);
       during.come();
-      await cluster.clock.advance(HOUR_MS - RECOVERY_MS);
+      await cluster.clock.advance(OUTAGE_MS - RECOVERY_MS);
       await outage.end(cluster);
       over.come();
       await cluster.clock.advance(RECOVERY_MS);
       await cluster.run(Promise.all([client.close(), rival.close()]));
-    }, 120_000);
+    }, 300_000);
 
     it.each(own)('$title comes to its end', ({ title }) => {
       for (const when of ['before', 'during']) {

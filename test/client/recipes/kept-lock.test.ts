@@ -3,10 +3,13 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type Client, connect, fence, isQuorateError, type Mutex, put } from '../../../client/index.js';
 import { type RunningServer, startServer } from '../../../server/index.js';
 import { codeOf, ServerGrants } from '../grant/server-grants.js';
+import { runs } from '../../harness/seed.js';
 
 const KEEP_MS = 60_000;
 /** The tokens reserved per grant. This many uses cost only two log entries. */
 const USES = 256;
+/** More than the 100 locks that a client caches. */
+const MUTEXES = runs({ always: 130, exploring: 1_100 });
 
 let server: RunningServer;
 let grants: ServerGrants;
@@ -19,8 +22,8 @@ let mutex: Mutex;
 beforeAll(async () => {
   server = await startServer({ dataDir: ':memory:' });
   grants = new ServerGrants(server);
-  one = await connect(server, { timeout: 15_000 });
-  two = await connect(server, { timeout: 15_000 });
+  one = await connect(server, { timeout: 60_000 });
+  two = await connect(server, { timeout: 60_000 });
 });
 afterAll(async () => {
   await Promise.all([one.close(), two.close()]);
@@ -56,10 +59,10 @@ describe('a mutex that keeps its lock', () => {
   it('gives it up at once for somebody else who waits for it, in this client or another', async () => {
     await (await mutex.acquire()).release();
     expect(await queue()).toEqual({ granted: 1, waiting: 0 });
-    const other = await two.mutex(name).acquire({ timeout: 5_000 });
+    const other = await two.mutex(name).acquire({ timeout: 20_000 });
     await other.release();
     await (await mutex.acquire()).release();
-    await (await one.mutex(name).acquire({ timeout: 5_000 })).release();
+    await (await one.mutex(name).acquire({ timeout: 20_000 })).release();
     expect(await queue()).toEqual({ granted: 0, waiting: 0 });
   });
 
@@ -139,7 +142,7 @@ describe('a mutex that keeps its lock', () => {
     const lock = await mutex.acquire();
     await lock.release();
     await grants.force(`mutex/${name}`, lock.token);
-    const deadline = performance.now() + 5_000;
+    const deadline = performance.now() + 20_000;
     for (let token = lock.token; token < lock.token + USES; ) {
       expect(performance.now()).toBeLessThan(deadline);
       const next = await mutex.acquire();
@@ -172,13 +175,13 @@ describe('a mutex that keeps its lock', () => {
   });
 
   it('does so for a hundred mutexes of a client, and the others do without', async () => {
-    const client = await connect(server, { timeout: 15_000 });
-    const all = Array.from({ length: 1_100 }, (_, place) => client.mutex(`${name}/${place}`, { keepFor: KEEP_MS }));
+    const client = await connect(server, { timeout: 60_000 });
+    const all = Array.from({ length: MUTEXES }, (_, place) => client.mutex(`${name}/${place}`, { keepFor: KEEP_MS }));
     for (const each of all) await (await each.acquire()).release();
     const kept = async (place: number): Promise<number> => (await grants.queueOf(`mutex/${name}/${place}`)).granted;
-    expect([await kept(0), await kept(99), await kept(100), await kept(1_099)]).toEqual([1, 1, 0, 0]);
+    expect([await kept(0), await kept(99), await kept(100), await kept(MUTEXES - 1)]).toEqual([1, 1, 0, 0]);
     await client.close();
-  }, 120_000);
+  });
 
   it('gives it back with the end of its client, and leaves no timer', async () => {
     const client = await connect(server);

@@ -20,8 +20,8 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 beforeAll(async () => {
   server = await startServer({ dataDir: ':memory:' });
   grants = new ServerGrants(server);
-  one = await connect(server, { timeout: 15_000 });
-  two = await connect(server, { timeout: 15_000 });
+  one = await connect(server, { timeout: 60_000 });
+  two = await connect(server, { timeout: 60_000 });
 });
 
 afterAll(async () => {
@@ -137,7 +137,7 @@ describe('a mutex', () => {
   it('is not refused for what is left in the cluster of a call that failed', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
-    const client = await connect(server, { clock, timeout: 15_000 });
+    const client = await connect(server, { clock, timeout: 60_000 });
     const name = fresh();
     const mutex = client.mutex(name);
     const lock = await one.mutex(name).acquire();
@@ -155,7 +155,7 @@ describe('a mutex', () => {
   it('is refused to an object that has it also after a release that came too late', async () => {
     let ahead = 0;
     const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead, wallTime: () => Date.now() + ahead };
-    const client = await connect(server, { clock, timeout: 15_000 });
+    const client = await connect(server, { clock, timeout: 60_000 });
     const mutex = client.mutex(fresh());
     const lock = await mutex.acquire();
     // Simulate a process pause: the lease has expired, but no timer has noticed yet.
@@ -186,10 +186,14 @@ describe('a mutex', () => {
     const name = fresh();
     let done = 0;
     const task = (): Promise<void> =>
-      one.mutex(name).run(async () => {
-        await one.kv.put(name, String(done));
-        done += 1;
-      });
+      one.mutex(name).run(
+        async () => {
+          await one.kv.put(name, String(done));
+          done += 1;
+        },
+        { ttl: 120_000 },
+      );
+    // The burst delays lease renewals on a busy machine, hence the long TTL.
     await Promise.all(Array.from({ length: 1_200 }, task));
     expect(done).toBe(1_200);
   }, 120_000);
@@ -197,7 +201,8 @@ describe('a mutex', () => {
   it('leaves nothing of a wait that ran out of time or was given up', async () => {
     const name = fresh();
     const lock = await one.mutex(name).acquire();
-    await expect(two.mutex(name).acquire({ timeout: 60 })).rejects.toThrow(
+    // The message depends on the member having queued the request before the timeout.
+    await expect(two.mutex(name).acquire({ timeout: 2_000 })).rejects.toThrow(
       'DEADLINE_EXCEEDED: timed out waiting for the current holder to release',
     );
     const aborter = new AbortController();

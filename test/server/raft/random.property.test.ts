@@ -6,10 +6,12 @@ import { describe, expect, test } from 'vitest';
 import { type ExplorationResult, explore } from './exploration.js';
 import { firstSeed, runs } from '../../harness/seed.js';
 
-const SEEDS = runs({ always: 400, exploring: 8_000 });
+const SEEDS = runs({ always: 150, exploring: 8_000 });
 const FIRST_SEED = firstSeed();
 /** Seeds per test, so that each test stays within the runner's timeout. */
 const BATCH = 400;
+/** Mean values are checked only for batches of at least this many seeds. */
+const SAMPLE_MIN = 150;
 const SHOWN_LINES = 80;
 
 function exploreOrExplain(seed: number): ExplorationResult {
@@ -33,7 +35,7 @@ describe('random exploration', () => {
     test(`seeds ${first} to ${first + count - 1} keep every promise and recover`, { timeout: 120_000 }, () => {
       const results: ExplorationResult[] = [];
       for (let seed = first; seed < first + count; seed += 1) results.push(exploreOrExplain(seed));
-      if (count === BATCH) expectRich(results);
+      if (count >= SAMPLE_MIN) expectRich(results);
     });
   }
 

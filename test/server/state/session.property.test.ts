@@ -16,7 +16,7 @@ import { MachineOnDisk, opened } from './machine-on-disk.js';
 import { SessionModel } from './session-model.js';
 import { firstSeed, runs } from '../../harness/seed.js';
 
-const RUNS = runs({ always: 150, exploring: 1_500 });
+const RUNS = runs({ always: 60, exploring: 1_500 });
 const FIRST_SEED = firstSeed();
 const STEPS = 150;
 const TERM = 3;

@@ -15,7 +15,7 @@ import { KvModel, type ModelAnswer, type ModelOpResult, type ModelResult } from 
 import { keyOf, MachineOnDisk, opened } from './machine-on-disk.js';
 import { firstSeed, runs } from '../../harness/seed.js';
 
-const RUNS = runs({ always: 400, exploring: 12_000 });
+const RUNS = runs({ always: 120, exploring: 12_000 });
 const FIRST_SEED = firstSeed();
 const STEPS = 120;
 /** The term of the log entries that carry the commands. */

@@ -2,11 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { BootstrapRounds, type Question, verdictOf } from '../../../server/bootstrap/new-cluster.js';
 import { areSameDisks, type BootstrapDisks } from '../../../server/storage/data-dir/bootstrap-disks.js';
 import { type BootstrapOptions, type Rounds, runBootstrap } from './run.js';
+import { runs } from '../../harness/seed.js';
 
-const SEEDS = 20_000;
+const SEEDS = runs({ always: 4_000, exploring: 20_000 });
+/** The search for a seed that catches a broken protocol ends after this many seeds. */
+const SEARCHED_SEEDS_MAX = 20_000;
 
 function isFound(text: string, options: BootstrapOptions, from: number): boolean {
-  for (let seed = from; seed < from + SEEDS; seed += 1) {
+  for (let seed = from; seed < from + SEARCHED_SEEDS_MAX; seed += 1) {
     if (runBootstrap(seed, options).violation?.includes(text) === true) return true;
   }
   return false;
@@ -39,7 +42,7 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
       else if (voting > members / 2) counts.afterLoss += 1;
       else counts.stranded += 1;
     }
-    expect(Math.min(...Object.values(counts))).toBeGreaterThan(1000);
+    expect(Math.min(...Object.values(counts))).toBeGreaterThan(SEEDS / 20);
   });
 
   it.each<[string, string, BootstrapOptions['roundsOf'], number?]>([

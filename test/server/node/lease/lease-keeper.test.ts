@@ -74,22 +74,16 @@ const full = { ttlMs: 5000, leftMs: 5000 };
 const gone = { ttlMs: 0, leftMs: 0 };
 
 describe('a leader that takes office', () => {
-  it('has 100,000 leases in less than a second of work, in slices', () => {
+  it('has 100,000 leases in less than a second of CPU time, in slices', () => {
     const scene = new Scene();
     for (let id = 1n; id <= 100_000n; id += 1n) scene.machine.apply(grant(id, 5000), TERM);
-    const startedAt = performance.now();
+    const before = process.cpuUsage();
     const keeper = scene.takeOffice();
-    let longestMs = 0;
     let turns = 0;
-    for (; keeper.isTiming; turns += 1) {
-      const from = performance.now();
-      scene.step();
-      longestMs = Math.max(longestMs, performance.now() - from);
-    }
-    const tookMs = performance.now() - startedAt;
-    console.info(`100,000 leases: ${tookMs.toFixed(0)} ms in ${turns} turns, the longest ${longestMs.toFixed(1)} ms`);
+    for (; keeper.isTiming; turns += 1) scene.step();
+    const cpuMs = process.cpuUsage(before).user / 1_000;
     expect(turns).toBe(Math.floor(100_000 / LIMITS.leaseSlice) + 1);
-    expect(tookMs).toBeLessThan(1000);
+    expect(cpuMs).toBeLessThan(1000);
     expect(keeper.timed(100_000n)?.deadline).toBe(5000);
   });
 

@@ -16,8 +16,9 @@ import { writeFramed } from '../../../../server/rpc/framing/message-frame.js';
 import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 import { PREFACE } from '../http2/loopback.js';
+import { runs } from '../../../harness/seed.js';
 
-const SEEDS = 300;
+const SEEDS = runs({ always: 100, exploring: 300 });
 const HEADERS = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
 
 const limiter = new RequestLimiter();

@@ -9,6 +9,7 @@ import { encodeAppendFrame as encodePieces, readAppendFrame } from '../../../../
 import { messagesFrom } from '../../../../server/rpc/peer/peer-frames.js';
 import { message } from '../../node/arbitraries.js';
 import { damaged, safeNumber } from '../../storage/wire-arbitraries.js';
+import { runs } from '../../../harness/seed.js';
 
 const isAppend = (any: Message): any is AppendRequest => any.type === 'appendRequest';
 const append = fc
@@ -51,7 +52,7 @@ describe('frames with entries', () => {
       fc.property(fc.oneof(append, commonAppend), (sent) => {
         expect(encodeAppendFrame(sent).equals(generated(sent))).toBe(true);
       }),
-      { numRuns: 1000 },
+      { numRuns: runs({ always: 300, exploring: 1_000 }) },
     );
   });
 
@@ -96,7 +97,7 @@ describe('frames with entries', () => {
         const read = readAppendFrame(bytes);
         if (read !== undefined) expect(readByGenerated(bytes)).toEqual([read]);
       }),
-      { numRuns: 3000 },
+      { numRuns: runs({ always: 1_000, exploring: 3_000 }) },
     );
   });
 });

@@ -13,8 +13,9 @@ import { openLiveFiles } from '../../../../../server/storage/engine/files/live-f
 import type { TableMerge } from '../../../../../server/storage/engine/files/table-merge.js';
 import { chance, pick, streamOf } from '../../../../sim/plan/draws.js';
 import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
+import { runs } from '../../../../harness/seed.js';
 
-const MOMENTS = 40;
+const MOMENTS = runs({ always: 12, exploring: 40 });
 const KEYS = 50;
 /** Each write stores its own number under this key. */
 const COUNT = Buffer.from('count');
