@@ -6,4 +6,5 @@ const matrix = new Matrix(seed, (mismatch) => {
   console.log(mismatch);
   process.exit(1);
 });
-await matrix.run(cases);
+// The mutation tests bundle this file as a script, which cannot have a top-level `await`.
+void matrix.run(cases);

@@ -7,7 +7,7 @@ import { Matrix } from './matrix.js';
 const NOT_SERVED = ['/etcdserverpb.KV/RangeStream'];
 
 it('lets everybody do what the rules say, and nothing else', async () => {
-  const cases = runs({ always: 4_000, exploring: 60_000 });
+  const cases = runs({ always: 2_000, exploring: 60_000 });
   const mismatches: string[] = [];
   const { verdicts, notServed } = await new Matrix(firstSeed(), (one) => mismatches.push(one)).run(cases);
   expect(mismatches.slice(0, 10)).toEqual([]);

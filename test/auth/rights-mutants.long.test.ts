@@ -1,37 +1,30 @@
-/** Mutation tests: the authorization matrix must fail on a copy of the sources with one permission check removed. */
+/** Mutation tests: the authorization matrix must fail on a bundle of the sources with one permission check removed. */
 import { execFile } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { firstSeed, runs } from '../harness/seed.js';
-import { copyWith, removeCopy } from '../sim/mutants/mutant-copy.js';
+import { firstSeed, isExploring, runs } from '../harness/seed.js';
+import { checkCompiles, ROOT } from '../sim/mutants/mutant-copy.js';
+import { editsOf } from '../sim/mutants/run-mutant.js';
+import { bundle } from '../sim/runner/bundle.js';
 import { RIGHTS_MUTANTS } from './rights-mutants.js';
 
 const CASES_MAX = 10_000;
 /** Only a few mutants run by default, because each needs its own compilation and cluster. */
 const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, exploring: RIGHTS_MUTANTS.length }));
 
-/** Runs the matrix on the sources in `folder` and returns its output. */
-function run(folder: string): Promise<string> {
-  const args = [
-    '--conditions=quorate-source',
-    '--import',
-    'tsx',
-    'test/auth/main.ts',
-    `${firstSeed()}`,
-    `${CASES_MAX}`,
-  ];
+/** Runs a bundle of main.ts and returns its output. */
+function run(script: string): Promise<string> {
+  const args = ['-', `${firstSeed()}`, `${CASES_MAX}`];
   return new Promise((resolve, reject) => {
-    execFile(process.execPath, args, { cwd: folder, maxBuffer: 1e9 }, (error, stdout, stderr) => {
-      if (error === null || error.code === 1) resolve(stdout);
+    const child = execFile(process.execPath, args, { cwd: ROOT, maxBuffer: 1e9 }, (error, stdout, stderr) => {
+      if (error === null || (error.code === 1 && stdout !== '')) resolve(stdout);
       else reject(new Error(stderr, { cause: error }));
     });
+    child.stdin?.on('error', reject).end(script);
   });
 }
 
 it.each(MUTANTS)('finds: $name', async (mutant) => {
-  const folder = await copyWith(mutant);
-  try {
-    expect(await run(folder)).toMatch(/^case \d+, .* asks member \d for /);
-  } finally {
-    await removeCopy(folder);
-  }
+  if (isExploring) await checkCompiles(mutant);
+  const script = await bundle(new URL('main.ts', import.meta.url), editsOf(mutant));
+  expect(await run(script)).toMatch(/^case \d+, .* asks member \d for /);
 });

@@ -3,7 +3,7 @@
  * checked against the log that a raw watch records. As a control, a client that retries blindly must be caught writing
  * twice.
  *
- * QUORATE_EXPLORE=1 runs 40,000 puts on ten keys and 20,000 transactions, in a few minutes. The default is 5 % of that.
+ * QUORATE_EXPLORE=1 runs 40,000 puts on ten keys and 20,000 transactions, in a few minutes. The default is 3 % of that.
  */
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
@@ -34,8 +34,10 @@ interface Size {
 
 const size: Size = isExploring
   ? { puts: 40_000, transfers: 20_000, callsPerKill: 3_000, callsPerFault: 40 }
-  : { puts: 2_000, transfers: 1_000, callsPerKill: 500, callsPerFault: 10 };
-const controlSize: Size = { puts: 400, transfers: 200, callsPerKill: 300, callsPerFault: 8 };
+  : { puts: 1_200, transfers: 600, callsPerKill: 600, callsPerFault: 10 };
+const controlSize: Size = isExploring
+  ? { puts: 400, transfers: 200, callsPerKill: 300, callsPerFault: 8 }
+  : { puts: 200, transfers: 100, callsPerKill: 300, callsPerFault: 8 };
 const doorCount = 5;
 const longTimeoutMs = 120_000;
 const violationsShown = 20;

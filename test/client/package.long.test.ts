@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { pack } from '../harness/package.js';
+import { isExploring } from '../harness/seed.js';
 import { runnableBlocks } from './doc-blocks.js';
 
 const run = promisify(execFile);
@@ -24,7 +26,8 @@ const compilers = [
   {
     name: 'TypeScript 6',
     tsc: join(root, 'scripts/api-docs/node_modules/.bin/tsc'),
-    resolutions: [...resolutions.slice(0, 1), { name: 'Node10', options: node10 }],
+    // This compiler is slow, so by default it checks only the resolution that TypeScript 7 lacks.
+    resolutions: [...(isExploring ? resolutions.slice(0, 1) : []), { name: 'Node10', options: node10 }],
   },
 ];
 const packages = ['quorate', '@quorate/client', '@quorate/proto'];
@@ -83,7 +86,8 @@ describe('the packages', () => {
 
   beforeAll(async () => {
     folder = await mkdtemp(join(tmpdir(), 'quorate-package-'));
-    const workspaces = ['--include-workspace-root', '--workspace', 'client', '--workspace', 'proto'];
+    await pack(folder);
+    const workspaces = ['--workspace', 'client', '--workspace', 'proto'];
     // Do not rebuild, because other tests are running members from the built files.
     await run('npm', ['pack', '--ignore-scripts', ...workspaces, '--pack-destination', folder], { cwd: root });
     for (const name of packages) {
@@ -209,6 +213,7 @@ describe('the packages', () => {
           noUncheckedIndexedAccess: true,
           isolatedModules: true,
           skipLibCheck: false,
+          skipDefaultLibCheck: true,
           noEmit: true,
         },
         include: ['*.ts'],

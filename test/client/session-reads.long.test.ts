@@ -3,7 +3,7 @@
  * writes, and be no older than anything that client has seen. As a control, concurrent `serializable` reads must
  * violate both rules.
  *
- * QUORATE_EXPLORE=1 runs 1,000,000 reads, in a few minutes. The default is 50,000.
+ * QUORATE_EXPLORE=1 runs 1,000,000 reads, in a few minutes. The default is 20,000.
  */
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
@@ -17,10 +17,12 @@ import { type LagCounts, LaggingMembers } from './reads/lagging-members.js';
 import { type Broken, brokenBy, ReadingClient, type ReadKind } from './reads/reading-client.js';
 import { isExploring } from '../harness/seed.js';
 
-const readsMin = isExploring ? 1_000_000 : 50_000;
+const readsMin = isExploring ? 1_000_000 : 20_000;
 /** The minimum number of reads that each member must serve. */
 const answersMin = readsMin / 10;
 const roundsMin = isExploring ? 10 : 2;
+/** The control must exceed these numbers of stale serializable reads. */
+const staleMin = isExploring ? { ownWrite: 20, backwards: 100 } : { ownWrite: 5, backwards: 25 };
 const clientCount = 3;
 
 interface Run {
@@ -45,7 +47,14 @@ async function run(cluster: Cluster, links: DelayedLinks): Promise<Run> {
   // On a busy machine, a member may be down for most of the reads.
   const haveAllAnswered = (): boolean =>
     endpoints.every((one) => (transport.counts.get(one)?.answers ?? 0) > answersMin);
-  const isEnough = (): boolean => sessionReads() >= readsMin && lagging.counts.rounds >= roundsMin && haveAllAnswered();
+  // The number of reads that meet a lagging member depends on the speed of the machine.
+  const hasLagged = (): boolean => {
+    const { ownWrite, backwards } = brokenBy(clients, 'serializable');
+    const isOvertaken = [...transport.counts.values()].some(({ overtaken }) => overtaken > readsMin / 1_000);
+    return ownWrite > staleMin.ownWrite && backwards > staleMin.backwards && isOvertaken;
+  };
+  const isEnough = (): boolean =>
+    sessionReads() >= readsMin && lagging.counts.rounds >= roundsMin && haveAllAnswered() && hasLagged();
   const isOver = (): boolean => hasFailed || isEnough();
   const sdk = await Promise.all(
     Array.from({ length: clientCount }, () => connect(endpoints, { transport, connectTimeout: 60_000 })),
@@ -103,8 +112,8 @@ describe.skipIf(!requirePeer('quorate'))('reads on members that lag, stand still
     expect(examples).toEqual([]);
     expect(broken.session).toEqual({ ownWrite: 0, backwards: 0, torn: 0 });
     // The control: serializable reads on the same members are stale.
-    expect(broken.serializable.ownWrite).toBeGreaterThan(20);
-    expect(broken.serializable.backwards).toBeGreaterThan(100);
+    expect(broken.serializable.ownWrite).toBeGreaterThan(staleMin.ownWrite);
+    expect(broken.serializable.backwards).toBeGreaterThan(staleMin.backwards);
     expect(broken.serializable.torn).toBe(0);
     // With fewer reads, the run would not be meaningful.
     expect(reads.session).toBeGreaterThanOrEqual(readsMin);

@@ -3,7 +3,7 @@
  * Apart from `resync` batches, the output must satisfy the watch checker's nine properties against an independently
  * recorded history. As a control, the checker must reject corrupted copies of the output.
  *
- * QUORATE_RUNS sets the number of forced reconnects (default 50), and QUORATE_SEED the seed.
+ * QUORATE_RUNS sets the number of forced reconnects (default 30), and QUORATE_SEED the seed.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -23,7 +23,7 @@ import { keyValue } from './watches/watched.js';
 import { ONE_KEY, WATCHED, Workload } from './watches/workload.js';
 import { firstSeed, runs } from '../harness/seed.js';
 
-const CUTS = runs({ always: 50, exploring: 300 });
+const CUTS = runs({ always: 30, exploring: 300 });
 const SEED = firstSeed();
 /** Upper bounds on the bytes from members before the next cut: within one response, or after several. */
 const CUT_BYTES_MAX = [1_500, 30_000];

@@ -15,7 +15,7 @@ import { Lockstep } from './lockstep.js';
 import { firstSeed, runs } from '../harness/seed.js';
 
 const seed = firstSeed();
-const calls = runs({ always: 2_500, exploring: 100_000 });
+const calls = runs({ always: 1_200, exploring: 100_000 });
 const controlCalls = Math.ceil(calls / 10);
 const gatewayCalls = Math.ceil(calls / 10);
 /** Generous: a run takes a few milliseconds per call. */

@@ -1,24 +1,28 @@
 /**
- * Runs each etcdctl command at every endpoint of a three-member Quorate cluster and of an etcd cluster with the same
- * history. Output and exit codes must be equal.
+ * Runs etcdctl commands against a three-member Quorate cluster and an etcd cluster with the same history. Output and
+ * exit codes must be equal. The steps of a script rotate through the members.
  */
 import { describe, expect, it } from 'vitest';
 import { type Members, requirePeer, targetProgram, useMembers } from '../harness/etcd.js';
+import { isExploring } from '../harness/seed.js';
 import { type CommandOutput, comparableOutput, etcdctl } from './etcdctl.js';
 import { type Step, stepGroups } from './etcdctl-steps.js';
 
 const memberNumbers = [1, 2, 3];
+/** Each round starts the rotation at another member, so three rounds run every step at every member. */
+const rounds = isExploring ? memberNumbers : [1];
 const timeoutMs = 120_000;
 
 describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targetProgram} against etcd`, () => {
   const reference = useMembers('etcd', 3);
   const subject = useMembers(targetProgram, 3);
 
-  describe.each(memberNumbers)('at member %i', (number) => {
-    const prefix = `/m${number}/`;
+  describe.each(rounds)('round %i', (round) => {
+    const prefix = `/m${round}/`;
 
     it.each(stepGroups)('$title', { timeout: timeoutMs }, async ({ steps }) => {
-      for (const step of steps(prefix, await currentRevision(reference(), number))) {
+      for (const [place, step] of steps(prefix, await currentRevision(reference(), round)).entries()) {
+        const number = 1 + ((round + place) % memberNumbers.length);
         const [expected, actual] = await Promise.all([
           runStep(reference(), number, step),
           runStep(subject(), number, step),
@@ -27,7 +31,9 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
         expect(actual, `etcdctl ${step.args.join(' ')} ${JSON.stringify(step.stdin ?? '')}`).toEqual(expected);
       }
     });
+  });
 
+  describe.each(memberNumbers)('at member %i', (number) => {
     it('endpoint health', async () => {
       await expectSame(number, ['endpoint', 'health']);
       await expectSame(number, ['endpoint', 'health', '--cluster'], true);

@@ -10,10 +10,12 @@ import { isExploring } from '../harness/seed.js';
 import { percentile } from './figures.js';
 import { hasSubject, subject } from './subject.js';
 
-const missedWrites = isExploring ? 50_000 : 15_000;
-const inFlight = 64;
-const keyCount = 5_000;
-const valueBytes = 128;
+/** With few writes in flight, Quorate batches little, so a short run still appends hundreds of log entries. */
+const { missedWrites, inFlight, valueBytes } =
+  isExploring || subject === 'etcd'
+    ? { missedWrites: 50_000, inFlight: 64, valueBytes: 128 }
+    : { missedWrites: 2_400, inFlight: 4, valueBytes: 1_024 };
+const keyCount = missedWrites / 10;
 const loadEveryMs = 10;
 const watchEveryMs = 50;
 /** Two election timeouts: how long the leader retains log entries for an unresponsive follower. */
@@ -23,7 +25,7 @@ const testTimeoutMs = 240_000;
 
 /**
  * Flags that compact the Raft log early. etcd always retains 5,000 entries. Quorate needs lower values because it can
- * batch all 64 writes in flight into one entry: 50,000 missed writes can be as few as 780 entries.
+ * batch all writes in flight into one entry: the missed writes can be as few as 600 entries.
  */
 const trimEarly: Readonly<Record<typeof subject, readonly string[]>> = {
   etcd: ['--snapshot-count', '1000'],

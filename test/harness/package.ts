@@ -1,8 +1,9 @@
 /** Installs the package `quorate` into a project, as a user would. */
 import { execFile } from 'node:child_process';
-import { mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { cacheFolder, checkoutCache } from './cached-folder.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -10,11 +11,20 @@ const root = resolve(import.meta.dirname, '../..');
 /** Environment that lets npm use the registry responses that the checkout's `npm ci` has cached. */
 export const preferNpmCache = { npm_config_prefer_offline: 'true' } as const;
 
-/** Returns the path of the tarball. It does not build again, because members of other tests run the built files. */
+/**
+ * Writes the tarball into `destination` and returns its path. `npm pack` is slow, so it runs once per build. It does not
+ * build again, because members of other tests run the built files.
+ */
 export async function pack(destination: string): Promise<string> {
-  const args = ['pack', '--silent', '--ignore-scripts', '--pack-destination', destination];
-  const { stdout } = await run('npm', args, { cwd: root });
-  return join(destination, stdout.trim().split('\n').at(-1) ?? '');
+  // licenses.txt is the last file that a build writes.
+  const inputs = await Promise.all(['package.json', 'dist/licenses.txt'].map((file) => stat(join(root, file))));
+  const place = join(checkoutCache, 'packed', inputs.map(({ mtimeMs }) => mtimeMs).join('-'));
+  await cacheFolder(place, async (folder) => {
+    await run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', folder], { cwd: root });
+  });
+  const [name = ''] = await readdir(place);
+  await copyFile(join(place, name), join(destination, name));
+  return join(destination, name);
 }
 
 /** `source` is a tarball or a git URL. Also installs `node-cron`, as the README does. */

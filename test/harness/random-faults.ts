@@ -23,8 +23,10 @@ export type FaultKind = (typeof faultKinds)[number];
 
 export type Direction = 'toMember' | 'toClient';
 
-/** The first four entries of `faultKinds` cut the connection immediately. */
-const cutKindsCount = 4;
+/** The faults of one round. `halfOpen` and `pause` are rare, because they block a connection for long. */
+const roundOfFaults: readonly FaultKind[] = faultKinds.flatMap((kind) =>
+  Array.from({ length: kind === 'halfOpen' || kind === 'pause' ? 1 : 5 }, () => kind),
+);
 
 /** The direction of the traffic that triggers each fault. */
 const directions: Readonly<Record<FaultKind, Direction>> = {
@@ -49,15 +51,16 @@ export class ArmedFaults {
   };
   readonly random: Random;
   #armed: FaultKind[] = [];
+  readonly #undrawn: FaultKind[] = [];
 
   constructor(random: Random) {
     this.random = random;
   }
 
-  /** Adds one random fault. `halfOpen` and `pause` are drawn less often, because they block a connection for long. */
+  /** Adds one random fault. It draws without replacement, so that even a short run has every kind of fault. */
   arm(): void {
-    const among = this.random.below(4) > 0 ? cutKindsCount : faultKinds.length;
-    this.#armed.push(faultKinds[this.random.below(among)] ?? 'beforeRequest');
+    if (this.#undrawn.length === 0) this.#undrawn.push(...roundOfFaults);
+    this.#armed.push(...this.#undrawn.splice(this.random.below(this.#undrawn.length), 1));
   }
 
   disarm(): void {

@@ -12,6 +12,7 @@ import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
 import { installNode, lastNode20 } from '../harness/node-release.js';
 import { installPackage, pack } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
+import { isExploring } from '../harness/seed.js';
 import { followGettingStarted } from './getting-started.js';
 
 const run = promisify(execFile);
@@ -55,38 +56,43 @@ describe.skipIf(node20 === undefined || node24 === undefined)('the package quora
     await followGettingStarted(tarballProject, { HOME: scratch, ...environment(node20 ?? '') });
   });
 
-  describe.each(installations)('installed from $from', ({ folder }) => {
-    it.each([
+  describe.each(installations)('installed from $from', ({ folder, node: installer }) => {
+    const releases = [
       { release: 20, node: node20 ?? '' },
       { release: 24, node: node24 ?? '' },
-    ])('runs a member and the programs of the README on Node.js $release', async ({ release, node }) => {
-      const [spec] = await planMembers(1, join(folder, String(release)));
-      if (spec === undefined) throw new Error('one member was planned');
-      await mkdir(spec.dataDir, { recursive: true });
-      const command = join(folder, 'node_modules/.bin/quorate');
-      const { logFile } = spec;
-      const member = await startProcess({ command, args: memberArguments(spec), logFile, env: environment(node) });
-      try {
-        await untilServing(member, spec.endpoint);
-        // libuv's thread pool has 16 threads, and V8 adds more.
-        expect((await readdir(`/proc/${member.pid}/task`)).length).toBeGreaterThan(16);
-        const output = async (word: string): Promise<string> => {
-          await writeFile(join(folder, 'readme.js'), await readmeProgram(word, spec.endpoint));
-          const { stdout } = await run(join(node, 'node'), ['readme.js'], { cwd: folder });
-          return stdout;
-        };
-        expect(await output('greeting')).toBe('hello\n');
-        const ctl = join(folder, 'node_modules/.bin/quoratectl');
-        const printed = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: environment(node) });
-        expect(printed.stdout).toBe('hello\n');
-        const nodeCron = join(folder, 'node_modules/node-cron');
-        await rename(nodeCron, `${nodeCron}-away`);
-        await expect(output('client.cron')).rejects.toThrow('npm install node-cron@4');
-        await rename(`${nodeCron}-away`, nodeCron);
-        expect(await output('client.cron')).toMatch(/^report for \S+Z\n$/);
-      } finally {
-        await member.stop();
-      }
-    });
+    ];
+    // By default, each installation runs only on the Node.js release that installed it.
+    it.each(releases.filter(({ node }) => isExploring || node === installer))(
+      'runs a member and the programs of the README on Node.js $release',
+      async ({ release, node }) => {
+        const [spec] = await planMembers(1, join(folder, String(release)));
+        if (spec === undefined) throw new Error('one member was planned');
+        await mkdir(spec.dataDir, { recursive: true });
+        const command = join(folder, 'node_modules/.bin/quorate');
+        const { logFile } = spec;
+        const member = await startProcess({ command, args: memberArguments(spec), logFile, env: environment(node) });
+        try {
+          await untilServing(member, spec.endpoint);
+          // libuv's thread pool has 16 threads, and V8 adds more.
+          expect((await readdir(`/proc/${member.pid}/task`)).length).toBeGreaterThan(16);
+          const output = async (word: string): Promise<string> => {
+            await writeFile(join(folder, 'readme.js'), await readmeProgram(word, spec.endpoint));
+            const { stdout } = await run(join(node, 'node'), ['readme.js'], { cwd: folder });
+            return stdout;
+          };
+          expect(await output('greeting')).toBe('hello\n');
+          const ctl = join(folder, 'node_modules/.bin/quoratectl');
+          const printed = await run(ctl, ['get', 'greeting', '--endpoints', spec.endpoint], { env: environment(node) });
+          expect(printed.stdout).toBe('hello\n');
+          const nodeCron = join(folder, 'node_modules/node-cron');
+          await rename(nodeCron, `${nodeCron}-away`);
+          await expect(output('client.cron')).rejects.toThrow('npm install node-cron@4');
+          await rename(`${nodeCron}-away`, nodeCron);
+          expect(await output('client.cron')).toMatch(/^report for \S+Z\n$/);
+        } finally {
+          await member.stop();
+        }
+      },
+    );
   });
 });

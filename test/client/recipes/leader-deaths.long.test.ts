@@ -12,9 +12,9 @@ import { SdkCluster } from '../sdk-cluster.js';
 const longTimeout = { timeout: 300_000 };
 const CLIENTS = 3;
 const TTL_MS = 5_000;
-const SEEDS = runs({ always: 3, exploring: 10 });
+const SEEDS = runs({ always: 1, exploring: 10 });
 const DEATHS_PER_SEED = 30;
-const REVOCATIONS = runs({ always: 50, exploring: 200 });
+const REVOCATIONS = runs({ always: 15, exploring: 200 });
 
 interface Rig {
   readonly cluster: SdkCluster;

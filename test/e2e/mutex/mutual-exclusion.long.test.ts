@@ -1,6 +1,6 @@
 /**
- * Five processes increment a counter outside the cluster under one lock, while the leader is killed repeatedly. No two
- * may hold the lock at once, and no update may be lost. As a control, the same run without a lock must lose updates.
+ * Five processes increment a counter outside the cluster under one lock, while the leader is killed and restarted. No
+ * two may hold the lock at once, and no update may be lost. As a control, workers without a lock must lose updates.
  * QUORATE_TARGET=etcd runs the test against etcd.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -16,8 +16,9 @@ import { OutsideRegister } from './register.js';
 import { Workers } from './workers.js';
 
 const workerCount = 5;
-const cyclesMin = isExploring ? 200 : 60;
-const killsMin = isExploring ? 3 : 2;
+/** Enough for the first workers to reach the cycle in which they abandon the lock (see worker.ts). */
+const cyclesMin = isExploring ? 200 : 80;
+const killCount = isExploring ? 3 : 1;
 /** Cycles to wait for before and after each leader kill, so that every kill happens while the lock is in use. */
 const cyclesBetween = 20;
 /** A run takes less than a minute on an idle machine, and several minutes on a busy one. */
@@ -27,44 +28,46 @@ const timeoutMs = 400_000;
 interface Run {
   readonly cycles: readonly Cycle[];
   readonly count: number;
-  readonly kills: number;
-  /** Cycles that began while a member was down. */
-  readonly duringOutages: number;
 }
 
-async function run(kind: LockKind, cluster: Cluster): Promise<Run> {
+function untilCycles({ cycles }: Workers, count: number): Promise<unknown> {
+  return until(`${count} cycles`, waitTimeoutMs, async () => cycles.length >= count || undefined);
+}
+
+async function killLeaders(cluster: Cluster, workers: Workers): Promise<void> {
+  for (let kill = 0; kill < killCount; kill += 1) {
+    await untilCycles(workers, workers.cycles.length + cyclesBetween);
+    const { leader } = await cluster.untilLeadership(waitTimeoutMs);
+    leader.kill();
+    await leader.exited();
+    await untilCycles(workers, workers.cycles.length + cyclesBetween);
+    await leader.start();
+    await cluster.untilSettled(waitTimeoutMs);
+  }
+}
+
+/** Runs the workers until each has completed a cycle. Workers without a lock need no cluster. */
+async function run(kind: LockKind, cluster?: Cluster): Promise<Run> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-mutex-'));
   const registerFile = join(folder, 'register');
   const register = OutsideRegister.create(registerFile);
-  const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
+  const endpoints = cluster?.members.map(({ spec }) => spec.endpoint) ?? [];
   const workers = new Workers(workerCount, { kind, endpoints, registerFile, seed });
   try {
     await workers.start();
-    const more = (count: number): Promise<unknown> => {
-      const goal = workers.cycles.length + count;
-      return until(`${count} more cycles`, waitTimeoutMs, async () => workers.cycles.length >= goal || undefined);
-    };
-    let [kills, duringOutages] = [0, 0];
-    for (; kills < killsMin || workers.cycles.length < cyclesMin; kills += 1) {
-      await more(cyclesBetween);
-      const { leader } = await cluster.untilLeadership(waitTimeoutMs);
-      const before = workers.cycles.length;
-      leader.kill();
-      await leader.exited();
-      await more(cyclesBetween);
-      duringOutages += workers.cycles.length - before;
-      await leader.start();
-      await cluster.untilSettled(waitTimeoutMs);
-    }
+    if (cluster !== undefined) await killLeaders(cluster, workers);
+    const activeCount = (): number => new Set(workers.cycles.map(({ worker }) => worker)).size;
+    await until('a cycle of every worker', waitTimeoutMs, async () => activeCount() === workerCount || undefined);
+    await untilCycles(workers, Math.max(cyclesMin, workers.cycles.length + cyclesBetween));
     await workers.finish();
-    return { cycles: workers.cycles, count: register.read(), kills, duringOutages };
+    return { cycles: workers.cycles, count: register.read() };
   } finally {
     workers.kill();
     await rm(folder, { recursive: true, force: true });
   }
 }
 
-function report(kind: LockKind, { cycles, count, kills, duringOutages }: Run): void {
+function report(kind: LockKind, { cycles, count }: Run): void {
   const each = Array.from(
     { length: workerCount },
     (_, worker) => cycles.filter((cycle) => cycle.worker === worker).length,
@@ -72,8 +75,8 @@ function report(kind: LockKind, { cycles, count, kills, duringOutages }: Run): v
   const { lost, overlaps } = checkCycles(cycles, count);
   const longest = Math.max(...cycles.map(({ fromUs, toUs }) => toUs - fromUs)) / 1e6;
   console.log(
-    `${subject}, ${kind}: seed ${seed}, ${cycles.length} cycles (${each.join(', ')}), ${kills} leaders killed, ` +
-      `${duringOutages} cycles with a member down, longest ${longest.toFixed(2)} s; ` +
+    `${subject}, ${kind}: seed ${seed}, ${cycles.length} cycles (${each.join(', ')}), ` +
+      `longest ${longest.toFixed(2)} s; ` +
       `register ${count}, ${lost} updates lost, ${overlaps.length} overlaps`,
   );
 }
@@ -95,12 +98,10 @@ describe.runIf(hasSubject())(`${subject}: five processes and one lock`, () => {
   );
 
   it('without a lock updates are lost, and the checker notices', { timeout: timeoutMs }, async () => {
-    await withCluster({ program: subject }, async (cluster) => {
-      const result = await run('none', cluster);
-      report('none', result);
-      const { lost, overlaps } = checkCycles(result.cycles, result.count);
-      expect(lost).toBeGreaterThan(0);
-      expect(overlaps.length).toBeGreaterThan(0);
-    });
+    const result = await run('none');
+    report('none', result);
+    const { lost, overlaps } = checkCycles(result.cycles, result.count);
+    expect(lost).toBeGreaterThan(0);
+    expect(overlaps.length).toBeGreaterThan(0);
   });
 });

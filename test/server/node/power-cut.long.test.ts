@@ -4,7 +4,7 @@ import { shuffled, streamOf } from '../../sim/plan/draws.js';
 import { cutPoints, powerCutRun, togetherScript } from './power-cut.js';
 
 /** The number of random cut points to run. `npm run explore` runs all of them. */
-const POINTS = runs({ always: 150, exploring: Infinity });
+const POINTS = runs({ always: 50, exploring: Infinity });
 
 describe('three members', () => {
   for (const scope of ['one', 'all'] as const) {

@@ -36,7 +36,7 @@ process.on('exit', () => {
 /**
  * Returns the directory of a mutated copy; delete it with `removeCopy`. Throws if the mutant does not apply or compile.
  */
-export async function copyWith(mutant: Mutant): Promise<string> {
+async function copyWith(mutant: Mutant): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-mutant-'));
   folders.add(folder);
   try {
@@ -56,7 +56,7 @@ export async function copyWith(mutant: Mutant): Promise<string> {
   }
 }
 
-export async function removeCopy(folder: string): Promise<void> {
+async function removeCopy(folder: string): Promise<void> {
   await rm(folder, { recursive: true, force: true });
   folders.delete(folder);
 }

@@ -44,7 +44,7 @@ export async function runMutant(
   return { mutant, seeds, found };
 }
 
-function editsOf(mutant: Mutant): SourceEdits {
+export function editsOf(mutant: Mutant): SourceEdits {
   const edits = new Map<string, (text: string) => string>();
   for (const replacement of mutant.replacements) {
     const path = join(ROOT, pathOf(replacement));

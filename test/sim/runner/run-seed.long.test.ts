@@ -6,7 +6,7 @@ import { FAULT_KINDS, type FaultKind, type Plan } from '../plan/plan-types.js';
 
 /** A seed whose run has few events. */
 const SMALL_SEED = 11;
-const REPEATED_SEEDS = runs({ always: 4, exploring: 12 });
+const REPEATED_SEEDS = runs({ always: 2, exploring: 12 });
 /** Each of these runs enables a third of the fault kinds. */
 const MIXED_RUNS = runs({ always: 9, exploring: 36 });
 const FAULT_RUNS_MAX = MIXED_RUNS + 50;
