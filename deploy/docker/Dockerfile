@@ -2,11 +2,18 @@
 #
 #   docker build -f deploy/docker/Dockerfile -t quorate:0.2.0 .
 #
+# Compiling RocksDB takes about ten minutes on two cores. `--build-arg ENGINE=classic-level` builds an image without it.
 # For a reproducible release build, pin both base images by digest.
 ARG NODE_IMAGE=node:24-trixie-slim
 ARG BASE_IMAGE=debian:trixie-slim
 
-# The build output is JavaScript and classic-level ships bindings for all platforms, so no stage needs emulation.
+FROM $NODE_IMAGE AS engine
+WORKDIR /engine
+COPY deploy/docker/rocksdb ./
+ARG ENGINE=rocksdb
+RUN sh build.sh "$ENGINE"
+
+# The build output is JavaScript and classic-level ships bindings for all platforms, so these stages need no emulation.
 FROM --platform=$BUILDPLATFORM $NODE_IMAGE AS modules
 WORKDIR /build
 COPY package.json package-lock.json ./
@@ -16,24 +23,25 @@ FROM --platform=$BUILDPLATFORM $NODE_IMAGE AS code
 WORKDIR /build
 COPY . .
 # `npm ci` runs the `prepare` script, which compiles the sources.
-RUN npm ci && mkdir /empty
+RUN npm ci && mkdir /empty /commands \
+  && ln -s ../../lib/quorate/dist/server/quorate.cjs /commands/quorate \
+  && ln -s ../../lib/quorate/dist/ctl/quoratectl.cjs /commands/quoratectl
 
 FROM $NODE_IMAGE AS node
 
 # The final stage has no npm, no compiler and no RUN. The layers that change most often come last.
 FROM $BASE_IMAGE
 COPY --from=node /usr/local/bin/node /usr/local/bin/node
+COPY --from=engine /engine/node_modules /usr/lib/quorate/node_modules
 COPY --from=modules /build/node_modules /usr/lib/quorate/node_modules
 COPY --from=code /build/package.json /build/LICENSE /usr/lib/quorate/
-COPY --from=code /build/dist/proto /usr/lib/quorate/dist/proto
-COPY --from=code /build/dist/server /usr/lib/quorate/dist/server
+COPY --from=code /build/dist /usr/lib/quorate/dist
+COPY --from=code /commands /usr/local/bin
 # Docker copies the owner of this directory to a new named volume.
 COPY --from=code --chown=65532:65532 /empty /var/lib/quorate
 
-# A data directory is tied to its storage engine, so all tags and architectures use the same engine (server/adr/0016).
 # MALLOC_ARENA_MAX keeps glibc from retaining freed memory in a separate arena for each thread.
-ENV QUORATE_STORAGE_ENGINE=classic-level \
-  QUORATE_DATA_DIR=/var/lib/quorate/data \
+ENV QUORATE_DATA_DIR=/var/lib/quorate/data \
   MALLOC_ARENA_MAX=2
 EXPOSE 2379 2380 2381
 # The user is numeric because Kubernetes cannot verify runAsNonRoot for a user name.

@@ -1,0 +1,99 @@
+/** The life of a Helm release. The installation with TLS also has authentication. */
+import assert from 'node:assert/strict';
+import { guideBlock } from './guide.js';
+import type { Installation } from './installation.js';
+import { backUpAndRestore, diagnoseFromOutside, PODS, replaceVolume, type Scenario, SMALL_REQUESTS } from './scenario.js';
+
+/** A restarted member must know the leader this soon after its process has started. */
+const REJOIN_MS_MAX = 3_000;
+
+export const helm: Scenario = {
+  tls: [false, true],
+  steps: [
+    { name: 'install', run: install },
+    { name: 'diagnose from another namespace', run: (each) => diagnoseFromOutside(each) },
+    { name: 'scale to 5', run: (each) => scale(each, 5) },
+    { name: 'scale to 3', run: (each) => scale(each, 3) },
+    { name: 'rolling update', run: rollingUpdate },
+    { name: 'lost volume', run: (each) => replaceVolume(each, 'quorate-1') },
+    { name: 'drain', run: drain },
+    { name: 'scale to 0 and back', isOutage: true, run: stopAndResume },
+    { name: 'uninstall 5, install 3', isOutage: true, run: reinstall },
+    { name: 'backup and restore', isOutage: true, run: restore },
+  ],
+};
+
+async function install(installation: Installation): Promise<void> {
+  const values = ['values', 'backup-values'];
+  await installation.guide('backup-claim');
+  if (installation.hasTls) {
+    await installation.createCertificates(installation.clientNames);
+    await installation.guide('auth-secret');
+    values.push('tls-values', 'auth-values');
+  }
+  installation.write('values.yaml', values.map((name) => guideBlock(name)).join('') + SMALL_REQUESTS);
+  await installation.guide('install');
+  await installation.expectMembers(3);
+  assert.equal((await installation.logged('quorate-0', 'storage engine'))['engine'], 'rocksdb');
+  const status = await installation.shell('kubectl exec quorate-0 -- quoratectl auth status -o json');
+  assert.match(status, installation.hasTls ? /true/ : /false/);
+  await installation.startWorkload();
+}
+
+async function scale(installation: Installation, count: number): Promise<void> {
+  await installation.guide('scale', { COUNT: String(count) });
+  await installation.expectMembers(count);
+}
+
+async function rollingUpdate(installation: Installation): Promise<string> {
+  await installation.guide('restart');
+  await installation.expectMembers(3);
+  const timeOf = async (pod: string, message: string): Promise<number> =>
+    new Date((await installation.logged(pod, message))['time'] ?? '').getTime();
+  const times = PODS.map(async (pod) => (await timeOf(pod, 'leader known')) - (await timeOf(pod, 'starting')));
+  const slowestMs = Math.max(...(await Promise.all(times)));
+  assert.ok(slowestMs <= REJOIN_MS_MAX, `a member rejoined ${slowestMs} ms after its start`);
+  return `slowest rejoin ${slowestMs} ms`;
+}
+
+/** The only node has all members, so the disruption budget must stop the drain after one eviction. */
+async function drain(installation: Installation): Promise<void> {
+  await assert.rejects(installation.guide('drain', { TIMEOUT: '20s' }), /would violate the pod's disruption budget/);
+  const phases = await installation.shell('kubectl get pods -l app.kubernetes.io/component=member --no-headers');
+  await installation.shell('sleep 2; kubectl uncordon node');
+  assert.equal(phases.match(/1\/1 +Running/g)?.length, 2, phases);
+  await installation.expectMembers(3);
+}
+
+async function stopAndResume(installation: Installation): Promise<void> {
+  const before = await installation.voters();
+  await scale(installation, 0);
+  await scale(installation, 3);
+  assert.deepEqual(await installation.voters(), before);
+}
+
+async function reinstall(installation: Installation): Promise<void> {
+  await scale(installation, 5);
+  await installation.guide('uninstall');
+  await installation.guide('install');
+  await installation.expectMembers(3);
+  await installation.shell('kubectl delete pvc data-quorate-3 data-quorate-4');
+}
+
+async function restore(installation: Installation): Promise<void> {
+  let file = '';
+  const backUp = async (): Promise<void> => {
+    file = (await installation.guide('backup-now')).match(/quorate-\S+\.db\b/g)?.at(-1) ?? '';
+  };
+  await backUpAndRestore(installation, backUp, async () => {
+    await installation.guide('restore-stop');
+    await assert.rejects(installation.guide('restore', { FILE: 'missing.db' }), /quorate-restore/);
+    assert.match(await installation.shell('kubectl logs job/quorate-restore'), /missing\.db/);
+    assert.equal(await installation.shell('kubectl get statefulset quorate -o jsonpath={.spec.replicas}'), '0');
+    await installation.guide('restore', { FILE: file });
+  });
+  // The value stays set, and must not restore again.
+  const before = await installation.voters();
+  await scale(installation, 3);
+  assert.deepEqual(await installation.voters(), before);
+}
