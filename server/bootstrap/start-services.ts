@@ -5,6 +5,7 @@ import type { RunningServer } from '../host/running-server.js';
 import { ownVersion } from '../host/version.js';
 import { systemRandom } from '../lib/system-random.js';
 import { TransportTap } from '../member/diagnosis/transport-tap.js';
+import type { InitialRoot } from '../member/auth/initial-root.js';
 import { KvMember } from '../member/kv-member.js';
 import { AutoCompaction } from '../member/maintenance/auto-compaction.js';
 import { AutoDefrag } from '../member/maintenance/auto-defrag.js';
@@ -21,7 +22,9 @@ import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { watchLimitsWithin } from '../watch/watch-limits.js';
 import { openClientPort } from '../wiring/client-server.js';
+import { publishClientUrls } from '../wiring/client-urls.js';
 import { diagnosisOf } from '../wiring/diagnosis.js';
+import { initialRootOf } from '../wiring/initial-root.js';
 import type { MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
 import type { StartContext } from './start-context.js';
@@ -35,6 +38,8 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
   /** The background tasks, which a shutdown stops first. */
   readonly tasks: readonly { stop(): void }[];
   readonly scaleDown: ScaleDown;
+  /** Keeps clients out of a new cluster until authentication is enabled. Set by `--initial-root-password-file`. */
+  readonly gate: InitialRoot | undefined;
 }
 
 const watchLimits = watchLimitsWithin(getHeapStatistics().heap_size_limit);
@@ -78,14 +83,17 @@ export async function startServices(
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
   page.attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
+  let gate: InitialRoot | undefined;
   try {
-    const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes };
+    gate = initialRootOf(config, { node, clock, clusterId, logger });
+    const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
     clients = await openClientPort({ ...parts, clock, random, logger, heap: page.heap }, config);
   } catch (error) {
     await transport.stop();
     throw error;
   }
   await node.start();
+  gate?.start();
   stats.loopDelays.start();
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
   firstElection.start();
@@ -100,13 +108,14 @@ export async function startServices(
   scaleDown.begin();
   const clientUrls = clients.addresses.map(({ url }) => url);
   const peerUrls = transport.listening.map(({ url }) => url);
-  const advertised = config.advertiseClientUrls.map(({ url }) => url);
-  void member.admin.publish(config.name, advertised.length > 0 ? advertised : clientUrls);
+  const publishing = { admin: member.admin, certificates: certificates.client, boundUrls: clientUrls, logger };
+  // Published URLs mark a cluster as no longer new, so they must wait for the gate.
+  publishClientUrls(config, { ...publishing, after: gate?.opened });
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls });
   const autoDefrag = new AutoDefrag({ node, store, member: member.admin, clock, random, logger });
   autoDefrag.start();
   const tasks = [firstElection, promotions, space, diagnosis, compaction, autoDefrag, stats.loopDelays];
-  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown };
+  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown, gate };
 }
 
 function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, { heap }: MetricsPage): RaftNode {

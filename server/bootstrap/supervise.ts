@@ -15,19 +15,20 @@ import type { Services } from './start-services.js';
 const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
-  { node, clients, clientUrls, peerUrls, removed, tasks, scaleDown }: Services,
+  { node, clients, clientUrls, peerUrls, removed, tasks, scaleDown, gate }: Services,
   { store, corruption }: OpenedStore,
   { certificates, probes, page, diskCalls, clock, logger }: StartContext,
 ): RunningServer {
   const scrubber = new Scrubber({ store, clock, logger });
   const done = createDeferred<ExitReason>();
-  const health = new MemberHealth(node, systemClock, () => diskCalls.longestMs);
+  const health = new MemberHealth(node, systemClock, () => diskCalls.longestMs, gate);
   probes.serve(page.measured(health));
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   let stopping: Promise<void> | undefined;
   const stop = async (graceMs: number): Promise<void> => {
     for (const task of [...tasks, scrubber]) task.stop();
     health.stop();
+    gate?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
     await Promise.all([node.handOver(), clients.stop(graceMs)]);
     try {

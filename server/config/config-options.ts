@@ -69,6 +69,9 @@ const statefulSetOptions = {
   'bootstrap-start': bootstrapStart
     .prefault(0)
     .describe('With --peer-service: ordinal of the first pod (ordinals.start)'),
+  'advertise-client-domain': matching(/^(?=.{0,200}$)([\w-]{1,63}(\.[\w-]{1,63})*)?$/, 'a DNS domain')
+    .prefault('')
+    .describe('With --peer-service: domain of the advertised client URL, such as NAMESPACE.svc.cluster.local'),
   'leave-on-scale-down': flag().describe('With --peer-service: leave the cluster when a scale-down removes this pod'),
 };
 
@@ -158,6 +161,9 @@ const commonTlsOptions = {
 };
 
 const authOptions = {
+  'initial-root-password-file': file().describe(
+    'File with the password of the user root. A new cluster then starts with authentication enabled',
+  ),
   'auth-token': tokenKind()
     .prefault('simple')
     .describe('Token type: simple, or jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m'),

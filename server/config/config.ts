@@ -19,7 +19,8 @@ import type { Retention } from '../member/maintenance/auto-compaction.js';
 import { isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
 import { compareBigints } from '../lib/bytes.js';
-import { laterPeerUrls, parsePodName, withPeerService } from './peer-service.js';
+import { laterPeerUrls, parsePodName, shortClientUrls, withPeerService } from './peer-service.js';
+import { rootPasswordProblems } from './root-password.js';
 import { holdsMember } from '../storage/data-dir/data-directory.js';
 import type { TlsSettings } from '../tls/tls-settings.js';
 import {
@@ -43,6 +44,12 @@ export interface ServerConfig {
   readonly listenClientUrls: readonly EndpointUrl[];
   /** If empty, the member advertises its listen URLs with the ports that it actually bound. */
   readonly advertiseClientUrls: readonly EndpointUrl[];
+  readonly advertiseClientDomain?: string;
+  /**
+   * The advertised client URLs without `advertiseClientDomain`, for a certificate that lacks the qualified name. Empty
+   * unless `advertiseClientUrls` were derived from that domain.
+   */
+  readonly shortClientUrls?: readonly EndpointUrl[];
   /** Origins allowed to send CORS requests to the client port. May be empty; `*` allows all. */
   readonly corsOrigins: readonly string[];
   /** Additional host names accepted in the HTTP Host header. May be empty; `*` allows all. */
@@ -83,6 +90,8 @@ export interface ServerConfig {
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
+  /** If empty or absent, a new cluster starts with authentication disabled. */
+  readonly initialRootPasswordFile?: string;
   readonly authToken: TokenKind;
   /** Time after which an unused auth token of the `simple` (non-JWT) kind expires. */
   readonly authTokenTtlMs: number;
@@ -173,6 +182,8 @@ function configFrom(given: ReadonlyMap<OptionName, GivenValue>, earlier: readonl
     clusterId: clusterIdOf(initialCluster.map(({ id }) => id)),
     listenClientUrls: values['listen-client-urls'],
     advertiseClientUrls: values['advertise-client-urls'],
+    advertiseClientDomain: values['advertise-client-domain'],
+    shortClientUrls: shortClientUrls(parsed.data),
     corsOrigins: values.cors,
     hostWhitelist: values['host-whitelist'],
     listenPeerUrls: values['listen-peer-urls'],
@@ -197,6 +208,7 @@ function configFrom(given: ReadonlyMap<OptionName, GivenValue>, earlier: readonl
     maxRequestBytes: values['max-request-bytes'],
     maxTxnOps: values['max-txn-ops'],
     watchProgressIntervalMs: values['watch-progress-interval'],
+    initialRootPasswordFile: values['initial-root-password-file'],
     authToken: values['auth-token'],
     authTokenTtlMs: values['auth-token-ttl'] * 1_000,
     keptHistory: keptHistory(values),
@@ -265,10 +277,14 @@ function constraintProblems(values: OptionValues): Problem[] {
   if (values['leave-on-scale-down'] && values['peer-service'] === '') {
     problems.push(['leave-on-scale-down', 'needs --peer-service, because it applies only to StatefulSet pods']);
   }
+  if (values['advertise-client-domain'] !== '' && values['peer-service'] === '') {
+    problems.push(['advertise-client-domain', 'needs --peer-service. Without it, set --advertise-client-urls']);
+  }
   problems.push(
     ...sharedListeners(values),
     ...undialable('advertise-client-urls', values['advertise-client-urls']),
     ...tlsProblems(values),
+    ...rootPasswordProblems(values['initial-root-password-file']),
   );
   return holdsMember(values['data-dir']) ? problems : [...problems, ...bootstrapProblems(values)];
 }

@@ -9,9 +9,13 @@ const CLOCK_METHODS = ['now', 'wallTime', 'setTimer', 'defer'] as const satisfie
 const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies readonly (keyof Logger)[];
 
 /** An option must have the `typeof` of its default value. The options listed here also accept the given second type. */
-const otherKinds: Readonly<Record<string, string>> = { authToken: 'object', grpcServer: 'undefined' } satisfies Partial<
-  Record<keyof ServerConfig, string>
->;
+const otherKinds: Readonly<Record<string, string>> = {
+  authToken: 'object',
+  grpcServer: 'undefined',
+  advertiseClientDomain: 'undefined',
+  shortClientUrls: 'undefined',
+  initialRootPasswordFile: 'undefined',
+} satisfies Partial<Record<keyof ServerConfig, string>>;
 
 /** Checks that `given` came from `createConfig`. The caller may have changed fields, but not their types. */
 export function checkServerConfig(given: unknown): void {

@@ -47,10 +47,21 @@ export function withPeerService(values: OptionValues): OptionValues {
     'initial-cluster': isInitial ? initial : [...initial, peerOf(values.name)],
     'initial-advertise-peer-urls': [peerOf(values.name).endpoint],
     // An explicit URL wins: clients may be outside Kubernetes, where the Service name does not resolve.
-    'advertise-client-urls':
-      advertised.length > 0 ? advertised : [urlOf(values.name, values, values['listen-client-urls'])],
+    'advertise-client-urls': advertised.length > 0 ? advertised : [qualifiedClientUrl(values)],
     'initial-cluster-state': isInitial ? values['initial-cluster-state'] : 'existing',
   };
+}
+
+/** Returns the derived client URL without `--advertise-client-domain`. Empty if that option has no effect. */
+export function shortClientUrls(values: OptionValues): readonly EndpointUrl[] {
+  if (values['advertise-client-domain'] === '' || values['advertise-client-urls'].length > 0) return [];
+  return [urlOf(values.name, values, values['listen-client-urls'])];
+}
+
+function qualifiedClientUrl(values: OptionValues): EndpointUrl {
+  const short = urlOf(values.name, values, values['listen-client-urls']);
+  const domain = values['advertise-client-domain'];
+  return domain === '' ? short : endpointUrl(`${short.host}.${domain}`, short.port, schemeOf(short));
 }
 
 /** Returns the URL of pod `name`, assuming that all pods listen with this member's scheme and port. */

@@ -37,20 +37,25 @@ type Node = Pick<
   'core' | 'freshness' | 'id' | 'isServing' | 'leader' | 'machine' | 'read' | 'requestTimeoutMs'
 >;
 
+/** A startup task that must complete before the member serves clients. */
+type Gate = { readonly isOpen: boolean; readonly reason: string };
+
 export class MemberHealth implements Health {
   readonly #node: Node;
   readonly #clock: Clock;
   readonly #diskCallMs: () => number;
+  readonly #gate: Gate | undefined;
   #timer: Timer | undefined;
   #isStopping = false;
   #isProbing = false;
   #reading: Promise<string | undefined> | undefined;
 
   /** `diskCallMs` returns how long the current disk operation has been pending, or 0 if the disk is idle. */
-  constructor(node: Node, clock: Clock, diskCallMs: () => number = () => 0) {
+  constructor(node: Node, clock: Clock, diskCallMs: () => number = () => 0, gate?: Gate) {
     this.#node = node;
     this.#clock = clock;
     this.#diskCallMs = diskCallMs;
+    this.#gate = gate;
   }
 
   start(): void {
@@ -67,7 +72,7 @@ export class MemberHealth implements Health {
     const { core, id } = this.#node;
     return [
       { name: 'voter', problem: isVoter(core.conf, id) ? undefined : 'this member does not vote' },
-      { name: 'state', problem: this.#lagProblem() },
+      { name: 'state', problem: this.#lagProblem() ?? this.#gateProblem() },
       { name: 'quorum', problem: this.#quorumProblem() },
       { name: 'shutdown', problem: this.#isStopping ? 'this member is stopping' : undefined },
     ];
@@ -77,11 +82,16 @@ export class MemberHealth implements Health {
     const { isServing, leader, machine } = this.#node;
     const alarm = machine.alarms.all().find(({ type }) => !excluded.includes(alarmNames[type]));
     if (alarm !== undefined) return Promise.resolve(`ALARM ${alarmNames[alarm.type]}`);
+    if (this.#gateProblem() !== undefined) return Promise.resolve(this.#gateProblem());
     if (isSerializable) return Promise.resolve(isServing ? undefined : 'RANGE ERROR:the state is being replaced');
     if (leader === 0n) return Promise.resolve('RAFT NO LEADER');
     // Concurrent probes share one read, so that they cannot fill the read queue that clients need.
     this.#reading ??= this.#read(this.#node.requestTimeoutMs).finally(() => (this.#reading = undefined));
     return this.#reading;
+  }
+
+  #gateProblem(): string | undefined {
+    return this.#gate?.isOpen === false ? this.#gate.reason : undefined;
   }
 
   /** Reports if this member is behind on applying committed entries. A lost quorum is reported by `#quorumProblem`. */

@@ -24,6 +24,7 @@ import { type InProcessTransport, InProcessServer } from './call/in-process.js';
 import { ReadThrottle } from './call/read-throttle.js';
 import type { SessionSource } from './session/session-port.js';
 import { MethodRegistry } from './call/registry.js';
+import { gateMethods, gateReadiness, type StartGate } from './call/start-gate.js';
 
 /** Serves the requests on the client port that are plain HTTP and not gRPC. */
 export interface PlainHttp {
@@ -39,6 +40,8 @@ export interface ClientServerOptions extends ClientServicesOptions {
   /** Creates the handler for plain HTTP, which calls the services in-process. Default: the port serves only gRPC. */
   readonly plainHttp?: ((inProcess: InProcessTransport, leases: LeaseMember) => PlainHttp) | undefined;
   readonly listen: readonly EndpointUrl[];
+  /** While this gate is closed, only health checks are served. Default: no gate. */
+  readonly gate?: StartGate | undefined;
   /** The TLS certificates for the `https` URLs in `listen`. */
   readonly certificates?: Certificates | undefined;
   /** The gRPC implementation that serves the port. Default: `builtin`. */
@@ -71,12 +74,13 @@ const lingerMs = 250;
 
 /** Starts serving clients. Rejects with ListenError if an address cannot be bound, after releasing everything. */
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
-  const { member, clock, logger, certificates } = options;
+  const { member, clock, logger, certificates, gate } = options;
   const methods = new MethodRegistry();
   const limiter = new RequestLimiter();
   const services = registerClientServices(methods, limiter, options);
   const names = servedServices.map(({ fullName }) => fullName);
-  const health = new Health(methods, member, names);
+  if (gate !== undefined) gateMethods(methods, gate, clock);
+  const health = new Health(methods, gate === undefined ? member : gateReadiness(member, gate), names);
   const reflection = options.enableReflection ? await import('./admin/reflection.js') : undefined;
 
   const inProcess = new InProcessServer(clock, methods);

@@ -22,7 +22,8 @@ export async function openCertificates(config: ServerConfig, logger: Logger): Pr
   const forClients = [...config.listenClientUrls, ...config.listenMetricsUrls];
   const forPeers = [...config.listenPeerUrls, ...config.initialAdvertisePeerUrls];
   const isForClients = forClients.some(isSecure);
-  if (isForClients) await generateSelfSigned(clientTls, [...forClients, ...config.advertiseClientUrls], config, logger);
+  const advertised = [...config.advertiseClientUrls, ...(config.shortClientUrls ?? [])];
+  if (isForClients) await generateSelfSigned(clientTls, [...forClients, ...advertised], config, logger);
   await generateSelfSigned(peerTls, forPeers, config, logger);
   const open = (settings: TlsSettings): Certificates => new Certificates({ settings, clock: systemClock, logger });
   const client = isForClients ? open(clientTls) : undefined;

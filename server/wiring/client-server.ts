@@ -18,6 +18,7 @@ import type { MetricsPage } from '../metrics/metrics-page.js';
 import type { NodeParts } from '../node/node-parts.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { PortCertificates } from './certificates.js';
+import type { StartGate } from '../rpc/call/start-gate.js';
 import { type ClientServer, type PlainHttp, startClientServer } from '../rpc/client-server.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
@@ -30,6 +31,7 @@ export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'l
   readonly tokens: TokenScheme;
   readonly certificates: PortCertificates;
   readonly probes: ProbeServer;
+  readonly gate: StartGate | undefined;
 }
 
 export function openClientPort(parts: ClientPortParts, config: ServerConfig): Promise<ClientServer> {
@@ -50,6 +52,7 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     random,
     logger,
     listen: config.listenClientUrls,
+    gate: parts.gate,
     grpcServer: config.grpcServer,
     certificates: parts.certificates.client,
     plainHttp: (inProcess) => plainHttpOf(config, { routes: parts.probes.routes, inProcess, leases, clock, logger }),
@@ -70,7 +73,7 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
 
 function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originCheck' | 'messageBytesMax'>): PlainHttp {
   const { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes } = config;
-  const named = [...listenClientUrls, ...advertiseClientUrls].map(({ host }) => host);
+  const named = [...listenClientUrls, ...advertiseClientUrls, ...(config.shortClientUrls ?? [])].map(({ host }) => host);
   const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
   return new ClientHttp({ ...parts, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
 }

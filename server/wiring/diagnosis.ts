@@ -1,6 +1,7 @@
 /** Connects the diagnosis service to the parts of the member that it reports on. */
 import type { ServerConfig } from '../config/config.js';
 import { isLoopback, isSecure } from '../lib/endpoint-url.js';
+import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
 import { NodeDiagnosis, type NodeDiagnosisParts } from '../member/diagnosis/node-diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
@@ -31,7 +32,11 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
     watchersBehind: () => member.watchersBehind,
     hotPrefixes: () => member.hotPrefixes,
     problemOf: (peer) => links.problemOf(peer),
-    warnings: () => [...securityWarnings(config, node.machine.auth.isEnabled), ...space.warnings()],
+    warnings: () => {
+      const { isEnabled } = node.machine.auth;
+      const unused = (config.initialRootPasswordFile ?? '') === '' || isEnabled ? [] : [ROOT_PASSWORD_UNUSED];
+      return [...securityWarnings(config, isEnabled), ...unused, ...space.warnings()];
+    },
   });
 }
 

@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict';
 import { guideBlock } from './guide.js';
 import type { Installation } from './installation.js';
-import { backUpAndRestore, diagnoseFromOutside, PODS, replaceVolume, type Scenario, SMALL_REQUESTS } from './scenario.js';
+import {
+  backUpAndRestore,
+  diagnoseFromOutside,
+  PODS,
+  replaceVolume,
+  type Scenario,
+  SMALL_REQUESTS,
+} from './scenario.js';
 
 /** A restarted member must know the leader this soon after its process has started. */
 const REJOIN_MS_MAX = 3_000;

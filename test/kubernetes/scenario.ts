@@ -53,5 +53,8 @@ export async function backUpAndRestore(
   await restore();
   workload.discardAfter(position);
   await installation.expectMembers(3);
-  await assert.rejects(installation.shell('kubectl exec quorate-2 -- quoratectl get after-backup'), /not exist|not found|no key/);
+  await assert.rejects(
+    installation.shell('kubectl exec quorate-2 -- quoratectl get after-backup'),
+    /not exist|not found|no key/,
+  );
 }

@@ -23,7 +23,8 @@ const chosen = chosenScenarios(process.argv.slice(2));
 let [passed, failed] = [0, 0];
 
 for (const name of chosen) await runScenario(name, { helm, kustomize, released }[name]);
-if (failed === 0 && chosen.length === SCENARIOS.length) assert.deepEqual(unusedBlocks(), [], 'blocks that no step runs');
+if (failed === 0 && chosen.length === SCENARIOS.length)
+  assert.deepEqual(unusedBlocks(), [], 'blocks that no step runs');
 console.log(`${passed} steps passed, ${failed} failed`);
 process.exit(failed === 0 ? 0 : 1);
 

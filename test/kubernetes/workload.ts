@@ -69,7 +69,8 @@ export class Workload {
     const { writes, newClientWrites, failures, violations, startMs } = this.#period;
     const fromMs = performance.now();
     while ((writes.at(-1) ?? 0) < fromMs || this.#lock?.state !== 'held') {
-      if (performance.now() > fromMs + RECOVERY_MS_MAX) throw new Error(`the client did not recover: ${failures.at(-1)}`);
+      if (performance.now() > fromMs + RECOVERY_MS_MAX)
+        throw new Error(`the client did not recover: ${failures.at(-1)}`);
       await delay(WRITE_PAUSE_MS);
     }
     this.#period = newPeriod();

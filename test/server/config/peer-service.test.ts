@@ -37,6 +37,19 @@ describe('a member of a service', () => {
     expect(pod('q-1', urls).advertiseClientUrls.map(({ url }) => url)).toEqual(['https://q-1.example.com:443']);
   });
 
+  it('qualifies its client URL with --advertise-client-domain, and keeps its peer URLs', () => {
+    const config = pod('q-1', { 'advertise-client-domain': 'shop.svc.cluster.local' });
+    expect(config.advertiseClientUrls).toMatchObject([
+      { url: 'http://q-1.quorate-headless.shop.svc.cluster.local:2379' },
+    ]);
+    expect(config.initialCluster).toEqual(pod('q-1').initialCluster);
+  });
+
+  it('rejects --advertise-client-domain if it is not a DNS domain', () => {
+    for (const domain of ['.svc.cluster.local', 'shop..svc', 'shop.svc:2379', '$(NAMESPACE).svc'])
+      expect(() => pod('q-1', { 'advertise-client-domain': domain })).toThrow('a DNS domain');
+  });
+
   it('founds nothing when it is told that the cluster exists', () => {
     expect(pod('q-1', { 'initial-cluster-state': 'existing' }).initialClusterState).toBe('existing');
     expect(pod('q-3', { 'initial-cluster-state': 'new' }).initialClusterState).toBe('existing');

@@ -1,0 +1,32 @@
+/** Reads the file of `--initial-root-password-file`. The configuration holds only its path, never the password. */
+import { readFileSync, statSync } from 'node:fs';
+import { messageOf } from '../lib/quorate-error.js';
+import { decodeSavedSecret } from '../lib/saved-text.js';
+import type { Problem } from './tls-options.js';
+
+/** A larger file means that the path is wrong. */
+const FILE_BYTES_MAX = 4_096;
+
+/** Returns the password, decoded like `quoratectl --password-file`. Throws an Error with the path and the reason. */
+export function readRootPassword(path: string): string {
+  try {
+    const found = statSync(path, { throwIfNoEntry: false });
+    if (found === undefined) throw new Error('does not exist');
+    if (!found.isFile()) throw new Error('is not a regular file');
+    if (found.size > FILE_BYTES_MAX) throw new Error(`has ${found.size} bytes, at most ${FILE_BYTES_MAX}`);
+    const password = decodeSavedSecret(readFileSync(path));
+    if (password === '') throw new Error('is empty: it must contain the password');
+    return password;
+  } catch (error) {
+    throw new Error(`${path}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+export function rootPasswordProblems(path: string): Problem[] {
+  try {
+    if (path !== '') readRootPassword(path);
+    return [];
+  } catch (error) {
+    return [['initial-root-password-file', messageOf(error)]];
+  }
+}
