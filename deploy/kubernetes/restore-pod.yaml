@@ -1,5 +1,5 @@
 # Helper pod, not part of the installation. It mounts the first member's volume while the StatefulSet is scaled to 0.
-# See "Restore a backup" in docs/operations/kubernetes.md.
+# See "Restore a local file" in docs/operations/kubernetes.md.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -9,6 +9,7 @@ metadata:
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false
+  enableServiceLinks: false
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
@@ -20,10 +21,20 @@ spec:
   containers:
     - name: restore
       image: quorate:0.2.0
-      command: [sleep, infinity]
+      # Process 1 ignores SIGTERM unless it has a handler.
+      command: [sh, -c, 'trap "exit 0" TERM; sleep infinity & wait']
       env:
         - name: QUORATE_NAME
           value: quorate-0
+        - name: QUORATE_PEER_SERVICE
+          value: quorate-headless
+        - name: QUORATE_BOOTSTRAP_SIZE
+          value: "3"
+        # Also right for members that use TLS.
+        - name: QUORATE_LISTEN_PEER_URLS
+          value: http://0.0.0.0:2380
+        - name: QUORATE_DATA_DIR
+          value: /var/lib/quorate/data
       securityContext:
         allowPrivilegeEscalation: false
         capabilities:

@@ -76,6 +76,7 @@ spec:
             - --listen-client-urls=http://0.0.0.0:2379
             - --listen-peer-urls=http://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
+            - --advertise-client-domain=$(POD_NAMESPACE).svc.cluster.local
             - --auto-compaction-retention=24h
             # A subdirectory, because the volume's top directory is owned by root and may contain lost+found.
             - --data-dir=/var/lib/quorate/data
@@ -84,6 +85,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # Settings of quoratectl, for `kubectl exec`.
+            - name: QUORATE_ENDPOINTS
+              value: http://$(QUORATE_NAME).quorate-headless:2379
           ports:
             - name: client
               containerPort: 2379

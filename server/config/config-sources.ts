@@ -132,20 +132,21 @@ function readEnvironment(environment: Environment): [OptionName, GivenValue][] {
   });
 }
 
-/**
- * Variables of quoratectl, which a member ignores without a warning. Its certificate variables do cause a warning,
- * because the operator may wrongly expect them to enable TLS on the member.
- */
+/** Variables of quoratectl, which a member ignores without a warning. */
 const CTL_VARIABLES = ['CONTEXT', 'ENDPOINTS', 'OUTPUT', 'PASSWORD', 'PASSWORD_FILE', 'TIMEOUT', 'USER'].map(
   (name) => `QUORATE_${name}`,
 );
 
+/** Without QUORATE_ENDPOINTS these cause a warning: the operator may expect them to enable TLS on the member. */
+const CTL_TLS_VARIABLES = ['QUORATE_CACERT', 'QUORATE_CERT', 'QUORATE_KEY'];
+
 /** Warns of unknown QUORATE_* variables. They are not errors, because Kubernetes sets some for its Services. */
 function unknownVariables(environment: Environment): string[] {
   const known = [...optionNames, 'config-file'].map(environmentName);
+  const ofCtl = environment['QUORATE_ENDPOINTS'] ? [...CTL_VARIABLES, ...CTL_TLS_VARIABLES] : CTL_VARIABLES;
   return Object.keys(environment)
     .filter((name) => /^QUORATE_(?!(SERVICE|PORT)(_|$))/i.test(name) && !known.includes(name))
-    .filter((name) => !CTL_VARIABLES.includes(name))
+    .filter((name) => !ofCtl.includes(name))
     .map((name) => `${name} is not a known environment variable${suggestion(name, known)}: ignored`);
 }
 

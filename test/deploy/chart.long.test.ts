@@ -3,9 +3,11 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { parseAllDocuments } from 'yaml';
+import { parseAllDocuments, stringify } from 'yaml';
 import { Authority } from '../harness/certificates.js';
-import { configOf } from './config-of.js';
+import { requirePeer } from '../harness/etcd.js';
+import { runRuleTest } from '../monitoring/rule-test.js';
+import { configOf, startedAs } from './config-of.js';
 import { installKubernetesTools, type Manifest } from './kubernetes-tools.js';
 import { brokenRules, type KubernetesObject, type StatefulSet } from './manifest-rules.js';
 
@@ -19,8 +21,9 @@ afterAll(() => Promise.all([scratch, authority.folder].map((folder) => rm(folder
 
 type Rendered = KubernetesObject & Manifest;
 
+/** Parses YAML 1.1, as Kubernetes does: 0440 is an octal number. */
 function objectsIn(text = ''): Rendered[] {
-  return parseAllDocuments(text).map((document) => document.toJS());
+  return parseAllDocuments(text, { version: '1.1' }).map((document) => document.toJS());
 }
 
 async function render(chart: string, ...args: readonly string[]): Promise<Rendered[]> {
@@ -51,6 +54,15 @@ topologySpreadConstraints:
     labelSelector: { matchLabels: { app.kubernetes.io/name: quorate } }
 priorityClassName: high
 podAnnotations: { example.com/team: billing }
+podLabels: { team: billing }
+podSecurityContext: { supplementalGroups: [7] }
+securityContext: { readOnlyRootFilesystem: false }
+helperResources: { limits: { memory: 1Gi } }
+fullnameOverride: locks
+auth: { rootPasswordSecret: root }
+backup: { claimName: backups }
+extraVolumes: [{ name: tmp, emptyDir: {} }]
+extraVolumeMounts: [{ name: tmp, mountPath: /tmp }]
 extraArgs: [--log-level=debug]
 extraEnv: [{ name: UV_THREADPOOL_SIZE, value: '32' }]
 `;
@@ -73,7 +85,17 @@ describe.skipIf(tools === undefined)('deploy/', () => {
 
   it('has equal objects for kubectl and for helm', async () => {
     const byKubectl = objectsIn(await tools?.kubectl('kustomize', join(deploy, 'kubernetes')));
-    expect(comparable(await render(ownChart))).toEqual(comparable(byKubectl));
+    expect(comparable(await render(ownChart, '--skip-tests'))).toEqual(comparable(byKubectl));
+  });
+
+  it('has equal objects with TLS, for the overlay of the guide and for helm', async () => {
+    await cp(join(deploy, 'kubernetes'), join(scratch, 'deploy/kubernetes'), { recursive: true });
+    await mkdir(join(scratch, 'overlay'));
+    const overlay = 'resources: [../deploy/kubernetes]\ncomponents: [../deploy/kubernetes/tls]';
+    await writeFile(join(scratch, 'overlay/kustomization.yaml'), overlay);
+    const byKubectl = objectsIn(await tools?.kubectl('kustomize', join(scratch, 'overlay')));
+    const secrets = 'tls.clientSecret=quorate-clients,tls.peerSecret=quorate-members';
+    expect(comparable(await render(ownChart, '--skip-tests', '--set', secrets))).toEqual(comparable(byKubectl));
   });
 
   it('starts members with the certificates of its Secrets', async () => {
@@ -86,9 +108,14 @@ describe.skipIf(tools === undefined)('deploy/', () => {
       const files = { 'tls.crt': cert, 'tls.key': key, 'ca.crt': authority.cert };
       for (const [name, text] of Object.entries(files)) await writeFile(join(mounted, folder, name), text);
     }
-    const args = template.spec.containers[0].args.map((arg) => arg.replace('/etc/quorate', mounted));
-    const config = configOf(args, { QUORATE_NAME: 'quorate-0' });
-    expect(config.advertiseClientUrls.map(({ url }) => url)).toEqual(['https://quorate-0.quorate-headless:2379']);
+    const [args, environment] = startedAs('quorate-0', template.spec.containers[0]);
+    const config = configOf(
+      args.map((arg) => arg.replace('/etc/quorate', mounted)),
+      environment,
+    );
+    expect(config.advertiseClientUrls.map(({ url }) => url)).toEqual([
+      'https://quorate-0.quorate-headless.team.svc.cluster.local:2379',
+    ]);
     expect(config.initialCluster.flatMap(({ peerUrls }) => peerUrls).toSorted()).toEqual(
       [0, 1, 2].map((number) => `https://quorate-${number}.quorate-headless:2380`),
     );
@@ -149,6 +176,9 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     'persistence.size=8GB',
     'persistence.accessMode=ReadWriteMany',
     'extraArgs[0]=log-level',
+    'backup.keep=0',
+    'restore.file=--help',
+    'fullnameOverride=Locks',
   ])('has a chart that refuses the value %s', async (value) => {
     await expect(render(ownChart, '--set', value)).rejects.toThrow("values don't meet the specifications");
   });
@@ -168,10 +198,187 @@ describe.skipIf(tools === undefined)('deploy/', () => {
   });
 });
 
-/** Copies the chart, replaces one line of its Chart.yaml, and returns the folder of the copy. */
-async function chartWith(line: RegExp, changed: string): Promise<string> {
+/** Renders the chart with a comma-separated list of values, and returns the objects of one kind. */
+async function renderKind(kind: string, values: string, chart = ownChart): Promise<Rendered[]> {
+  return (await render(chart, '--set', values)).filter((object) => String(object.kind) === kind);
+}
+
+describe.skipIf(tools === undefined)('the chart', () => {
+  it('renders the same objects with the values of the first release, as --reuse-values passes them', async () => {
+    const added =
+      `fullnameOverride clusterDomain helperResources tls.certManager auth restore podLabels podSecurityContext
+      securityContext platformAssignsIds extraVolumes extraVolumeMounts prometheusRule.backupOnly`.split(/\s+/);
+    const without = (keys: string[]) => [...added, ...keys].flatMap((key) => ['--set', `${key}=null`]);
+    expect(await render(ownChart, ...without(['backup']))).toEqual(await render(ownChart));
+    const backups = ['--set', 'backup.claimName=backups,prometheusRule.enabled=true'];
+    const defaults = ['schedule', 'keep', 'timeoutMinutes', 'alertAfterHours'].map((key) => `backup.${key}`);
+    expect(await render(ownChart, ...backups, ...without(defaults))).toEqual(await render(ownChart, ...backups));
+  });
+
+  it('gives quoratectl in the members the root password', async () => {
+    const { template } = await setOf(ownChart, '--set', 'auth.rootPasswordSecret=root');
+    const [args, environment] = startedAs('quorate-0', template.spec.containers[0]);
+    expect(environment['QUORATE_USER']).toBe('root');
+    expect(args).toContain(`--initial-root-password-file=${environment['QUORATE_PASSWORD_FILE']}`);
+  });
+
+  it('admits its helper pods to the client port, but does not select them as members', async () => {
+    const values = 'backup.claimName=backups,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8';
+    const own = { 'app.kubernetes.io/name': 'quorate', 'app.kubernetes.io/instance': 'quorate' };
+    const labelled = (component: string) => ({
+      metadata: { labels: { ...own, 'app.kubernetes.io/component': component } },
+    });
+    expect(await renderKind('Pod', values)).toMatchObject([labelled('test')]);
+    expect(await renderKind('CronJob', values)).toMatchObject([
+      { spec: { jobTemplate: { spec: { template: labelled('backup') } } } },
+    ]);
+    const [policy] = await renderKind('NetworkPolicy', values);
+    expect(policy).toHaveProperty('spec.ingress.1.from.0', { podSelector: { matchLabels: own } });
+    await expect(renderKind('Pod', 'podLabels.app\\.kubernetes\\.io/component=member')).rejects.toThrow('must not set');
+  });
+
+  it('sets no user or group id with platformAssignsIds', async () => {
+    const objects = await render(ownChart, '--set', 'platformAssignsIds=true,backup.claimName=backups');
+    expect(JSON.stringify(objects)).not.toMatch(/"(runAsUser|runAsGroup|fsGroup)"/);
+  });
+
+  it('requests the certificates that the members mount, from one CA for each port', async () => {
+    const values = 'tls.certManager.enabled=true,clusterDomain=example.test';
+    const names = expect.arrayContaining([
+      'quorate',
+      '*.quorate-headless',
+      '*.quorate-headless.default.svc.example.test',
+    ]);
+    const peer = [
+      { spec: { isCA: true, secretName: 'quorate-peer-ca' } },
+      { spec: { secretName: 'quorate-peer-tls', issuerRef: { name: 'quorate-peer-ca' } } },
+    ];
+    expect(await renderKind('Certificate', values)).toMatchObject([
+      { spec: { isCA: true, secretName: 'quorate-client-ca' } },
+      { spec: { secretName: 'quorate-client-tls', issuerRef: { name: 'quorate-client-ca' }, dnsNames: names } },
+      ...peer,
+    ]);
+    expect(await renderKind('Certificate', `${values},tls.certManager.issuerRef.name=company`)).toMatchObject([
+      { spec: { issuerRef: { name: 'company' } } },
+      ...peer,
+    ]);
+    expect(JSON.stringify(await setOf(ownChart, '--set', values))).toMatch(/quorate-client-tls.*quorate-peer-tls/);
+  });
+
+  it.each([
+    ['service.type=LoadBalancer', true],
+    ['service.type=NodePort,tls.clientSecret=clients,tls.clientCertAuth=false', true],
+    ['service.type=LoadBalancer,tls.clientSecret=clients', false],
+    ['service.type=LoadBalancer,auth.rootPasswordSecret=root', false],
+    ['service.type=ClusterIP', false],
+  ])('with %s, warns of an exposed Service: %s', async (values, warns) => {
+    // `helm template` does not print the notes.
+    const chart = await copyChart();
+    const notes = 'kind: Notes\ntext: {{ include "quorate/templates/NOTES.txt" . | quote }}';
+    await writeFile(join(chart, 'templates/notes.yaml'), notes);
+    expect(JSON.stringify(await renderKind('Notes', values, chart)).includes('WARNING')).toBe(warns);
+  });
+
+  it.runIf(requirePeer('promtool')).each([
+    ['recent', { created: 0, status_last_successful_time: 3_600 }, false],
+    ['old', { created: 0, status_last_successful_time: 0 }, true],
+    ['not yet due', { created: 3_600 }, false],
+    ['overdue', { created: 0 }, true],
+    ['without metrics', {}, true],
+  ])('with a backup that is %s, alerts accordingly', async (_, metrics, fires) => {
+    const values =
+      'backup.claimName=b,backup.alertAfterHours=1,prometheusRule.enabled=true,prometheusRule.backupOnly=true';
+    const [rule, ...others] = await renderKind('PrometheusRule', values);
+    expect(others).toEqual([]);
+    const file = join(scratch, 'rules.yaml');
+    await writeFile(file, stringify(rule?.spec));
+    const series = Object.entries(metrics).map(([name, seconds]) => ({
+      series: `kube_cronjob_${name}{namespace="default", cronjob="quorate-backup"}`,
+      values: `${seconds}+0x90`,
+    }));
+    const expr = 'count(ALERTS{alertname="QuorateBackupMissing", alertstate="firing"})';
+    const test = { expr, eval_time: '90m', exp_samples: fires ? [{ labels: '{}', value: 1 }] : [] };
+    await runRuleTest({ input_series: series, promql_expr_test: [test] }, file);
+  });
+});
+
+interface LiveObjects {
+  readonly claims?: readonly string[];
+  readonly pods?: readonly string[];
+  readonly replicas?: number;
+  readonly restored?: string;
+}
+
+/** Renders a restore of `a.db`, with a copy of the chart in which `lookup` returns the given objects. */
+async function renderRestore({
+  claims = ['backups'],
+  pods = [],
+  replicas,
+  restored,
+}: LiveObjects): Promise<Rendered[]> {
+  const list = (names: readonly string[]) => ({ items: names.map((name) => ({ metadata: { name } })) });
+  const set = { metadata: { annotations: { 'quorate/restored-file': restored } }, spec: { replicas } };
+  const live = { PersistentVolumeClaim: list(claims), Pod: list(pods), StatefulSet: replicas === undefined ? {} : set };
+  const chart = await copyChart();
+  await writeFile(join(chart, 'live.json'), JSON.stringify(live));
+  const file = join(chart, 'templates/restore.yaml');
+  const lookup = /lookup "\S+" ("\w+") \$namespace (""|\$name)/g;
+  await writeFile(file, (await readFile(file, 'utf8')).replace(lookup, 'index (.Files.Get "live.json" | fromJson) $1'));
+  const values =
+    'backup.claimName=backups,restore.file=a.db,extraArgs={--storage-engine=classic-level,--log-level=debug}';
+  return render(chart, '--skip-tests', '--set', values);
+}
+
+describe.skipIf(tools === undefined)('restore.file', () => {
+  const hooksOf = (objects: Rendered[]) => objects.filter((object) => JSON.stringify(object).includes('helm.sh/hook'));
+  const first = ['backups', 'data-quorate-0'];
+  const all = [...first, 'data-quorate-1', 'data-quorate-4', 'data-quorate-other-1'];
+
+  it('creates the first claim and a Job on installation, and records the file outside the pod template', async () => {
+    const objects = await renderRestore({});
+    const set = await setOf(ownChart);
+    expect(hooksOf(objects)).toMatchObject([
+      { kind: 'PersistentVolumeClaim', metadata: { name: 'data-quorate-0', labels: set.selector.matchLabels } },
+      {
+        kind: 'Job',
+        spec: { template: { spec: { containers: [{ args: ['a.db', '--storage-engine=classic-level'] }] } } },
+      },
+    ]);
+    expect(await tools?.validationErrors(objects)).toBe('');
+    const recorded = objects.find(({ kind }) => kind === 'StatefulSet');
+    expect(recorded).toMatchObject({ metadata: { annotations: { 'quorate/restored-file': 'a.db' } } });
+    expect(JSON.stringify(recorded?.spec)).not.toContain('a.db');
+  });
+
+  it.each<[string, LiveObjects, string[]]>([
+    ['after a failed restore', { claims: first, replicas: 0, pods: ['quorate-restore-x1'] }, ['Job']],
+    ['after a restore of another file', { claims: first, replicas: 0, restored: 'b.db' }, ['Job']],
+    ['in a restored cluster', { claims: all, replicas: 3, pods: ['quorate-0'], restored: 'a.db' }, []],
+    ['in a restored cluster that was scaled to 0', { claims: all, replicas: 0, restored: 'a.db' }, []],
+  ])('runs the right hooks %s', async (_, live, kinds) => {
+    expect(hooksOf(await renderRestore(live)).map(({ kind }) => kind)).toEqual(kinds);
+  });
+
+  it.each<[LiveObjects, string]>([
+    [{ claims: first, replicas: 3 }, '--set replicaCount=0'],
+    [{ claims: first, replicas: 0, pods: ['quorate-2'] }, '--for=delete pod/quorate-2 '],
+    [{ claims: all, replicas: 0 }, 'kubectl delete pvc --namespace default data-quorate-1 data-quorate-4\n'],
+    [{ claims: first, replicas: 0, restored: 'a.db' }, 'a.db was restored before'],
+    [{ claims: [] }, 'the claim backups was not found'],
+  ])('is refused with %j', async (live, message) => {
+    await expect(renderRestore(live)).rejects.toThrow(message);
+  });
+});
+
+async function copyChart(): Promise<string> {
   const folder = await mkdtemp(join(scratch, 'chart-'));
   await cp(ownChart, folder, { recursive: true });
+  return folder;
+}
+
+/** Copies the chart, replaces one line of its Chart.yaml, and returns the folder of the copy. */
+async function chartWith(line: RegExp, changed: string): Promise<string> {
+  const folder = await copyChart();
   const file = join(folder, 'Chart.yaml');
   await writeFile(file, (await readFile(file, 'utf8')).replace(line, changed));
   return folder;

@@ -1,9 +1,10 @@
 /**
  * Executes the Dockerfile without a container engine. Each stage is a folder, the build context holds exactly the files that the
  * ignore file lets through, and the entry point runs on the image's Node.js release. The base images are not tested.
+ * The build uses ENGINE=classic-level, because compiling RocksDB takes minutes. test/kubernetes builds the full image.
  */
 import { execFile } from 'node:child_process';
-import { cp, mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, join, posix, resolve } from 'node:path';
@@ -62,7 +63,7 @@ async function build(nodeFolder: string): Promise<Stage> {
       }
     } else if (instruction === 'RUN') {
       const PATH = `${inStage('/usr/local/bin')}${delimiter}${withoutCheckout()}`;
-      const env = { ...process.env, ...preferNpmCache, PATH };
+      const env = { ...process.env, ...preferNpmCache, PATH, ENGINE: 'classic-level' };
       await run('sh', ['-c', words.map(relocated).join(' ')], { cwd: inStage('.'), env });
     } else if (instruction === 'ENV') {
       for (const [name = '', value = ''] of args.map((pair) => pair.split('='))) stage.env[name] = relocated(value);
@@ -83,7 +84,7 @@ function withoutCheckout(): string {
     .join(delimiter);
 }
 
-it.skipIf(node === undefined)('the image builds from its context, and its entry point serves clients', async () => {
+it.skipIf(node === undefined)('the image builds from its context, serves clients and has both commands', async () => {
   const { folder, env, entryPoint } = await build(node ?? '');
   const [program = '', ...args] = entryPoint;
   const [spec] = await planMembers(1, scratch);
@@ -97,6 +98,11 @@ it.skipIf(node === undefined)('the image builds from its context, and its entry 
   expect((await client.kv.get('greeting'))?.text()).toBe('hello');
   await client.close();
   // The backup runs in a worker thread, which loads its own files.
-  const backup = [join(root, 'dist/ctl/quoratectl.cjs'), 'backup', 'save', join(scratch, 'backup.db')];
-  await run(process.execPath, [...backup, '--endpoints', spec.endpoint, '--timeout', '60s']);
+  // The PATH has only the image's folder, so the commands also find `node` there.
+  const inImage = { env: { PATH: join(folder, 'usr/local/bin'), QUORATE_ENDPOINTS: spec.endpoint } };
+  const backup = join(scratch, 'backup.db');
+  await run('quoratectl', ['backup', 'save', backup, '--timeout', '60s'], inImage);
+  const restored = join(scratch, 'restored');
+  await run('quorate', ['restore', backup, `--data-dir=${restored}`], inImage);
+  expect(await readdir(restored)).toContain('classic-level');
 });

@@ -2,6 +2,7 @@
  * Checks rules that the Kubernetes schemas do not cover: references between objects must resolve, and the StatefulSet
  * must have the settings that a Raft cluster needs.
  */
+import type { Variable } from './config-of.js';
 
 type Labels = Readonly<Record<string, string>>;
 
@@ -18,6 +19,7 @@ interface Probe {
 
 interface Container {
   readonly args: readonly string[];
+  readonly env: readonly Variable[];
   readonly ports: readonly Port[];
   readonly startupProbe: Probe;
   readonly livenessProbe?: Probe;
@@ -72,7 +74,7 @@ export type KubernetesObject =
   | Named<'Service', Service>
   | Named<'PodDisruptionBudget', Budget>
   | Named<'NetworkPolicy', Policy>
-  | Named<'ServiceAccount', undefined>
+  | Named<'ServiceAccount' | 'Pod' | 'CronJob', unknown>
   | (Named<'Role', undefined> & { readonly rules: readonly object[] })
   | (Named<'RoleBinding', undefined> & {
       readonly roleRef: { readonly name: string };
@@ -130,9 +132,7 @@ function selectorsOf({ kind, spec }: KubernetesObject): readonly Labels[] {
         selector === undefined ? [] : [selector.matchLabels],
       );
     }
-    case 'ServiceAccount':
-    case 'Role':
-    case 'RoleBinding':
+    default:
       return [];
   }
 }
@@ -147,10 +147,7 @@ function portsOf({ kind, spec }: KubernetesObject): readonly (string | number | 
       return spec.ports.map(({ targetPort }) => targetPort);
     case 'NetworkPolicy':
       return spec.ingress.flatMap(({ ports }) => ports.map(({ port }) => port));
-    case 'PodDisruptionBudget':
-    case 'ServiceAccount':
-    case 'Role':
-    case 'RoleBinding':
+    default:
       return [];
   }
 }

@@ -1,10 +1,14 @@
 /** Checks of `deploy/` that need no Kubernetes tools. chart.long.test.ts has the checks that use helm and kubectl. */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { promisify } from 'node:util';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { exitCodes } from '../../server/host/exit-codes.js';
-import { configOf } from './config-of.js';
+import { actionlint, requirePeer } from '../harness/etcd.js';
+import { configOf, startedAs, type Variable } from './config-of.js';
 import { brokenRules, type KubernetesObject } from './manifest-rules.js';
 
 const deploy = resolve(import.meta.dirname, '../../deploy');
@@ -27,10 +31,33 @@ it('a backup is restored as the first member, into its volume', async () => {
   expect(own.securityContext).toEqual(first.securityContext);
   expect(own.volumes[0]?.persistentVolumeClaim?.claimName).toBe('data-quorate-0');
   expect(own.containers[0]?.volumeMounts).toEqual(first.containers[0]?.volumeMounts);
-  const [guide, args] = [await read('../docs/operations/kubernetes.md'), first.containers[0]?.args ?? []];
-  for (const name of ['--peer-service', '--bootstrap-size', '--listen-peer-urls']) {
-    expect(guide).toContain(args.find((argument) => argument.startsWith(name)));
-  }
+  const [restored, member] = [own, first].map(({ containers }) => configOf(...startedAs('quorate-0', containers[0])));
+  for (const key of ['name', 'dataDir', 'initialCluster'] as const) expect(restored?.[key]).toEqual(member?.[key]);
+});
+
+it('the restore pod handles SIGTERM', async () => {
+  const { spec }: Restoring = parse(await read('kubernetes/restore-pod.yaml'));
+  const [shell = '', flag = '', script = ''] = spec.containers[0].command;
+  const pod = spawn(shell, [flag, script.replace('sleep infinity', '(echo started; exec cat <&3)')], {
+    stdio: ['ignore', 'pipe', 'ignore', 'pipe'],
+  });
+  onTestFinished(() => void pod.stdio[3]?.destroy());
+  await once(pod.stdout ?? pod, 'data');
+  pod.kill('SIGTERM');
+  expect(await once(pod, 'exit')).toEqual([0, null]);
+});
+
+it('the image compiles the RocksDB version that the server is tested with', async () => {
+  const pinned = async (file: string) => /"rocksdb": "([\d.]+)"/.exec(await read(file))?.[1];
+  const version = await pinned('../server/package.json');
+  expect(await pinned('docker/rocksdb/package.json')).toBe(version);
+  const { packages } = JSON.parse(await read('docker/rocksdb/package-lock.json'));
+  expect(packages['node_modules/rocksdb'].version).toBe(version);
+});
+
+it.runIf(requirePeer('actionlint'))('actionlint accepts the release workflow', async () => {
+  const { stdout } = await promisify(execFile)(actionlint, [join(deploy, '../.github/workflows/release.yaml')]);
+  expect(stdout).toBe('');
 });
 
 it('a backup is restored by the image that was pushed', async () => {
@@ -45,11 +72,15 @@ interface Restoring {
   readonly spec: {
     readonly securityContext: object;
     readonly volumes: readonly { readonly persistentVolumeClaim?: { readonly claimName: string } }[];
-    readonly containers: readonly {
-      readonly image: string;
-      readonly args?: readonly string[];
-      readonly volumeMounts: readonly object[];
-    }[];
+    readonly containers: readonly [
+      {
+        readonly image: string;
+        readonly command: readonly string[];
+        readonly args?: readonly string[];
+        readonly env: readonly Variable[];
+        readonly volumeMounts: readonly object[];
+      },
+    ];
   };
 }
 
@@ -91,9 +122,11 @@ describe('the manifests for Kubernetes', () => {
     const set = objectsIn(manifests).find(({ kind }) => kind === 'StatefulSet');
     if (set?.kind !== 'StatefulSet') throw new Error('there is no StatefulSet');
     const { containers } = set.spec.template.spec;
-    const config = configOf(containers[0].args, { QUORATE_NAME: `quorate-${number}` });
+    const [args, environment] = startedAs(`quorate-${number}`, containers[0]);
+    const config = configOf(args, environment);
+    expect(environment['QUORATE_ENDPOINTS']).toBe(`http://quorate-${number}.quorate-headless:2379`);
     expect(config.advertiseClientUrls.map(({ url }) => url)).toEqual([
-      `http://quorate-${number}.quorate-headless:2379`,
+      `http://quorate-${number}.quorate-headless.team.svc.cluster.local:2379`,
     ]);
     expect(config.initialClusterState).toBe(number < set.spec.replicas ? 'new' : 'existing');
     expect(config.initialCluster.length).toBe(Math.max(set.spec.replicas, number + 1));

@@ -39,9 +39,11 @@ const cacheFolder = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cach
 export const newerEtcdctlFolder = join(cacheFolder, 'etcdctl-3.5');
 /** The directory where `scripts/kubernetes-server.sh` installs kube-apiserver. */
 export const kubernetesFolder = join(cacheFolder, 'kubernetes-1.34');
+/** The program that `scripts/actionlint.sh` installs. */
+export const actionlint = join(cacheFolder, 'actionlint-1.7/actionlint');
 
 /** An external program, or the built Quorate, that a suite requires. */
-export type Needed = Program | 'etcdctl' | 'etcdctl 3.5' | 'kube-apiserver' | 'promtool' | 'strace';
+export type Needed = Program | 'actionlint' | 'etcdctl' | 'etcdctl 3.5' | 'kube-apiserver' | 'promtool' | 'strace';
 
 /**
  * Returns whether all named programs are installed, for `describe.skipIf(!requirePeer('etcd'))`. With QUORATE_CI=1 it
@@ -54,6 +56,7 @@ export function requirePeer(...names: readonly Needed[]): boolean {
       'Debian: etcd-server, etcd-client, prometheus, strace',
       'etcdctl 3.5: scripts/newer-etcdctl.sh',
       'kube-apiserver: scripts/kubernetes-server.sh',
+      'actionlint: scripts/actionlint.sh',
       'Quorate: npm run prepare',
     ].join('; ');
     throw new Error(`missing in CI: ${missing.join(', ')} (${sources})`);
@@ -64,6 +67,7 @@ export function requirePeer(...names: readonly Needed[]): boolean {
 function isInstalled(name: Needed): boolean {
   if (name === 'quorate') return existsSync(quorateMain);
   if (name === 'etcdctl 3.5') return isExecutable(join(newerEtcdctlFolder, 'etcdctl'));
+  if (name === 'actionlint') return isExecutable(actionlint);
   if (name === 'kube-apiserver') return isExecutable(join(kubernetesFolder, name));
   return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, name)));
 }

@@ -7,10 +7,10 @@ import { promisify } from 'node:util';
 import { stringify } from 'yaml';
 
 const run = promisify(execFile);
-const rules = resolve(import.meta.dirname, '../../deploy/monitoring/quorate-alerts.yaml');
+const sharedRules = resolve(import.meta.dirname, '../../deploy/monitoring/quorate-alerts.yaml');
 
 /** Runs one test case in promtool's format. Rejects with promtool's output if the test fails. */
-export async function runRuleTest(test: object): Promise<void> {
+export async function runRuleTest(test: object, rules = sharedRules): Promise<void> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-rules-'));
   try {
     const file = join(folder, 'test.yaml');

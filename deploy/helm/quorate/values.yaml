@@ -4,6 +4,10 @@ replicaCount: 3
 foundingSize: 3
 # Members leave the cluster automatically on scale-down. Gives the pods RBAC permission to read their StatefulSet.
 leaveOnScaleDown: true
+# Name of the StatefulSet, and prefix of all other names (NAME below). Never change it after installation: the volumes are named after it.
+fullnameOverride: ""
+# DNS domain of the Kubernetes cluster.
+clusterDomain: cluster.local
 
 image:
   repository: quorate
@@ -17,6 +21,8 @@ imagePullSecrets: []
 resources:
   requests: { cpu: 250m, memory: 1Gi }
   limits: { memory: 1Gi }
+# Resources of the backup job and of `helm test`. Empty requests 50m CPU and 128Mi, with a limit of 256Mi.
+helperResources: {}
 
 # Volume of each member. Kubernetes does not allow an upgrade to change size, storageClass or accessMode.
 persistence:
@@ -32,9 +38,33 @@ service:
 
 # Names of Secrets with tls.crt, tls.key and ca.crt, as cert-manager creates them. An empty name disables TLS on that port.
 tls:
-  clientSecret: "" # client port; the certificate must be valid for the Service name and *.NAME-headless
+  clientSecret: "" # client port; the certificate must be valid for NAME, NAME.NAMESPACE.svc, *.NAME-headless and *.NAME-headless.NAMESPACE.svc.cluster.local
   clientCertAuth: true # require client certificates signed by ca.crt; set to false if clients use passwords
   peerSecret: "" # peer port; the certificate must be valid for *.NAME-headless
+  # Requests a certificate from cert-manager for each port that has no Secret above, as NAME-client-tls and NAME-peer-tls.
+  # The peer port always gets its own CA, so that no client certificate is valid there.
+  certManager:
+    enabled: false
+    issuerRef: {} # issuer for the client port, which must provide ca.crt; empty creates a CA and the Issuer NAME-client-ca
+    extraDnsNames: [] # more names for the client port, such as that of a load balancer
+
+auth:
+  # Secret with the key `password`. A new cluster starts with authentication enabled and this password for root.
+  # quoratectl in the pods, the backup job and `helm test` log in with it.
+  rootPasswordSecret: ""
+
+# The CronJob NAME-backup saves backups as quorate-TIME.db.
+backup:
+  claimName: "" # an existing PersistentVolumeClaim that no other release writes to; empty disables backups
+  schedule: "0 3 * * *" # in UTC
+  keep: 7 # after a successful backup, all but this many are deleted
+  timeoutMinutes: 60 # a job that takes longer fails, so that it does not block the next one
+  alertAfterHours: 26 # with prometheusRule.enabled, alert if no backup has succeeded for this long; must exceed the schedule's interval
+
+restore:
+  # A file on the volume backup.claimName. It replaces all data, once, before the members start: see docs/operations/kubernetes.md.
+  # Helm must have access to the cluster, so `helm template` and Argo CD cannot use this value.
+  file: ""
 
 networkPolicy:
   enabled: true
@@ -48,9 +78,10 @@ livenessProbe:
 serviceMonitor:
   enabled: false
   labels: {} # labels that your Prometheus selects on
-# Creates a PrometheusRule with the alerts of deploy/monitoring. The rules cover all scraped clusters, so enable them in one release only.
+# Creates PrometheusRules with the alerts of deploy/monitoring, and with an alert for this release's backups, which needs kube-state-metrics.
 prometheusRule:
   enabled: false
+  backupOnly: false # the alerts of deploy/monitoring cover all scraped clusters, so set this in all releases but one
   labels: {} # labels that your Prometheus selects on
 # Pods with a lower ordinal keep the old version. For a staged upgrade, lower this value from replicaCount to 0.
 updatePartition: 0
@@ -60,7 +91,17 @@ tolerations: []
 affinity: {}
 topologySpreadConstraints: [] # empty spreads the pods over nodes and zones where possible
 priorityClassName: ""
-podAnnotations: {}
+podAnnotations: {} # of the members
+podLabels: {} # of all pods
+
+# These fields override the chart's security contexts, which meet the Pod Security level `restricted` and run as user 65532.
+podSecurityContext: {}
+securityContext: {}
+# Omits runAsUser, runAsGroup and fsGroup. Set it on OpenShift, which assigns them.
+platformAssignsIds: false
 
 extraArgs: [] # additional flags (see `quorate --help`); they override the chart's flags
+# Variables, volumes and mounts of the members and of the restore job.
 extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

@@ -453,6 +453,14 @@ it('a member that joins may be told of others without a name: so etcdctl writes 
 });
 
 describe('warnings', () => {
+  it('name the certificate variables of quoratectl only if QUORATE_ENDPOINTS is not set', () => {
+    const files = { QUORATE_CACERT: '/ca', QUORATE_CERT: '/cert', QUORATE_KEY: '/key' };
+    expect(loadConfig([], { ...files, QUORATE_ENDPOINTS: 'a:2379' })).toMatchObject({ warnings: [] });
+    expect(loadConfig([], files)).toMatchObject({
+      warnings: Object.keys(files).map((name) => expect.stringContaining(`${name} is not a known`)),
+    });
+  });
+
   it('name what is open to other machines, what nobody can dial, and variables with a typo', () => {
     const loaded = loadConfig(['--listen-client-urls=http://0.0.0.0:2379'], { QUORATE_NAMES: 'x', QUORATE_PORT: 'y' });
     expect(loaded).toMatchObject({

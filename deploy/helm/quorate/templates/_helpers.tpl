@@ -1,5 +1,12 @@
+{{/*
+`helm upgrade --reuse-values` replaces values.yaml with the values of the installed chart. Templates must therefore
+have a default for every value that was added after the first release.
+*/}}
+
 {{- define "quorate.fullname" -}}
-{{- if contains .Chart.Name .Release.Name -}}
+{{- if .Values.fullnameOverride -}}
+{{- .Values.fullnameOverride -}}
+{{- else if contains .Chart.Name .Release.Name -}}
 {{- .Release.Name -}}
 {{- else -}}
 {{- printf "%s-%s" .Release.Name .Chart.Name | trunc 52 | trimSuffix "-" -}}
@@ -18,6 +25,45 @@ app.kubernetes.io/component: member
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
+{{- end -}}
+
+{{/* DNS domain of the Services in the release's namespace. */}}
+{{- define "quorate.domain" -}}
+{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain | default "cluster.local" }}
+{{- end -}}
+
+{{/* Name of the client port's TLS Secret, or empty without TLS. */}}
+{{- define "quorate.clientSecret" -}}
+{{- if (.Values.tls).clientSecret -}}
+{{ .Values.tls.clientSecret }}
+{{- else if ((.Values.tls).certManager).enabled -}}
+{{ include "quorate.fullname" . }}-client-tls
+{{- end -}}
+{{- end -}}
+
+{{/* Name of the peer port's TLS Secret, or empty without TLS. */}}
+{{- define "quorate.peerSecret" -}}
+{{- if (.Values.tls).peerSecret -}}
+{{ .Values.tls.peerSecret }}
+{{- else if ((.Values.tls).certManager).enabled -}}
+{{ include "quorate.fullname" . }}-peer-tls
+{{- end -}}
+{{- end -}}
+
+{{- define "quorate.clientScheme" -}}
+{{ if include "quorate.clientSecret" . }}https{{ else }}http{{ end }}
+{{- end -}}
+
+{{/* Spec of a member's volume claim. */}}
+{{- define "quorate.claimSpec" -}}
+accessModes:
+  - {{ .Values.persistence.accessMode }}
+{{- with .Values.persistence.storageClass }}
+storageClassName: {{ . }}
+{{- end }}
+resources:
+  requests:
+    storage: {{ .Values.persistence.size }}
 {{- end -}}
 
 {{- define "quorate.image" -}}

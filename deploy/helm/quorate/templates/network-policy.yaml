@@ -21,6 +21,11 @@ spec:
         - port: client
       {{- with .Values.networkPolicy.clients }}
       from:
+        # The release's own pods: quoratectl in the members, the backup job and `helm test`.
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: quorate
+              app.kubernetes.io/instance: {{ $.Release.Name }}
         {{- toYaml . | nindent 8 }}
       {{- end }}
     - ports:

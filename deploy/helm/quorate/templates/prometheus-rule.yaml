@@ -1,4 +1,4 @@
-{{- if ((.Values.prometheusRule).enabled) }}
+{{- if and (.Values.prometheusRule).enabled (not (.Values.prometheusRule).backupOnly) }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:

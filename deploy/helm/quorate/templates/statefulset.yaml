@@ -1,5 +1,5 @@
-{{- /* `helm upgrade --reuse-values` may pass the values of an older chart that had no tls key. */}}
-{{- $tls := .Values.tls | default dict }}
+{{- $clientSecret := include "quorate.clientSecret" . }}
+{{- $peerSecret := include "quorate.peerSecret" . }}
 {{- /* The pod template must not depend on replicaCount or the chart version, because any change to it restarts every member. */}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -7,6 +7,11 @@ metadata:
   name: {{ include "quorate.fullname" . }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
+  {{- with (.Values.restore).file }}
+  annotations:
+    # Later upgrades do not restore this file again.
+    quorate/restored-file: {{ quote . }}
+  {{- end }}
 spec:
   replicas: {{ .Values.replicaCount }}
   serviceName: {{ include "quorate.fullname" . }}-headless
@@ -27,6 +32,7 @@ spec:
     metadata:
       labels:
         {{- include "quorate.selector" . | nindent 8 }}
+        {{- include "quorate.podLabels" . | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -34,22 +40,7 @@ spec:
     spec:
       serviceAccountName: {{ include "quorate.fullname" . }}
       automountServiceAccountToken: {{ .Values.leaveOnScaleDown }}
-      enableServiceLinks: false
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "quorate.podSettings" . | nindent 6 }}
       {{- with .Values.affinity }}
       affinity:
         {{- toYaml . | nindent 8 }}
@@ -69,42 +60,36 @@ spec:
         {{- end }}
       # Covers the 5 s preStop sleep and the up to 50 s that a member needs to leave the cluster.
       terminationGracePeriodSeconds: 60
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        # The default policy would change the ownership of every file in the volume at each start.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
       containers:
         - name: quorate
-          image: {{ include "quorate.image" . }}
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          {{- include "quorate.containerSettings" . | nindent 10 }}
           args:
             - --peer-service={{ include "quorate.fullname" . }}-headless
             - --bootstrap-size={{ .Values.foundingSize }}
             {{- if .Values.leaveOnScaleDown }}
             - --leave-on-scale-down
             {{- end }}
-            - --listen-client-urls={{ ternary "https" "http" (not (empty $tls.clientSecret)) }}://0.0.0.0:2379
-            - --listen-peer-urls={{ ternary "https" "http" (not (empty $tls.peerSecret)) }}://0.0.0.0:2380
+            - --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379
+            - --listen-peer-urls={{ ternary "https" "http" (not (empty $peerSecret)) }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
+            - --advertise-client-domain=$(POD_NAMESPACE).svc.{{ .Values.clusterDomain | default "cluster.local" }}
             - --auto-compaction-retention=24h
             # A subdirectory, because the volume's top directory is owned by root and may contain lost+found.
             - --data-dir=/var/lib/quorate/data
-            {{- if $tls.clientSecret }}
+            {{- if $clientSecret }}
             - --cert-file=/etc/quorate/client/tls.crt
             - --key-file=/etc/quorate/client/tls.key
-            {{- if $tls.clientCertAuth }}
+            {{- if .Values.tls.clientCertAuth }}
             - --trusted-ca-file=/etc/quorate/client/ca.crt
             {{- end }}
             {{- end }}
-            {{- if $tls.peerSecret }}
+            {{- if $peerSecret }}
             - --peer-cert-file=/etc/quorate/peer/tls.crt
             - --peer-key-file=/etc/quorate/peer/tls.key
             - --peer-trusted-ca-file=/etc/quorate/peer/ca.crt
+            {{- end }}
+            {{- if (.Values.auth).rootPasswordSecret }}
+            - --initial-root-password-file=/etc/quorate/root/password
             {{- end }}
             {{- with .Values.extraArgs }}
             {{- toYaml . | nindent 12 }}
@@ -114,6 +99,14 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            # Settings of quoratectl, for `kubectl exec`.
+            - name: QUORATE_ENDPOINTS
+              value: {{ include "quorate.clientScheme" . }}://$(QUORATE_NAME).{{ include "quorate.fullname" . }}-headless:2379
+            {{- include "quorate.credentialEnv" . | nindent 12 }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -156,48 +149,33 @@ spec:
                 seconds: 5
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
           volumeMounts:
             - name: data
               mountPath: /var/lib/quorate
-            {{- if $tls.clientSecret }}
-            - name: client-certificate
-              mountPath: /etc/quorate/client
-              readOnly: true
-            {{- end }}
-            {{- if $tls.peerSecret }}
+            {{- include "quorate.credentialMounts" . | nindent 12 }}
+            {{- if $peerSecret }}
             - name: peer-certificate
               mountPath: /etc/quorate/peer
               readOnly: true
             {{- end }}
-      {{- if or $tls.clientSecret $tls.peerSecret }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- if or $clientSecret $peerSecret (.Values.auth).rootPasswordSecret .Values.extraVolumes }}
       volumes:
-        {{- with $tls.clientSecret }}
-        - name: client-certificate
-          secret:
-            secretName: {{ . }}
-            defaultMode: 0440
-        {{- end }}
-        {{- with $tls.peerSecret }}
+        {{- include "quorate.credentialVolumes" . | nindent 8 }}
+        {{- with $peerSecret }}
         - name: peer-certificate
           secret:
             secretName: {{ . }}
             defaultMode: 0440
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        accessModes:
-          - {{ .Values.persistence.accessMode }}
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.persistence.size }}
+        {{- include "quorate.claimSpec" . | nindent 8 }}

@@ -1,0 +1,123 @@
+# Publishes the image, the Helm chart and the npm package from a tag such as v0.2.0.
+#
+# Repository variables:
+#   IMAGE_REPOSITORY   HOST/OWNER/quorate
+#   CHART_REPOSITORY   HOST/OWNER/charts, on the same host
+#   REGISTRY_USER      user name for that host
+#   NPM_REGISTRY       URL of the npm registry
+# Secrets: NPM_TOKEN, and REGISTRY_PASSWORD unless the host is GitHub's own registry.
+name: release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+env:
+  IMAGE_REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
+  CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
+  REGISTRY_USER: ${{ vars.REGISTRY_USER }}
+  NPM_REGISTRY: ${{ vars.NPM_REGISTRY }}
+
+jobs:
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      - name: Check the variables and the versions
+        run: |
+          : "${IMAGE_REPOSITORY:?}" "${CHART_REPOSITORY:?}" "${REGISTRY_USER:?}" "${NPM_REGISTRY:?}"
+          chart=deploy/helm/quorate/Chart.yaml
+          for version in "$(jq -r .version package.json)" "$(yq .version "$chart")" "$(yq .appVersion "$chart")"; do
+            if [ "v$version" != "$GITHUB_REF_NAME" ]; then
+              echo "::error::The tag is $GITHUB_REF_NAME, but package.json or Chart.yaml has the version $version"
+              exit 1
+            fi
+          done
+      - run: npm ci
+      - run: npm run check
+
+  # Each architecture builds on its own runner, because compiling RocksDB under emulation is slow.
+  image:
+    needs: check
+    strategy:
+      matrix:
+        include:
+          - { arch: amd64, runner: ubuntu-24.04 }
+          - { arch: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    permissions:
+      contents: read
+      packages: write
+    env:
+      IMAGE: ${{ vars.IMAGE_REPOSITORY }}:${{ github.sha }}-${{ matrix.arch }}
+    steps:
+      - uses: actions/checkout@v5
+      - name: Build
+        run: |
+          docker build --file deploy/docker/Dockerfile --tag "$IMAGE" \
+            --build-arg VERSION="${GITHUB_REF_NAME#v}" --build-arg REVISION="$GITHUB_SHA" .
+      - name: Write a key on RocksDB
+        run: |
+          docker run --detach --name member "$IMAGE" --storage-engine=rocksdb
+          trap 'docker logs member' EXIT
+          timeout 60 sh -c 'until docker exec member quoratectl put greeting hello; do sleep 1; done'
+      - name: Push
+        env:
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || github.token }}
+        run: |
+          docker login "${IMAGE_REPOSITORY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
+          docker push "$IMAGE"
+
+  chart:
+    needs: image
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v5
+      - name: Log in
+        env:
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || github.token }}
+        run: |
+          docker login "${IMAGE_REPOSITORY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
+          helm registry login "${CHART_REPOSITORY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
+      - name: Publish one image tag for both architectures
+        run: |
+          docker buildx imagetools create --tag "$IMAGE_REPOSITORY:${GITHUB_REF_NAME#v}" \
+            "$IMAGE_REPOSITORY:$GITHUB_SHA-amd64" "$IMAGE_REPOSITORY:$GITHUB_SHA-arm64"
+      - name: Publish the chart, with that image as its default
+        run: |
+          sed -i "s|^  repository: quorate$|  repository: $IMAGE_REPOSITORY|" deploy/helm/quorate/values.yaml
+          grep -F "repository: $IMAGE_REPOSITORY" deploy/helm/quorate/values.yaml
+          helm package deploy/helm/quorate
+          helm push "quorate-${GITHUB_REF_NAME#v}.tgz" "oci://$CHART_REPOSITORY"
+
+  # Runs last, because npm never accepts the same version twice.
+  npm:
+    needs: chart
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          registry-url: ${{ vars.NPM_REGISTRY }}
+      - run: npm ci
+      - run: npm publish
+        env:
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}

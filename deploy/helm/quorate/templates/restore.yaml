@@ -1,0 +1,142 @@
+{{- /* Restores restore.file into the first member's volume. Helm changes the StatefulSet only after this hook has succeeded. */}}
+{{- if (.Values.restore).file }}
+{{- $file := .Values.restore.file }}
+{{- $name := include "quorate.fullname" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $firstClaim := printf "data-%s-0" $name }}
+{{- $backupClaim := required "restore.file needs backup.claimName, the volume that holds the file" (.Values.backup).claimName }}
+
+{{- $claims := list }}
+{{- $otherClaims := list }}
+{{- range (lookup "v1" "PersistentVolumeClaim" $namespace "").items }}
+  {{- $claims = append $claims .metadata.name }}
+  {{- if regexMatch (printf "^data-%s-[1-9][0-9]*$" $name) .metadata.name }}
+    {{- $otherClaims = append $otherClaims .metadata.name }}
+  {{- end }}
+{{- end }}
+{{- $pods := list }}
+{{- range (lookup "v1" "Pod" $namespace "").items }}
+  {{- if regexMatch (printf "^%s-[0-9]+$" $name) .metadata.name }}
+    {{- $pods = append $pods (printf "pod/%s" .metadata.name) }}
+  {{- end }}
+{{- end }}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $isScaledUp := gt (dig "spec" "replicas" 0 $set | int) 0 }}
+
+{{- if eq (dig "metadata" "annotations" "quorate/restored-file" "" $set) $file }}
+  {{- /* Volumes that were deleted from a stopped cluster mean that the user expects a second restore of the same file. */}}
+  {{- $replicas := int .Values.replicaCount }}
+  {{- $lacksVolumes := or (not (has $firstClaim $claims)) (and (gt $replicas 1) (not $otherClaims)) }}
+  {{- if and (not $isScaledUp) (gt $replicas 0) $lacksVolumes }}
+    {{- fail (printf "%s was restored before, and is not restored twice. To restore it again, first upgrade with --set replicaCount=0 --set restore.file= and then repeat this command. To start without a restore, use --set restore.file=" $file) }}
+  {{- end }}
+{{- else }}
+  {{- /* Without access to the cluster, lookup finds nothing, and every later upgrade would restore again. */}}
+  {{- if not (has $backupClaim $claims) }}
+    {{- fail (printf "restore.file: the claim %s was not found in namespace %s. `helm template` and Argo CD cannot restore, because they do not read the cluster" $backupClaim $namespace) }}
+  {{- end }}
+  {{- $steps := list }}
+  {{- if $isScaledUp }}
+    {{- $steps = append $steps (printf "helm upgrade --namespace %s %s CHART --reuse-values --set replicaCount=0 --set restore.file=" $namespace .Release.Name) }}
+  {{- end }}
+  {{- with $pods }}
+    {{- $steps = append $steps (printf "kubectl wait --namespace %s --for=delete %s --timeout=2m" $namespace (join " " .)) }}
+  {{- end }}
+  {{- with $otherClaims }}
+    {{- $steps = append $steps (printf "kubectl delete pvc --namespace %s %s" $namespace (join " " .)) }}
+  {{- end }}
+  {{- with $steps }}
+    {{- fail (printf "restore.file replaces all data. No member may run, and only the first member may have a volume. Run this first:\n  %s" (join "\n  " .)) }}
+  {{- end }}
+
+{{- if not (has $firstClaim $claims) }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: {{ $firstClaim }}
+  labels:
+    {{- include "quorate.selector" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "-1"
+    # Matches none of Helm's policies. Without the annotation, Helm would apply before-hook-creation.
+    helm.sh/hook-delete-policy: never
+spec:
+  {{- include "quorate.claimSpec" . | nindent 2 }}
+{{- end }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}-restore
+  labels:
+    {{- include "quorate.helperLabels" (list . "restore") | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    # A failed Job stays for `kubectl logs`.
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels:
+        {{- include "quorate.helperLabels" (list . "restore") | nindent 8 }}
+        {{- include "quorate.podLabels" . | nindent 8 }}
+    spec:
+      {{- include "quorate.helperPodSettings" . | nindent 6 }}
+      containers:
+        - name: restore
+          {{- include "quorate.containerSettings" . | nindent 10 }}
+          workingDir: /backups
+          command:
+            - sh
+            - -c
+            - |
+              {{- .Files.Get "scripts/restore.sh" | trim | nindent 14 }}
+            - restore
+          args:
+            - {{ quote $file }}
+            {{- range .Values.extraArgs }}
+            {{- if regexMatch "^--(storage-engine|data-dir|peer-service)=" . }}
+            - {{ quote . }}
+            {{- end }}
+            {{- end }}
+          env:
+            - name: QUORATE_NAME
+              value: {{ $name }}-0
+            - name: QUORATE_PEER_SERVICE
+              value: {{ $name }}-headless
+            - name: QUORATE_BOOTSTRAP_SIZE
+              value: {{ quote .Values.foundingSize }}
+            # Also right for members that use TLS.
+            - name: QUORATE_LISTEN_PEER_URLS
+              value: http://0.0.0.0:2380
+            - name: QUORATE_DATA_DIR
+              value: /var/lib/quorate/data
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          resources:
+            {{- toYaml .Values.resources | nindent 12 }}
+          volumeMounts:
+            - name: data
+              mountPath: /var/lib/quorate
+            - name: backups
+              mountPath: /backups
+              readOnly: true
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      volumes:
+        - name: data
+          persistentVolumeClaim:
+            claimName: {{ $firstClaim }}
+        - name: backups
+          persistentVolumeClaim:
+            claimName: {{ $backupClaim }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+{{- end }}
+{{- end }}

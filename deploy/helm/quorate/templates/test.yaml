@@ -1,0 +1,25 @@
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ include "quorate.fullname" . }}-test
+  labels:
+    {{- include "quorate.helperLabels" (list . "test") | nindent 4 }}
+    {{- include "quorate.podLabels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: test
+    # A failed pod stays for `kubectl logs`.
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  {{- include "quorate.helperPodSettings" . | nindent 2 }}
+  containers:
+    - name: test
+      {{- include "quorate.clientContainer" . | nindent 6 }}
+      command: [quoratectl, doctor]
+      {{- with include "quorate.credentialMounts" . }}
+      volumeMounts:
+        {{- . | nindent 8 }}
+      {{- end }}
+  {{- with include "quorate.credentialVolumes" . }}
+  volumes:
+    {{- . | nindent 4 }}
+  {{- end }}

@@ -1,0 +1,51 @@
+/** Runs the scripts of the chart's jobs in a temporary folder, with stubs for `quorate` and `quoratectl`. */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join, resolve } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+
+const scripts = resolve(import.meta.dirname, '../../deploy/helm/quorate/scripts');
+const backups = [1, 2, 3].map((day) => `quorate-2020010${day}T030000Z.db`);
+const partial = 'quorate-20200104T030000Z.db.part';
+
+function temporaryFolder(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-job-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  return folder;
+}
+
+/** Runs a script on a volume with old files. `stub` is the shell code of both commands. */
+function runJob(script: string, stub: string, ...args: string[]) {
+  const [bin, volume] = [temporaryFolder(), temporaryFolder()];
+  for (const name of ['quorate', 'quoratectl']) writeFileSync(join(bin, name), `#!/bin/sh\n${stub}`, { mode: 0o755 });
+  for (const name of [...backups, partial, 'quorate-manual.db']) {
+    writeFileSync(join(volume, name), '');
+    utimesSync(join(volume, name), 0, 0);
+  }
+  const env = { PATH: `${bin}${delimiter}${process.env['PATH']}`, KEEP: '2', TIMEOUT_MINUTES: '60' };
+  const { status, stdout } = spawnSync('sh', [join(scripts, script), ...args], { cwd: volume, env, encoding: 'utf8' });
+  return { status, lines: stdout.trim().split('\n'), files: readdirSync(volume).toSorted() };
+}
+
+describe.runIf(process.platform === 'linux')('the jobs of the chart', () => {
+  it('a backup deletes the oldest backups and partial files, and prints the rest oldest first', () => {
+    const { status, lines, files } = runJob('backup.sh', 'touch "$3"');
+    const kept = [backups[2], expect.stringMatching(/^quorate-\d{8}T\d{6}Z\.db$/)];
+    expect(status).toBe(0);
+    expect(files).toEqual([...kept, 'quorate-manual.db']);
+    expect(lines.slice(-2)).toEqual(kept);
+  });
+
+  it('a failed backup deletes no backup', () => {
+    expect(runJob('backup.sh', 'exit 3')).toMatchObject({ status: 3, files: [...backups, 'quorate-manual.db'] });
+  });
+
+  it('a restore replaces the data', () => {
+    expect(runJob('restore.sh', 'echo "$@"', 'a.db')).toMatchObject({ status: 0, lines: ['restore a.db --replace'] });
+  });
+
+  it('a failed restore keeps its exit code and lists the files', () => {
+    expect(runJob('restore.sh', 'exit 9', 'a.db')).toMatchObject({ status: 9, lines: expect.arrayContaining(backups) });
+  });
+});
