@@ -43,7 +43,8 @@ export interface SetSpec {
 }
 
 export async function readSetSpec(): Promise<SetSpec> {
-  return parse(await readFile(manifest, 'utf8')).spec;
+  const text = await readFile(manifest, 'utf8');
+  return parse(text.replaceAll('$(POD_NAMESPACE)', NAMESPACE)).spec;
 }
 
 /** Returns `set` with the `changed` flags, such as --bootstrap-size=1, replacing any flags of the same name. */
