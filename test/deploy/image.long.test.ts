@@ -4,7 +4,7 @@
  * The build uses ENGINE=classic-level, because compiling RocksDB takes minutes. test/kubernetes builds the full image.
  */
 import { execFile } from 'node:child_process';
-import { cp, mkdir, mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, join, posix, resolve } from 'node:path';
@@ -58,7 +58,9 @@ async function build(nodeFolder: string): Promise<Stage> {
       const from = stageNamed(/--from=(\S+)/.exec(line)?.[1] ?? 'context').folder;
       const target = args.pop() ?? '';
       for (const source of args) {
-        const destination = inStage(target.endsWith('/') ? target + basename(source) : target);
+        // COPY copies the contents of a folder, not the folder itself.
+        const keepsName = target.endsWith('/') && (await stat(join(from, source))).isFile();
+        const destination = inStage(keepsName ? target + basename(source) : target);
         await cp(join(from, source), destination, { recursive: true, verbatimSymlinks: true });
       }
     } else if (instruction === 'RUN') {
