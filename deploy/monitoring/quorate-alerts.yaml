@@ -1,5 +1,5 @@
 # Alert rules for Quorate. They are sufficient on their own, and can be combined with the published etcd alerts.
-# The first four rules select members by job name, which must contain "etcd" or "quorate".
+# The first five rules select members by job name, which must contain "etcd" or "quorate".
 groups:
   - name: quorate
     rules:
@@ -20,6 +20,16 @@ groups:
         annotations:
           summary: Member {{ $labels.instance }} is down.
           description: Check the member's process and log, and restart it. `quoratectl doctor` shows how many more failures the cluster tolerates.
+      - alert: QuorateMemberMissing
+        # Covers members that are no scrape target, such as one without a pod. QuorateMemberDown reports targets that are down.
+        expr: |
+          sum by (job) ((1 - etcd_network_active_peers{job=~".*(etcd|quorate).*"}) and on (job, instance) etcd_server_is_leader == 1)
+            > sum by (job) (1 - up{job=~".*(etcd|quorate).*"})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The leader of {{ $labels.job }} cannot reach {{ $value }} of its peers. Unreachable voters still count toward the quorum.
+          description: "`quoratectl doctor` names the members. Start them, or remove them with `quoratectl members remove`."
       - alert: QuorateMemberCutOff
         expr: |
           etcd_server_has_leader{job=~".*(etcd|quorate).*"} == 0

@@ -12,6 +12,7 @@ import { AutoDefrag } from '../member/maintenance/auto-defrag.js';
 import { SpaceAlarm, type SpaceAlarmParts } from '../member/maintenance/space-alarm.js';
 import { FirstElection } from '../membership/first-election.js';
 import { LearnerPromotion } from '../membership/learner-promotion.js';
+import { MissingMembers } from '../membership/missing-members.js';
 import { Peers } from '../membership/peers.js';
 import { ScaleDown } from '../membership/scale-down.js';
 import type { MetricsPage } from '../metrics/metrics-page.js';
@@ -38,6 +39,7 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
   /** The background tasks, which a shutdown stops first. */
   readonly tasks: readonly { stop(): void }[];
   readonly scaleDown: ScaleDown;
+  readonly missing: MissingMembers;
   /** Keeps clients out of a new cluster until authentication is enabled. Set by `--initial-root-password-file`. */
   readonly gate: InitialRoot | undefined;
 }
@@ -106,6 +108,8 @@ export async function startServices(
   if (keptHistory.ms + keptHistory.revisions > 0) compaction.start();
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
   scaleDown.begin();
+  const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
+  missing.start();
   const clientUrls = clients.addresses.map(({ url }) => url);
   const peerUrls = transport.listening.map(({ url }) => url);
   const publishing = { admin: member.admin, certificates: certificates.client, boundUrls: clientUrls, logger };
@@ -114,8 +118,8 @@ export async function startServices(
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls });
   const autoDefrag = new AutoDefrag({ node, store, member: member.admin, clock, random, logger });
   autoDefrag.start();
-  const tasks = [firstElection, promotions, space, diagnosis, compaction, autoDefrag, stats.loopDelays];
-  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown, gate };
+  const tasks = [firstElection, promotions, missing, space, diagnosis, compaction, autoDefrag, stats.loopDelays];
+  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown, gate, missing };
 }
 
 function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, { heap }: MetricsPage): RaftNode {

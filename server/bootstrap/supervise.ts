@@ -15,13 +15,13 @@ import type { Services } from './start-services.js';
 const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
-  { node, clients, clientUrls, peerUrls, removed, tasks, scaleDown, gate }: Services,
+  { node, clients, clientUrls, peerUrls, removed, tasks, scaleDown, gate, missing }: Services,
   { store, corruption }: OpenedStore,
   { certificates, probes, page, diskCalls, clock, logger }: StartContext,
 ): RunningServer {
   const scrubber = new Scrubber({ store, clock, logger });
   const done = createDeferred<ExitReason>();
-  const health = new MemberHealth(node, systemClock, () => diskCalls.longestMs, gate);
+  const health = new MemberHealth(node, systemClock, () => diskCalls.longestMs, gate, missing);
   probes.serve(page.measured(health));
   if (probes.urls.length + clients.addresses.length > 0) health.start();
   let stopping: Promise<void> | undefined;

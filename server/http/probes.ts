@@ -38,8 +38,9 @@ function stuck(ms: number): string {
 /** Formats check results in the style of the Kubernetes API server. */
 function report(name: string, checks: readonly Check[]): Answer {
   const isHealthy = checks.every(({ problem }) => problem === undefined);
-  const lines = checks.map((check) =>
-    check.problem === undefined ? `[+]${check.name} ok` : `[-]${check.name} failed: ${check.problem}`,
-  );
+  const lines = checks.map((check) => {
+    if (check.problem !== undefined) return `[-]${check.name} failed: ${check.problem}`;
+    return check.note === undefined ? `[+]${check.name} ok` : `[+]${check.name} ok: ${check.note}`;
+  });
   return text(isHealthy ? 200 : 503, `${lines.join('\n')}\n${name} check ${isHealthy ? 'passed' : 'failed'}\n`);
 }

@@ -9,6 +9,8 @@ export interface Check {
   readonly name: string;
   /** What is wrong, or undefined if the check passes. */
   readonly problem: string | undefined;
+  /** Information that is shown if the check passes. */
+  readonly note?: string;
 }
 
 export interface Health {
@@ -40,21 +42,28 @@ type Node = Pick<
 /** A startup task that must complete before the member serves clients. */
 type Gate = { readonly isOpen: boolean; readonly reason: string };
 
+/** Provides the check of the other members, which depends on whether all other checks pass. */
+interface MembersCheck {
+  check(isOtherwiseReady: boolean): Check;
+}
+
 export class MemberHealth implements Health {
   readonly #node: Node;
   readonly #clock: Clock;
   readonly #diskCallMs: () => number;
   readonly #gate: Gate | undefined;
+  readonly #members: MembersCheck | undefined;
   #timer: Timer | undefined;
   #isStopping = false;
   #isProbing = false;
   #reading: Promise<string | undefined> | undefined;
 
   /** `diskCallMs` returns how long the current disk operation has been pending, or 0 if the disk is idle. */
-  constructor(node: Node, clock: Clock, diskCallMs: () => number = () => 0, gate?: Gate) {
+  constructor(node: Node, clock: Clock, diskCallMs: () => number = () => 0, gate?: Gate, members?: MembersCheck) {
     this.#node = node;
     this.#clock = clock;
     this.#diskCallMs = diskCallMs;
+    this.#members = members;
     this.#gate = gate;
   }
 
@@ -70,12 +79,14 @@ export class MemberHealth implements Health {
 
   checks(): readonly Check[] {
     const { core, id } = this.#node;
-    return [
+    const own = [
       { name: 'voter', problem: isVoter(core.conf, id) ? undefined : 'this member does not vote' },
       { name: 'state', problem: this.#lagProblem() ?? this.#gateProblem() },
       { name: 'quorum', problem: this.#quorumProblem() },
       { name: 'shutdown', problem: this.#isStopping ? 'this member is stopping' : undefined },
     ];
+    const members = this.#members?.check(own.every(({ problem }) => problem === undefined));
+    return members === undefined ? own : [...own, members];
   }
 
   readProblem(isSerializable: boolean, excluded: readonly string[] = []): Promise<string | undefined> {

@@ -21,7 +21,7 @@ const pods = new Map<number, RunningServer>();
 
 beforeEach(async () => {
   folder = mkdtempSync(join(tmpdir(), 'quorate-scale-'));
-  urls = await Promise.all(Array.from({ length: 4 }, async () => `http://127.0.0.1:${await freePort()}`));
+  urls = await Promise.all(Array.from({ length: 5 }, async () => `http://127.0.0.1:${await freePort()}`));
   replicas = BOOTSTRAP_SIZE;
   await scaleTo(BOOTSTRAP_SIZE);
 });
@@ -44,6 +44,7 @@ async function start(number: number): Promise<void> {
     'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
+    'listen-metrics-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[number],
     'initial-advertise-peer-urls': urls[number],
     'initial-cluster': [...initial, ...(isInitialMember ? [] : [`q-${number}=${urls[number]}`])].join(),
@@ -112,3 +113,22 @@ it('a removed member joins as a new member at its next start', async () => {
   const { members: next } = await callMember(first, memberList, { linearizable: true });
   expect(next.some(({ ID }) => ID === former)).toBe(false);
 });
+
+it('a set that is reinstalled with fewer pods removes the other members, and their volumes rejoin later', async () => {
+  const five = ['q-0', 'q-1', 'q-2', 'q-3', 'q-4'];
+  await scaleTo(5);
+  const readiness = async (number: number): Promise<string> =>
+    (await fetch(`${pods.get(number)?.metricsUrls[0]}/readyz?verbose`)).text();
+  for (const number of pods.keys()) await expect.poll(() => readiness(number)).toContain('check passed');
+  await expect.poll(voters).toEqual(five);
+  await scaleTo(0);
+  await scaleTo(3);
+  await expect.poll(() => readiness(0)).toMatch(/\[-\]members failed: .*q-3, q-4/);
+  await expect.poll(() => readiness(0), { timeout: 15_000 }).toContain('check passed');
+  expect(await voters()).toEqual(['q-0', 'q-1', 'q-2']);
+
+  await scaleTo(4);
+  expect(await pods.get(3)?.done).toBe('removed');
+  await start(3);
+  await expect.poll(voters).toEqual(five.slice(0, 4));
+}, 60_000);

@@ -61,12 +61,14 @@ export function helloRefusal(
   if (hello.clusterId !== identity.clusterId) {
     return `cluster id mismatch: ${hello.clusterId.toString(16)}, this member's is ${identity.clusterId.toString(16)}`;
   }
+  // Report a removal before a wrong recipient: all peers that a removed member knows may have been replaced since.
+  if (isRemoved(hello.from)) return removalOf(hello.from);
   if (hello.to !== identity.memberId) {
     return `member id mismatch: meant for ${hello.to.toString(16)}, this is ${identity.memberId.toString(16)}`;
   }
   if (hello.from === identity.memberId) return 'the sender claims the ID of this member';
   // An unknown member ID is accepted: the sender may have been added a moment ago, and may even be the leader.
-  return isRemoved(hello.from) ? removalOf(hello.from) : undefined;
+  return undefined;
 }
 
 /** Decodes a handshake. Returns undefined for any other kind of frame. Throws MalformedMessage. */

@@ -1,0 +1,106 @@
+/** Tests when unreachable members of a StatefulSet are removed, and how they affect readiness. */
+import { expect, it } from 'vitest';
+import { parseEndpointUrl } from '../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { MissingMembers } from '../../../server/membership/missing-members.js';
+import type { Scale } from '../../../server/membership/stateful-set.js';
+import { helloRefusal, hello, REMOVED } from '../../../server/rpc/peer/peer-frames.js';
+import type { MemberInfo } from '../../../server/state/model/result.js';
+import { VirtualClock } from '../node/virtual-clock.js';
+
+const scale = (replicas: number, isDeleted = false): Scale => ({ firstNumber: 0, replicas, isDeleted });
+const pod = (ordinal: number, more: Partial<MemberInfo> = {}): MemberInfo => ({
+  id: BigInt(ordinal + 1),
+  name: `q-${ordinal}`,
+  peerUrls: [`http://q-${ordinal}.peers:2380`],
+  clientUrls: [],
+  ...more,
+});
+
+/** Runs the member q-0, which leads and is connected to q-1 and q-2. The last of `scales` is returned repeatedly. */
+function setUp(scales: readonly (Scale | Error)[], others = [pod(3), pod(4)]) {
+  const clock = new VirtualClock();
+  const state = { members: [pod(0), pod(1), pod(2), ...others], connected: [2n, 3n], reads: 0 };
+  const removed: bigint[] = [];
+  const voters = state.members.map(({ id }) => id);
+  const node = { id: 1n, leader: 1n, core: { conf: { voters } }, machine: { members: () => state.members } };
+  const initialAdvertisePeerUrls = [parseEndpointUrl('https://q-0.peers:2380')];
+  const missing = new MissingMembers({
+    config: { name: 'q-0', initialAdvertisePeerUrls, leavesOnScaleDown: true },
+    node,
+    transport: { levelOf: (id) => (state.connected.includes(id) ? 1 : undefined) },
+    member: {
+      changeMember: async ({ id }) => {
+        removed.push(id);
+        state.members = state.members.filter((member) => member.id !== id);
+        return [];
+      },
+    },
+    readScale: async () => {
+      const answer = scales[Math.min(state.reads, scales.length - 1)] as Scale | Error;
+      state.reads += 1;
+      if (answer instanceof Error) throw answer;
+      return answer;
+    },
+    clock,
+    logger: silentLogger,
+  });
+  missing.start();
+  return { clock, state, node, missing, removed };
+}
+
+it('the leader removes surplus members, becomes ready after that, and stops reading the StatefulSet', async () => {
+  const { clock, state, missing, removed } = setUp([scale(3)], [pod(3), pod(4, { name: '' })]);
+  expect(missing.check(true).problem).toContain('reading the StatefulSet');
+  await clock.advance(4_000);
+  expect([removed, missing.check(true).problem]).toEqual([[], expect.stringMatching(/no pod: .*q-3/)]);
+  await clock.advance(60_000);
+  expect([removed, missing.check(true), state.reads]).toEqual([[4n, 5n], { name: 'members', problem: undefined }, 3]);
+});
+
+it.each<[string, Scale | Error, MemberInfo]>([
+  ['its pod should exist', scale(4), pod(3)],
+  ['the StatefulSet has no replicas', scale(0), pod(3)],
+  ['the StatefulSet is being deleted', scale(3, true), pod(3)],
+  ['the API cannot be read', new Error('403'), pod(3)],
+  ['it belongs to another Service', scale(3), pod(3, { peerUrls: ['http://q-3.peers.other:2380'] })],
+  ['it belongs to another StatefulSet', scale(3), pod(3, { name: 'r-3', peerUrls: ['http://r-3.peers:2380'] })],
+])('an unreachable voter stays and does not block readiness if %s', async (_, answer, other) => {
+  const { clock, state, missing, removed } = setUp([answer], [other]);
+  await clock.advance(1_000);
+  expect(missing.check(true)).toEqual({ name: 'members', note: `unreachable voters: ${other.name}` });
+  await clock.advance(59_000);
+  expect(removed).toEqual([]);
+  expect(state.reads).toBeLessThanOrEqual(12);
+});
+
+it('a scale-up stops further removals', async () => {
+  const { clock, removed } = setUp([scale(3), scale(3), scale(5)]);
+  await clock.advance(60_000);
+  expect(removed).toEqual([4n]);
+});
+
+it('a ready follower stays ready and sends no requests when surplus members become unreachable', async () => {
+  const { clock, state, node, missing, removed } = setUp([scale(3)]);
+  node.leader = 2n;
+  state.connected = [2n, 3n, 4n, 5n];
+  await clock.advance(10_000);
+  expect(missing.check(true).problem).toBeUndefined();
+  state.connected = [2n, 3n];
+  await clock.advance(60_000);
+  expect([missing.check(true).problem, state.reads, removed]).toEqual([undefined, 0, []]);
+});
+
+it('a follower that is not ready requests the removal if the leader does not', async () => {
+  const { clock, node, removed } = setUp([scale(3)]);
+  node.leader = 2n;
+  await clock.advance(14_000);
+  expect(removed).toEqual([]);
+  await clock.advance(6_000);
+  expect(removed).toEqual([4n, 5n]);
+});
+
+it('a removed member learns of its removal from a peer that has since been replaced', () => {
+  const toFormerPeer = hello({ clusterId: 7n, memberId: 4n }, 1n, 'control');
+  expect(helloRefusal(toFormerPeer, { clusterId: 7n, memberId: 9n }, (id) => id === 4n)).toContain(REMOVED);
+});
