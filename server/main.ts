@@ -56,5 +56,7 @@ async function serve(): Promise<ExitReason> {
 }
 
 async function restore(): Promise<ExitReason> {
+  // The first process of a container ignores signals that it does not handle. A restore is safe to interrupt.
+  if (process.pid === 1) process.on('SIGTERM', () => process.exit(143)).on('SIGINT', () => process.exit(130));
   return (await import('./restore.js')).restore({ ...host, args: rest });
 }

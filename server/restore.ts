@@ -16,6 +16,8 @@ import { chooseEngine, createEngine, thisHost } from './storage/choose-engine.js
 import { openBackupFile } from './storage/etcd-snapshot/backup-file.js';
 import type { RestoredState } from './storage/etcd-snapshot/restored-state.js';
 import { hexId, type MemberIdentity, readIdentity } from './storage/data-dir/identity.js';
+import { replaceData } from './backup/replace-data.js';
+import { refuseRunningPeers } from './backup/running-peers.js';
 import { restoreMember } from './backup/restore-member.js';
 import { LAST_RESERVED } from './state/model/caller.js';
 import { LeasedKeys } from './state/lease/leased-keys.js';
@@ -34,14 +36,18 @@ FILE may be compressed with gzip, and may be a pipe, or - for stdin.
   --bump-revision N   continue N revisions after the backup's last revision. 0 keeps all history, and is safe only if nothing was written
                       after the backup. Default: above every revision that the old cluster can have issued. Fencing tokens always
                       continue above all old tokens
+  --replace           replace existing data once the restore has succeeded, and keep it in <data-dir>.before-restore. Fails while a
+                      member runs on the data directory or a peer accepts connections
   --skip-hash-check   accept a file without a checksum, such as a copy of etcd's member/snap/db
 
 All other flags, variables and the config file are the server's: --data-dir, --name, --initial-cluster and so on. See quorate --help.
+Certificate and password files are not read, and need not exist.
 `;
 
 interface RestoreArgs {
   readonly file: string;
   readonly isChecked: boolean;
+  readonly replaces: boolean;
   readonly bumpRevision: number | undefined;
   /** The remaining arguments, which are parsed as server flags. */
   readonly others: readonly string[];
@@ -58,11 +64,11 @@ export async function restore(host: RestoreHost): Promise<ExitReason> {
   try {
     const parsed = parseRestoreArgs(host.args);
     if (parsed.file === '') throw new ConfigError(['the first argument must be the backup file: quorate restore FILE']);
-    const loaded = loadConfig(parsed.others, host.environment);
+    const loaded = loadConfig(parsed.others, host.environment, 'restore');
     if (loaded.action !== 'run') throw new ConfigError([`--${loaded.action} cannot be combined with restore`]);
     const { config } = loaded;
     if (config.dataDir === ':memory:') throw new ConfigError(['data-dir: cannot restore into ":memory:"']);
-    host.printOut(await restoreTo(config, parsed, host));
+    host.printOut(await (parsed.replaces ? replaceWithBackup : restoreTo)(config, parsed, host));
     return 'stopped';
   } catch (error: unknown) {
     const [reason, message] = failureOf(error, host.args[0] ?? '');
@@ -85,11 +91,12 @@ function parseRestoreArgs(args: readonly string[]): RestoreArgs {
   const file = first.startsWith('-') && first !== '-' ? '' : first;
   const others: string[] = [];
   let isChecked = true;
+  let replaces = false;
   let bump: string | undefined;
   const rest = args.slice(file === '' ? 0 : 1);
   for (let place = 0; place < rest.length; place += 1) {
     const arg = rest[place] ?? '';
-    const [, name, value] = /^--?(skip-hash-check|mark-compacted|bump-revision)(?:=(.*))?$/s.exec(arg) ?? [];
+    const [, name, value] = /^--?(replace|skip-hash-check|mark-compacted|bump-revision)(?:=(.*))?$/s.exec(arg) ?? [];
     if (name === undefined) others.push(arg);
     else if (name === 'bump-revision') {
       bump = value ?? rest[place + 1] ?? '';
@@ -98,9 +105,10 @@ function parseRestoreArgs(args: readonly string[]): RestoreArgs {
       // etcdutl's `--mark-compacted` is accepted and ignored: a revision bump always compacts the earlier revisions.
       const isOn = switchOf(name, value);
       if (name === 'skip-hash-check') isChecked = !isOn;
+      if (name === 'replace') replaces = isOn;
     }
   }
-  return { file, isChecked, bumpRevision: bump === undefined ? undefined : numberOf(bump), others };
+  return { file, isChecked, replaces, bumpRevision: bump === undefined ? undefined : numberOf(bump), others };
 }
 
 function switchOf(name: string, text = 'true'): boolean {
@@ -113,15 +121,23 @@ function numberOf(text: string): number {
   throw new ConfigError([`--bump-revision: ${JSON.stringify(text)}: must be a whole number from 0 to ${BUMP_MAX}`]);
 }
 
-/** Restores the backup and returns the summary to print. */
+/** Restores the backup in place of existing data, and returns the summary to print. */
+async function replaceWithBackup(config: ServerConfig, args: RestoreArgs, host: RestoreHost): Promise<string> {
+  await refuseRunningPeers(config);
+  const { result, formerData } = await replaceData(config, (staging) => restoreTo(config, args, host, staging));
+  return formerData === undefined ? result : `${result}the former data is in ${formerData}\n`;
+}
+
+/** Restores the backup into `target`, and returns the summary to print. */
 async function restoreTo(
   config: ServerConfig,
   { file, isChecked, bumpRevision }: RestoreArgs,
   { clock }: RestoreHost,
+  target = config.dataDir,
 ): Promise<string> {
-  const opened = await openBackupFile(await openBackupInput(file, config.dataDir), { isChecked });
+  const opened = await openBackupFile(await openBackupInput(file, target), { isChecked });
   try {
-    const directory = await openDataDirectory(config.dataDir);
+    const directory = await openDataDirectory(target);
     const made = await readIdentity(directory.identityFile);
     const { engine: name } = chooseEngine(config.storageEngine, made?.engine, thisHost());
     const location = directory.engineLocation(name);

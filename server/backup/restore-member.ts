@@ -44,7 +44,7 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
   const { newEngine, identityFile, identity, clear } = options;
   const stored = await readIdentity(identityFile);
   if (stored !== undefined && stored.phase !== 'restoring') {
-    const message = `the data directory belongs to member ${hexId(stored.memberId)}: use an empty directory`;
+    const message = `the data directory belongs to member ${hexId(stored.memberId)}: use an empty directory, or --replace`;
     throw new DataDirectoryError('IN_USE', message);
   }
   await assertFree(newEngine());

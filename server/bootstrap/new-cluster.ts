@@ -9,6 +9,7 @@ import type { InitialMember, ServerConfig } from '../config/config.js';
 import { fetchDescriptionFrom, type PeerParts, withDescriptionServer } from './cluster-info.js';
 import { type LaterResponses, LaterMembers } from './later-members.js';
 import { systemClock } from '../lib/clock.js';
+import { shareAddress } from '../lib/endpoint-url.js';
 import type { MemberRecord } from '../state/model/result.js';
 import type { Description } from '../storage/codec/description.js';
 import type { EngineName } from '../storage/engine/engine.js';
@@ -34,6 +35,8 @@ export interface Question extends MemberIdentity {
   readonly peerUrls: readonly string[];
   readonly disk: string;
   readonly others: readonly InitialMember[];
+  /** Whether this member is a pod of a StatefulSet (`--peer-service`). */
+  readonly joinsByItself?: boolean;
 }
 
 /** The response of each initial member by name, or an error message if it did not respond. */
@@ -60,7 +63,7 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
       if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) bootstrapped = answer.founders;
       // The peer knows this member under another disk ID, so this member has lost its data, whatever other peers
       // report.
-      else if (knows(answer, question)) return { kind: 'lost' };
+      else if (knows(answer, question) || isOfSameSet(answer, other, question)) return { kind: 'lost' };
       else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
     } else if (answer.clusterId !== clusterId || theirs === undefined) {
       reasons.push(`${other.name}: is about to bootstrap another cluster, with other members or another token`);
@@ -74,12 +77,21 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
 
 /**
  * Returns whether a peer's Describe response has this member's cluster ID, or lists this member by ID, name or peer
- * URL. A restored cluster has new IDs, and an unstarted member has only a URL.
+ * address. A restored cluster has new IDs, and an unstarted member has only a URL.
  */
 function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Question): boolean {
   const isThis = (member: MemberRecord): boolean =>
-    member.name === name || member.id === memberId || member.peerUrls.some((url) => peerUrls.includes(url));
+    member.name === name || member.id === memberId || shareAddress(member.peerUrls, peerUrls);
   return answer.clusterId === clusterId || answer.members.some(isThis);
+}
+
+/**
+ * Returns whether the responding cluster includes `other`, a pod of this member's StatefulSet. The pods form one
+ * cluster, even if it does not list this member. IDs cannot decide that: they derive from the URL scheme, the port and
+ * the token, which may differ from those at the bootstrap or restore.
+ */
+function isOfSameSet(answer: Description, other: InitialMember, { joinsByItself }: Question): boolean {
+  return joinsByItself === true && answer.members.some(({ name }) => name === other.name);
 }
 
 /** Tracks the responses while a starting member repeatedly polls the other initial members before bootstrapping. */
@@ -169,7 +181,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   // Persist the disk ID before peers can fetch it: they may at once bootstrap a cluster that records the ID.
   await note(new Map([[memberId, disk]]));
   const peerUrls = initialAdvertisePeerUrls.map(({ url }) => url);
-  const question: Question = { clusterId, memberId, name, peerUrls, disk, others };
+  const question: Question = { clusterId, memberId, name, peerUrls, disk, others, joinsByItself };
   const rounds = new BootstrapRounds(question);
   const later = new LaterMembers(config.laterPeerUrls, certificates);
   const describe = (): Description => ({ clusterId, members: [], founders: rounds.founders });

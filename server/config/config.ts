@@ -134,11 +134,18 @@ const HOUR_MS = 3_600_000;
 /** Error messages truncate a value after this many characters. */
 const SHOWN_LENGTH_MAX = 500;
 
+/** The command that uses a configuration. A restore creates a new member and reads no certificate or password files. */
+type Purpose = 'serve' | 'restore';
+
 /** Parses the command line (`args` excludes the program name). Throws a ConfigError that lists every problem. */
-export function loadConfig(args: readonly string[], environment: Environment): LoadedConfig {
+export function loadConfig(
+  args: readonly string[],
+  environment: Environment,
+  purpose: Purpose = 'serve',
+): LoadedConfig {
   const given = collectGiven(args, environment);
   if (given.action !== 'run') return { action: given.action };
-  const config = configFrom(given.values, given.problems);
+  const config = configFrom(given.values, given.problems, purpose);
   return { action: 'run', config, warnings: [...given.warnings, ...exposureWarnings(config)] };
 }
 
@@ -161,16 +168,20 @@ export function createConfig(options: { readonly [Name in keyof OptionValues]?: 
     if (!isOptionName(name)) problems.push(`${name} is unknown${suggestion(name, optionNames)}`);
     else if (value !== undefined) values.set(name, { value, source: name });
   }
-  return configFrom(values, problems);
+  return configFrom(values, problems, 'serve');
 }
 
-function configFrom(given: ReadonlyMap<OptionName, GivenValue>, earlier: readonly string[]): ServerConfig {
+function configFrom(
+  given: ReadonlyMap<OptionName, GivenValue>,
+  earlier: readonly string[],
+  purpose: Purpose,
+): ServerConfig {
   const parsed = optionsSchema.safeParse(Object.fromEntries([...given].map(([name, { value }]) => [name, value])));
   // Constraints between options are checked only when every single value is valid.
   if (!parsed.success)
     throw new ConfigError([...earlier, ...parsed.error.issues.map((issue) => formatIssue(issue, given))]);
   const values = withPeerService(withAliases(parsed.data));
-  const broken = [...conflictingAliases(parsed.data, given), ...constraintProblems(values)].map(
+  const broken = [...conflictingAliases(parsed.data, given), ...constraintProblems(values, purpose)].map(
     ([name, text]) => `${given.get(name)?.source ?? name}: ${text}`,
   );
   if (earlier.length + broken.length > 0) throw new ConfigError([...earlier, ...broken]);
@@ -256,7 +267,7 @@ function shown(value: unknown): string {
   return text.length <= SHOWN_LENGTH_MAX ? text : `${text.slice(0, SHOWN_LENGTH_MAX)} ...`;
 }
 
-function constraintProblems(values: OptionValues): Problem[] {
+function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
   const heartbeat = values['heartbeat-interval'];
   const election = values['election-timeout'];
   const electionMin = heartbeat * heartbeatsPerElectionMin;
@@ -280,12 +291,9 @@ function constraintProblems(values: OptionValues): Problem[] {
   if (values['advertise-client-domain'] !== '' && values['peer-service'] === '') {
     problems.push(['advertise-client-domain', 'needs --peer-service. Without it, set --advertise-client-urls']);
   }
-  problems.push(
-    ...sharedListeners(values),
-    ...undialable('advertise-client-urls', values['advertise-client-urls']),
-    ...tlsProblems(values),
-    ...rootPasswordProblems(values['initial-root-password-file']),
-  );
+  problems.push(...sharedListeners(values), ...undialable('advertise-client-urls', values['advertise-client-urls']));
+  if (purpose === 'restore') return [...problems, ...bootstrapProblems(values)];
+  problems.push(...tlsProblems(values), ...rootPasswordProblems(values['initial-root-password-file']));
   return holdsMember(values['data-dir']) ? problems : [...problems, ...bootstrapProblems(values)];
 }
 

@@ -43,6 +43,12 @@ export function addressOf({ host, port }: Pick<EndpointUrl, 'host' | 'port'>): s
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
+/** Returns whether two lists of canonical URLs have a host and port in common, with any scheme. */
+export function shareAddress(urls: readonly string[], others: readonly string[]): boolean {
+  const withoutScheme = (url: string): string => url.replace(/^https?:/, '');
+  return urls.some((url) => others.map(withoutScheme).includes(withoutScheme(url)));
+}
+
 export function isLoopback({ host }: EndpointUrl): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }

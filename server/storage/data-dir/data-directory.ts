@@ -15,7 +15,7 @@ export const IDENTITY_FILE = 'identity.json';
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 const GROUP_AND_OTHER = 0o077;
-const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
+export const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
 /** A valid identity file is small, so a larger file is rejected without being read. */
 const IDENTITY_BYTES_MAX = 4096;
 
@@ -43,12 +43,13 @@ export async function openDataDirectory(
   await refuseReadOnly(path, checkAccess);
   await restrictToOwner(path, changeMode);
   await refuseLostIdentity(path);
-  const identityPath = join(path, IDENTITY_FILE);
-  return {
-    path,
-    identityFile: { read: () => readSmallFile(identityPath), write: (text) => replaceFile(identityPath, text) },
-    engineLocation: (engine) => join(path, engine),
-  };
+  return { path, identityFile: identityFileIn(path), engineLocation: (engine) => join(path, engine) };
+}
+
+/** Returns the identity file of a directory, without the checks of `openDataDirectory`. */
+export function identityFileIn(directory: string): IdentityFile {
+  const path = join(directory, IDENTITY_FILE);
+  return { read: () => readSmallFile(path), write: (text) => replaceFile(path, text) };
 }
 
 async function makeDurableDirectory(path: string): Promise<void> {

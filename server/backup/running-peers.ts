@@ -1,0 +1,34 @@
+/** Checks that the old cluster is stopped before a restore replaces data. It needs no certificate, as it sends nothing. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import type { ServerConfig } from '../config/config.js';
+import { addressOf, type EndpointUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
+import { DataDirectoryError } from '../storage/storage-errors.js';
+
+/** A peer that does not accept a connection within this time, including the DNS lookup, counts as stopped. */
+const CONNECT_TIMEOUT_MS = 3_000;
+
+/** Rejects with DataDirectoryError if a peer URL of an initial member or of a later pod accepts connections. */
+export async function refuseRunningPeers({
+  initialCluster,
+  laterPeerUrls,
+}: Pick<ServerConfig, 'initialCluster' | 'laterPeerUrls'>): Promise<void> {
+  const initial = initialCluster.flatMap(({ peerUrls }) => peerUrls.map(parseEndpointUrl));
+  const peers = [...initial, ...laterPeerUrls];
+  const running = peers[(await Promise.all(peers.map(acceptsConnections))).indexOf(true)];
+  if (running === undefined) return;
+  const message = `the peer at ${addressOf(running)} accepts connections: stop all members of the old cluster first`;
+  throw new DataDirectoryError('IN_USE', message);
+}
+
+async function acceptsConnections({ host, port }: EndpointUrl): Promise<boolean> {
+  const socket = connect({ host, port });
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+    return true;
+  } catch {
+    return false;
+  } finally {
+    socket.destroy();
+  }
+}
