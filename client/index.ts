@@ -1,7 +1,15 @@
 /** The main entry point of `@quorate/client`. */
 export type { Admin, AdminClient } from './admin/admin.js';
 export type { Access, Auth, Permission, Roles, Users } from './admin/auth.js';
-export type { ClusterEvent, Diagnosis, LeaseRenewal, MemberReport, PeerReport, Timings } from './admin/diagnosis.js';
+export type {
+  ClusterEvent,
+  CollectedMember,
+  Diagnosis,
+  LeaseRenewal,
+  MemberReport,
+  PeerReport,
+  Timings,
+} from './admin/diagnosis.js';
 export type { Alarm, Alarms, Backup, HistoryHash, Maintenance, MemberStatus } from './admin/maintenance.js';
 export type { Member, Members } from './admin/members.js';
 export type { AdminCallOptions, AdminRpc, RpcService, UnaryRpc } from './admin/rpc.js';

@@ -1,3 +1,4 @@
+import type { LookResponse } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { type LeaseId, leaseIdFrom } from '../core/ids.js';
 import { checkInteger, invalid, UINT32_MAX } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
@@ -99,6 +100,18 @@ export interface LeaseRenewal {
   readonly caller: string;
 }
 
+/** The state of one member, as `admin.diagnosis.collect` returns it. */
+export interface CollectedMember {
+  readonly id: string;
+  readonly name: string;
+  /** Undefined if the member did not respond, or if its release cannot send a report to a peer. */
+  readonly report: MemberReport | undefined;
+  /** The member's newest events, oldest first. */
+  readonly events: readonly ClusterEvent[];
+  /** Why the member did not respond to the collecting member. Undefined if it responded. */
+  readonly problem: string | undefined;
+}
+
 /** The data behind `quoratectl doctor`. These calls need no leader. On etcd they throw UNIMPLEMENTED. */
 export class Diagnosis {
   readonly #rpc: AdminRpc;
@@ -111,7 +124,26 @@ export class Diagnosis {
   /** Returns the Raft state, latencies and resource usage of the member at `options.endpoint`, or of any member. */
   async inspect(options?: AdminCallOptions): Promise<MemberReport> {
     const { response } = await this.#rpc.read(await diagnosisService(), 'look', {}, options);
-    return { ...plain(response), role: ROLES[response.role as number] ?? 'unknown' };
+    return reportOf(response);
+  }
+
+  /**
+   * Returns the state of all members through one member, which is the first in the result. That member queries the
+   * others over the peer port and waits up to 1.5 seconds for them, so their client URLs need not be reachable.
+   * `events` is the number of events per member (default: 0, at most 500).
+   *
+   * @throws UNIMPLEMENTED if the member runs an older release.
+   */
+  async collect(options: AdminCallOptions & { readonly events?: number } = {}): Promise<readonly CollectedMember[]> {
+    checkOptions('admin.diagnosis.collect', options, { ...ADMIN_CALL_OPTIONS, events: true });
+    const { events: eventsLimit = 0, ...call } = options;
+    checkInteger('events', eventsLimit, 0, 500);
+    const { response } = await this.#rpc.read(await diagnosisService(), 'collect', { eventsLimit }, call);
+    return response.members.map(({ look, problem, ...member }) => ({
+      ...plain(member),
+      report: look && reportOf(look),
+      problem: problem === '' ? undefined : problem,
+    }));
   }
 
   /** Returns a member's newest `limit` events after event number `after`, oldest first. Default: all (up to 1,000). */
@@ -139,4 +171,8 @@ export class Diagnosis {
     if (!response.isLeader) return undefined;
     return response.renewals.map((renewal) => ({ ...plain(renewal), lease: leaseIdFrom(renewal.lease) }));
   }
+}
+
+function reportOf(look: LookResponse): MemberReport {
+  return { ...plain(look), role: ROLES[look.role as number] ?? 'unknown' };
 }

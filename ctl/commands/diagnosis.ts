@@ -2,7 +2,6 @@
 import {
   appliedOf,
   type ClusterView,
-  isReachable,
   leaderOf,
   memberJson,
   type MemberView,
@@ -12,6 +11,7 @@ import {
 import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
 import type { Finding, Level } from '../doctor/finding.js';
 import { collectClusterView } from '../doctor/collect.js';
+import { UNDIALABLE } from '../doctor/quorum.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Output } from '../output/output.js';
@@ -27,7 +27,7 @@ const colors: Readonly<Record<Level, 'red' | 'yellow' | 'faint'>> = {
 export const status: Command = async (call) => {
   const { view, findings, conclusion, headline, exit } = await diagnose(call);
   const members = view.members.map((member) => memberJson({ ...member, events: [] }));
-  const shown = findings.filter(({ level }) => level !== 'hint');
+  const shown = findings.filter(({ level, code }) => level !== 'hint' || code === UNDIALABLE);
   return {
     json: { conclusion, findings, members },
     items: members,
@@ -58,14 +58,15 @@ function findingLine({ level, what }: Finding, output: Output): string {
 function statusColumns({ members }: ClusterView): readonly Column<MemberView>[] {
   const leader = leaderOf(members);
   const last = leader?.report?.lastIndex ?? leader?.status?.raftIndex;
-  const ifReachable = (of: Column<MemberView>['of']) => (member: MemberView) => (isReachable(member) ? of(member) : '');
+  const ifKnown = (of: Column<MemberView>['of']) => (member: MemberView) =>
+    (member.report ?? member.status) === undefined ? '' : of(member);
   return [
     { title: 'MEMBER', of: ({ name }) => name },
     { title: 'ROLE', of: roleOf },
-    { title: 'TERM', of: ifReachable(termOf) },
-    { title: 'APPLIED', of: ifReachable(appliedOf) },
-    { title: 'BEHIND', of: ifReachable((member) => (last === undefined ? '' : Math.max(0, last - appliedOf(member)))) },
-    { title: 'DATA', of: ifReachable((member) => formatSize(member.report?.dataBytes ?? member.status?.dbSize ?? 0)) },
+    { title: 'TERM', of: ifKnown(termOf) },
+    { title: 'APPLIED', of: ifKnown(appliedOf) },
+    { title: 'BEHIND', of: ifKnown((member) => (last === undefined ? '' : Math.max(0, last - appliedOf(member)))) },
+    { title: 'DATA', of: ifKnown((member) => formatSize(member.report?.dataBytes ?? member.status?.dbSize ?? 0)) },
     { title: 'UP', of: ({ report }) => report && formatDuration(report.upMs) },
     {
       title: 'RELEASE',

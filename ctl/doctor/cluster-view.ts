@@ -16,8 +16,20 @@ export interface MemberView {
   readonly events: readonly ClusterEvent[];
   /** Why the member is unreachable. Undefined if it responded. */
   readonly problem: string | undefined;
+  /** Set if the member is running, but its client URLs cannot be dialed from this machine. */
+  readonly relay?: Relay;
   /** The offset of the member's clock from this machine's, and the measurement error. Undefined without a `report`. */
   readonly clock: { readonly aheadMs: number; readonly errorMs: number } | undefined;
+}
+
+/** Describes a member whose state is known only through another member. */
+export interface Relay {
+  /** The name of the member that provided the state. */
+  readonly by: string;
+  /** Why the client URLs cannot be dialed. */
+  readonly problem: string;
+  /** Whether the member is the leader according to `by`. It replaces the role in a missing `report`. */
+  readonly isLeader: boolean;
 }
 
 /** The lease of the holder of a lock that has waiters. */
@@ -80,12 +92,13 @@ export function roleOf(member: MemberView): string {
   if (!isReachable(member)) return 'no answer';
   if (member.report !== undefined)
     return member.report.role === 'preCandidate' ? 'looks for votes' : member.report.role;
-  return leaderIn(member) === member.id ? 'leader' : member.isLearner ? 'learner' : 'follower';
+  const isLeader = member.relay?.isLeader ?? leaderIn(member) === member.id;
+  return isLeader ? 'leader' : member.isLearner ? 'learner' : 'follower';
 }
 
 /** Converts a member's state to the JSON of `status`, `doctor` and `top`, with timestamps in ISO 8601 format. */
 export function memberJson(member: MemberView): object {
-  const { id, name, address, isLearner, problem, report, status, events } = member;
+  const { id, name, address, isLearner, problem, relay, report, status, events } = member;
   return {
     id,
     name,
@@ -93,6 +106,7 @@ export function memberJson(member: MemberView): object {
     isLearner,
     role: roleOf(member),
     problem,
+    relay: relay && { by: relay.by, problem: relay.problem },
     look: report && plain({ ...report, role: undefined }),
     status: status && plain({ ...status, endpoint: undefined }),
     events: events.length === 0 ? undefined : events.map((event) => plain(event)),

@@ -33,14 +33,20 @@ async function heldLeases(
     .toSorted((a, b) => b.waitingCount - a.waitingCount)
     .slice(0, LEASES_MAX);
   if (leader === undefined || !isReachable(leader) || waitedFor.length === 0) return [];
-  const addresses = members.filter(isReachable).map(({ address }) => address);
+  const addresses = members
+    .filter((member) => isReachable(member) && member.relay === undefined)
+    .map(({ address }) => address);
   const ids = waitedFor.flatMap(({ granted }) => granted.map(({ lease }) => lease));
   const renewals = await readRenewals(admin, ids, addresses);
   const found = waitedFor.map(async (queue): Promise<readonly HeldLease[]> => {
     const [holder] = queue.granted;
     if (holder === undefined || holder.isBar) return [];
     const request = { ID: parseLeaseId('a lease', holder.lease), keys: false };
-    const options = { endpoint: leader.address, timeout: target.memberTimeoutMs };
+    // If the leader cannot be dialed, another member forwards the query to it.
+    const options = {
+      endpoint: leader.relay === undefined ? leader.address : addresses[0],
+      timeout: target.memberTimeoutMs,
+    };
     const { response: answer } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', request, options);
     if (answer.TTL < 0n) return [];
     const [remainingMs, grantedMs] = [Number(answer.TTL) * 1_000, Number(answer.grantedTTL) * 1_000];

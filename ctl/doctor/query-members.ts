@@ -5,8 +5,8 @@ import { addressesOf, nonVoterIds } from '../cluster/members.js';
 import { Failure, failureOf, ignore, ignoreUnimplemented } from '../core/failure.js';
 import { CERTIFICATE_ADVICE } from './finding.js';
 import type { ClusterView, MemberView } from './cluster-view.js';
-
-const EVENTS_MAX = 500;
+import { localEvents, localReport } from './member-clock.js';
+import { EVENTS_MAX, withRelayedMembers } from './relay.js';
 
 interface Reply extends Pick<MemberView, 'address' | 'report' | 'events' | 'clock'> {
   readonly status: MemberStatus;
@@ -37,21 +37,23 @@ export async function queryMembers({
   const replies = results.filter(isReply);
   const nonVoters = nonVoterIds(newest.report);
   const members = newest.members.map((facts) => ({ ...facts, isLearner: facts.isLearner || nonVoters.has(facts.id) }));
+  const foreign = replies.filter((reply) => clusterOf(reply) !== clusterId);
+  const own = results.filter((one) => !foreign.some((reply) => reply === one));
+  const direct = members.map((facts) => viewOf(facts, own, replies));
+  const views = await withRelayedMembers(admin, direct, target.memberTimeoutMs);
+  // From another network or namespace, the advertised name of a running member can belong to an unrelated cluster.
+  const isMisrouted = (address: string): boolean =>
+    !admin.endpoints.includes(address) && views.some((view) => view.relay !== undefined && view.address === address);
   return {
-    members: members.map((facts) => viewOf(facts, results)),
-    foreignEndpoints: replies.filter((reply) => clusterOf(reply) !== clusterId).map(({ address }) => address),
+    members: views,
+    foreignEndpoints: foreign.map(({ address }) => address).filter((address) => !isMisrouted(address)),
   };
 }
 
 async function queryMember(admin: Admin, address: string, timeoutMs: number): Promise<QueryResult> {
   const options = { endpoint: address, timeout: timeoutMs };
   const sentAt = Date.now();
-  const inspected = admin.diagnosis.inspect(options).then((answer) => {
-    const tookMs = Date.now() - sentAt;
-    const clock = { aheadMs: answer.wallTimeMs - sentAt - tookMs / 2, errorMs: tookMs / 2 };
-    const slowRequests = answer.slowRequests.map((request) => toLocalTime(request, clock));
-    return { report: { ...answer, slowRequests }, clock };
-  }, ignoreUnimplemented);
+  const inspected = admin.diagnosis.inspect(options).then((report) => localReport(report, sentAt), ignoreUnimplemented);
   try {
     const [own, happened = [], status, members = []] = await Promise.all([
       inspected,
@@ -59,23 +61,12 @@ async function queryMember(admin: Admin, address: string, timeoutMs: number): Pr
       admin.maintenance.status(options),
       admin.members.list(options).catch(ignore('NOT_ON_LEARNER')),
     ]);
-    const events = happened.map((event) => toLocalTime(event, own?.clock));
+    const events = localEvents(happened, own?.clock);
     return { address, report: own?.report, clock: own?.clock, status, events, members };
   } catch (error) {
     const { exit } = failureOf(error);
     return { address, problem: problemOf(error), isDenied: exit === 'denied' };
   }
-}
-
-/**
- * Converts a member's timestamp to this machine's clock, so that events of different members sort correctly. Only the
- * part of the clock offset that exceeds the measurement error is removed.
- */
-function toLocalTime<T extends { wallTimeMs: number }>(item: T, clock: MemberView['clock']): T {
-  if (clock === undefined) return item;
-  const { aheadMs, errorMs } = clock;
-  const surelyMs = Math.sign(aheadMs) * Math.max(0, Math.abs(aheadMs) - errorMs);
-  return { ...item, wallTimeMs: item.wallTimeMs - Math.round(surelyMs) };
 }
 
 function problemOf(error: unknown): string {
@@ -87,7 +78,8 @@ function isReply(result: QueryResult): result is Reply {
   return 'members' in result;
 }
 
-const idOf = ({ status }: Reply): string => status.header.memberId;
+/** Prefers the ID in the report, because a load balancer may have sent the status request to another member. */
+const idOf = ({ report, status }: Reply): string => (report ?? status).header.memberId;
 /** Whether the reply came from the member's advertised address. Any other address may be a load balancer. */
 const isDirectReply = (reply: Reply, { id, clientUrls }: Member): boolean =>
   idOf(reply) === id && addressesOf(clientUrls).includes(reply.address);
@@ -110,7 +102,7 @@ function noMemberFailure(results: readonly QueryResult[]): Failure {
   });
 }
 
-function viewOf(facts: Member, results: readonly QueryResult[]): MemberView {
+function viewOf(facts: Member, results: readonly QueryResult[], allReplies: readonly Reply[]): MemberView {
   const { id, name, isLearner, clientUrls } = facts;
   const addresses = addressesOf(clientUrls);
   const replies = results.filter(isReply).filter((one) => idOf(one) === id);
@@ -122,7 +114,10 @@ function viewOf(facts: Member, results: readonly QueryResult[]): MemberView {
     const { report, status, events, clock } = reply;
     return { ...identity, address: reply.address, report, status, events, clock, problem: undefined };
   }
-  const problem =
-    tried !== undefined && 'problem' in tried ? tried.problem : 'not started yet, or no client URL advertised';
+  const isTaken = allReplies.some((one) => addresses.includes(one.address));
+  const fallback = isTaken
+    ? 'another member responds at its client URL'
+    : 'not started yet, or no client URL advertised';
+  const problem = tried !== undefined && 'problem' in tried ? tried.problem : fallback;
   return { ...identity, address, report: undefined, status: undefined, events: [], clock: undefined, problem };
 }

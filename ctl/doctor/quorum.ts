@@ -4,6 +4,10 @@ import { formatDuration } from '../core/duration.js';
 import { pluralize } from '../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
 import { isReachable, leaderOf, quorumSize, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
+import { SILENCE_MS } from './relay.js';
+
+/** The code of the finding that lists the running members whose client URLs cannot be dialed. */
+export const UNDIALABLE = 'client-urls-unreachable';
 
 export function quorumFindings({ members, foreignEndpoints }: ClusterView): readonly Finding[] {
   const leader = leaderOf(members);
@@ -13,6 +17,7 @@ export function quorumFindings({ members, foreignEndpoints }: ClusterView): read
     ...members.flatMap((member) => (member.report?.peers ?? []).map((peer) => brokenLink(member, peer, members))),
     ...(leader === undefined ? [] : members.map(cutOff)),
     ...foreignEndpoints.map(foreignEndpoint),
+    undialable(members),
   ].filter((finding) => finding !== undefined);
 }
 
@@ -75,7 +80,7 @@ function missing(member: MemberView, members: readonly MemberView[]): Finding {
     const peer = report?.peers.find((one) => one.id === id);
     return peer === undefined ? [] : [{ by, ...peer }];
   });
-  const connectedPeer = seen.find(({ isConnected, silenceMs }) => isConnected && silenceMs < 2_000);
+  const connectedPeer = seen.find(({ isConnected, silenceMs }) => isConnected && silenceMs < SILENCE_MS);
   const silenceMs = Math.max(0, ...seen.map((peer) => peer.silenceMs));
   const since =
     connectedPeer === undefined && silenceMs > 0
@@ -110,10 +115,11 @@ function brokenLink(member: MemberView, peer: PeerReport, members: readonly Memb
   const other = members.find((one) => one.id === id);
   if (isConnected || other === undefined || !isReachable(other)) return undefined;
   const since = silenceMs === 0 ? '' : ` for ${formatDuration(silenceMs)}`;
+  const state = (member.relay ?? other.relay) === undefined ? 'reachable from here' : 'running';
   return {
     level: 'warning',
     code: 'link-broken',
-    what: `${member.name} has not reached ${other.name}${since}, although both are reachable from here${problem === '' ? '' : `: ${problem}`}`,
+    what: `${member.name} has not reached ${other.name}${since}, although both are ${state}${problem === '' ? '' : `: ${problem}`}`,
     effect: 'a member that cannot reach the leader cannot serve writes or linearizable reads',
     advice: 'check the network between them, their peer ports and their certificates',
   };
@@ -129,6 +135,23 @@ function cutOff({ name, report }: MemberView): Finding | undefined {
     what: `${name} has no leader, although the other members have one${words === undefined ? '' : `. It reports: ${words}`}`,
     effect: 'clients of this member wait, or fail over to another member',
     advice: 'check the network between this member and its peers',
+  };
+}
+
+function undialable(members: readonly MemberView[]): Finding | undefined {
+  const relayed = members.flatMap(({ relay, ...member }) => (relay === undefined ? [] : [{ ...member, ...relay }]));
+  if (relayed.length === 0) return undefined;
+  const list = relayed.map(({ name, address, problem }) => `${name} at ${address} (${problem})`).join('; ');
+  const by = [...new Set(relayed.map((member) => member.by))].join(', ');
+  const bare = relayed.filter(({ report }) => report === undefined).map(({ name }) => name);
+  const gaps = bare.length === 0 ? '' : `, without details for ${bare.join(', ')}: older releases cannot relay them`;
+  return {
+    level: 'hint',
+    code: UNDIALABLE,
+    what: `the advertised client URLs of running members cannot be reached from here: ${list}. Their state comes through ${by}${gaps}`,
+    effect: 'clients on this machine cannot fail over to these URLs',
+    advice:
+      'nothing, if you connect through a port-forward or a load balancer. Otherwise check --advertise-client-urls, the network, and the names in the certificates',
   };
 }
 

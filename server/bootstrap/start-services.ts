@@ -21,6 +21,7 @@ import { LIMITS } from '../node/limits.js';
 import type { NodeParts } from '../node/node-parts.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
+import { PeerAddresses } from '../storage/data-dir/peer-addresses.js';
 import { watchLimitsWithin } from '../watch/watch-limits.js';
 import { openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
@@ -66,6 +67,7 @@ export async function startServices(
     store,
     config,
     certificates: certificates.peer,
+    hints: config.dataDir === ':memory:' ? undefined : await PeerAddresses.load(config.dataDir, logger),
     clock,
     logger,
     stats: stats.peers,
@@ -89,7 +91,8 @@ export async function startServices(
   try {
     gate = initialRootOf(config, { node, clock, clusterId, logger });
     const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
-    clients = await openClientPort({ ...parts, clock, random, logger, heap: page.heap }, config);
+    const peerReports = transport.reports;
+    clients = await openClientPort({ ...parts, peerReports, clock, random, logger, heap: page.heap }, config);
   } catch (error) {
     await transport.stop();
     throw error;

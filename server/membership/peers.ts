@@ -9,6 +9,7 @@ import { admit, type Applicant } from './join-request.js';
 import { type Admin, AS_MEMBER } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { newMemberId } from '../rpc/admin/member-id.js';
+import type { AddressHints } from '../rpc/peer/address-hints.js';
 import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.js';
 import type { MemberInfo } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
@@ -25,6 +26,7 @@ export interface PeersParts {
   readonly store: Pick<MemberStore, 'openSnapshot'>;
   readonly config: ServerConfig;
   readonly certificates: Certificates | undefined;
+  readonly hints?: AddressHints | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly stats: PeerStatsTable;
@@ -49,6 +51,7 @@ export class Peers {
       grpcServer: config.grpcServer,
       certificates,
       peers: this.#urls(machine.members()),
+      hints: parts.hints,
       describe: () => encodeDescription({ clusterId, members: this.#machine().memberRecords(), founders }),
       admit: (applicant) => this.#admit(applicant),
       openState: async () => {

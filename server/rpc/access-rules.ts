@@ -89,8 +89,8 @@ add(CoordinationDefinition, {
   force: 'change',
   describe: 'request',
 });
-// In Look and Events responses, only root sees the fields that identify clients: see member/diagnosis.
-add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere' });
+// In Look, Events and Collect responses, only root sees the fields that identify clients: see member/diagnosis.
+add(DiagnosisDefinition, { look: 'userHere', events: 'userHere', renewals: 'rootHere', collect: 'userHere' });
 
 /** Returns a method path's rule. Throws if there is none, so an unguarded unary method fails at startup. */
 export function accessRuleOf(path: string): AccessRule {

@@ -30,7 +30,7 @@ import { serveBackups } from './admin/backup-service.js';
 import { serveCluster } from './admin/cluster-service.js';
 import { serveCoordination } from './coordination/coordination-service.js';
 import { serveElections } from './coordination/election-service.js';
-import { serveDiagnosis } from './admin/diagnosis-service.js';
+import { type ReportExchange, serveDiagnosis } from './admin/diagnosis-service.js';
 import { serveKv } from './kv/kv-service.js';
 import { LeaderLoss } from './call/leader-loss.js';
 import { serveLeases } from './lease/lease-service.js';
@@ -59,6 +59,8 @@ export interface ClientServicesOptions {
   readonly maxTxnOps: number;
   readonly electionMs: number;
   readonly diagnosis: Diagnosis;
+  /** Exchanges diagnosis reports with the peers. Default: every peer is reported as not connected. */
+  readonly peerReports?: ReportExchange;
   /** The storage quota for keys and their history. Default: 0, which means no quota. */
   readonly quotaBytes?: number;
   /** The interval of progress notifications for idle watchers that requested them. */
@@ -117,7 +119,7 @@ export function registerClientServices(
   serveMaintenance(calls, member.admin, { ...ports, warnings: () => diagnosis.warnings(), quotaBytes });
   serveBackups({ ...ports, member: member.admin });
   serveAuth(calls, auth);
-  serveDiagnosis(calls, diagnosis);
+  serveDiagnosis(calls, diagnosis, options.peerReports);
   const fragmentBytes = options.maxRequestBytes + receiveOverheadBytes;
   serveWatches({
     ...ports,

@@ -20,6 +20,7 @@ import type { RaftNode } from '../node/raft-node.js';
 import type { PortCertificates } from './certificates.js';
 import type { StartGate } from '../rpc/call/start-gate.js';
 import { type ClientServer, type PlainHttp, startClientServer } from '../rpc/client-server.js';
+import type { PeerReports } from '../rpc/peer/peer-reports.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
 export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'>, Pick<MetricsPage, 'heap'> {
@@ -27,6 +28,7 @@ export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'l
   readonly clusterId: bigint;
   readonly member: KvMember;
   readonly diagnosis: NodeDiagnosis;
+  readonly peerReports: PeerReports;
   readonly stats: Stats;
   readonly tokens: TokenScheme;
   readonly certificates: PortCertificates;
@@ -61,6 +63,7 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     enableReflection: config.enableReflection,
     watchProgressIntervalMs: config.watchProgressIntervalMs,
     diagnosis: parts.diagnosis,
+    peerReports: parts.peerReports,
     quotaBytes: config.quotaBackendBytes,
     stats: stats.calls,
     backlog: () => {

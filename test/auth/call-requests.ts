@@ -113,6 +113,7 @@ export const REQUESTS: ReadonlyMap<string, DrawRequest> = new Map([
   })),
   request(DiagnosisDefinition, DIAGNOSIS.look, nothing),
   request(DiagnosisDefinition, DIAGNOSIS.events, (draw) => ({ after: BigInt(draw.below(3)), limit: draw.below(3) })),
+  request(DiagnosisDefinition, DIAGNOSIS.collect, (draw) => ({ eventsLimit: draw.below(3) })),
   request(DiagnosisDefinition, DIAGNOSIS.renewals, (draw) => ({ leases: [draw.lease()] })),
   request(ClusterDefinition, CLUSTER.memberList, (draw) => ({ linearizable: draw.flag() })),
   request(ClusterDefinition, CLUSTER.memberAdd, (draw) => ({ peerURLs: urls(draw), isLearner: draw.flag() })),

@@ -211,6 +211,7 @@ export const RULES: ReadonlyMap<string, Rule> = new Map([
   rule(SessionDefinition, SessionDefinition.methods.exchange, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.look, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.events, anyUser),
+  rule(DiagnosisDefinition, DIAGNOSIS.collect, anyUser),
   rule(DiagnosisDefinition, DIAGNOSIS.renewals, rootOnly),
   rule(ClusterDefinition, CLUSTER.memberList, anyUser),
   rule(ClusterDefinition, CLUSTER.memberAdd, rootOnly),

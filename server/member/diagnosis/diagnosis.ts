@@ -88,6 +88,8 @@ export interface Diagnosis {
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[];
   /** Returns each lease's last renewal, known only on the leader. Throws INVALID_LEASE above RENEWALS_MAX leases. */
   renewals(leases: readonly bigint[]): { readonly isLeader: boolean; readonly renewals: readonly Renewal[] };
+  /** Returns whether `caller` is an administrator. It uses local state, because there may be no leader. */
+  isRoot(caller: Caller): boolean;
   /** Returns problems that an operator should know about, even though the member is running. */
   warnings(): readonly string[];
   header(): Header;

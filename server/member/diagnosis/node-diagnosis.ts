@@ -127,7 +127,7 @@ export class NodeDiagnosis implements Diagnosis {
     const dataBytes = await this.#stored();
     const { machine } = node;
     const { role, vote, leader, lastIndex, lastTerm, commitIndex, appliedIndex, conf } = node.status();
-    const isRoot = this.#isRoot(caller);
+    const isRoot = this.isRoot(caller);
     return {
       ...facts,
       header: this.header(),
@@ -161,7 +161,7 @@ export class NodeDiagnosis implements Diagnosis {
 
   events(after: number, max: number, caller: Caller): readonly ClusterEvent[] {
     const events = this.#events.after(after, max);
-    return this.#isRoot(caller) ? events : events.map((event) => ({ ...event, names: '' }));
+    return this.isRoot(caller) ? events : events.map((event) => ({ ...event, names: '' }));
   }
 
   renewals(leases: readonly bigint[]): { isLeader: boolean; renewals: readonly Renewal[] } {
@@ -186,8 +186,7 @@ export class NodeDiagnosis implements Diagnosis {
     return this.#requests.header();
   }
 
-  /** Whether `caller` is an administrator. It uses local state, because there may be no leader. */
-  #isRoot(caller: Caller): boolean {
+  isRoot(caller: Caller): boolean {
     return this.#parts.node.machine.authorize(caller, { kind: 'administer' }) === undefined;
   }
 

@@ -1,5 +1,8 @@
-/** The gRPC service quorate.v1.Diagnosis: this member's own status. It works on learners and without a leader. */
+/** The gRPC service quorate.v1.Diagnosis: the status of members. It works on learners and without a leader. */
+import type { InspectReply } from '@quorate/proto/quorate/internal/peer.js';
 import {
+  type ClusterEvent as WireEvent,
+  type CollectedMember,
   DiagnosisDefinition,
   type FolderLoad as WireFolderLoad,
   type LookResponse,
@@ -14,13 +17,21 @@ import type { CallTotals } from '../../stats/call-stats.js';
 import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
 import { EVENTS_MAX } from '../../member/diagnosis/cluster-events.js';
-import type { Diagnosis, MemberReport, PeerView } from '../../member/diagnosis/diagnosis.js';
-import { NOBODY } from '../../state/model/caller.js';
+import type { ClusterEvent, Diagnosis, MemberReport, PeerView } from '../../member/diagnosis/diagnosis.js';
+import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
 import { headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls, UnaryHandler, UnaryMethod } from '../call/unary-calls.js';
+import { noReport, type PeerReports } from '../peer/peer-reports.js';
 
-export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
-  const { look, events, renewals } = DiagnosisDefinition.methods;
+/** The maximum number of events per member in a Collect response. */
+const COLLECTED_EVENTS_MAX = 500;
+
+export type ReportExchange = Pick<PeerReports, 'provide' | 'fetch'>;
+
+const NO_PEERS: ReportExchange = { provide: () => undefined, fetch: async () => noReport('not connected') };
+
+export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = NO_PEERS): void {
+  const { look, events, renewals, collect } = DiagnosisDefinition.methods;
   const serve = <Request, Response>(method: UnaryMethod<Request, Response>, handler: UnaryHandler<Request, Response>) =>
     calls.serve(DiagnosisDefinition, method, handler, { isForLearners: () => true });
 
@@ -30,7 +41,7 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
     const items = diagnosis.events(clampedInteger(after), limit === 0 ? EVENTS_MAX : limit, options.caller ?? NOBODY);
     return {
       header: headerToWire(diagnosis.header()),
-      events: items.map((event) => ({ ...event, number: BigInt(event.number), wallTimeMs: wholeMs(event.wallTimeMs) })),
+      events: items.map(eventToWire),
     };
   });
 
@@ -42,6 +53,52 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis): void {
       renewals: items.map((renewal) => ({ ...renewal, ageMs: wholeMs(renewal.ageMs) })),
     };
   });
+
+  peers.provide(() => ownReport(diagnosis, COLLECTED_EVENTS_MAX, MEMBER));
+
+  serve(collect, async ({ eventsLimit }, { options: { caller = NOBODY } }) => {
+    const limit = Math.min(eventsLimit, COLLECTED_EVENTS_MAX);
+    const own = await ownReport(diagnosis, limit, caller);
+    const others = await Promise.all(
+      own.look.peers.map(async ({ id, name }): Promise<CollectedMember> => {
+        const report = await peers.fetch(id);
+        return { ...report, id, name, events: newest(report.events, limit) };
+      }),
+    );
+    const header = diagnosis.header();
+    const self = { ...own, id: header.memberId, name: own.look.name, problem: '' };
+    return {
+      header: headerToWire(header),
+      members: [self, ...(diagnosis.isRoot(caller) ? others : others.map(redact))],
+    };
+  });
+}
+
+async function ownReport(
+  diagnosis: Diagnosis,
+  eventsLimit: number,
+  caller: Caller,
+): Promise<InspectReply & { look: LookResponse }> {
+  const look = lookToWire(await diagnosis.report(caller));
+  return { look, events: newest(diagnosis.events(0, eventsLimit, caller), eventsLimit).map(eventToWire) };
+}
+
+function newest<T>(items: readonly T[], count: number): T[] {
+  return items.slice(Math.max(0, items.length - count));
+}
+
+/** Removes the fields that only root may see from a peer's report, as NodeDiagnosis does for this member's own. */
+function redact({ look, events, ...member }: CollectedMember): CollectedMember {
+  const slowRequests = look?.slowRequests.map((request) => ({ ...request, caller: '' })) ?? [];
+  return {
+    ...member,
+    look: look && { ...look, slowRequests, folders: [] },
+    events: events.map((event) => ({ ...event, names: '' })),
+  };
+}
+
+function eventToWire(event: ClusterEvent): WireEvent {
+  return { ...event, number: BigInt(event.number), wallTimeMs: wholeMs(event.wallTimeMs) };
 }
 
 const ROLES: Readonly<Record<MemberReport['role'], MemberRole>> = {

@@ -17,6 +17,8 @@ import { MessageSplitter } from '../framing/message-splitter.js';
 export interface DialOptions {
   /** The peer's URL: `http://host:port` or `https://host:port`. */
   readonly url: string;
+  /** The IP address to dial instead of resolving the host name of `url`. TLS still verifies that name. */
+  readonly ip?: string | undefined;
   /** The TLS options for an `https` URL. */
   readonly tls?: ConnectionOptions | undefined;
   /** The gRPC method path: `/package.Service/Method`. */
@@ -58,7 +60,8 @@ export class OutgoingStream implements ResponseReader {
     this.#handler = handler;
     this.#splitter = new MessageSplitter(options.receiveBytesMax);
     const endpoint = parseEndpointUrl(options.url);
-    this.#socket = isSecure(endpoint) ? dialSecurely(endpoint, options.tls) : connect(endpoint);
+    const { ip: host = endpoint.host, tls } = options;
+    this.#socket = isSecure(endpoint) ? dialSecurely(endpoint, host, tls) : connect({ host, port: endpoint.port });
     this.#connection = new ClientConnection(this.#socket, this);
     this.#socket.setNoDelay();
     this.#socket.on('data', (chunk: Buffer) => this.#read(chunk));
@@ -174,11 +177,11 @@ export class OutgoingStream implements ResponseReader {
   }
 }
 
-function dialSecurely(endpoint: EndpointUrl, tls: ConnectionOptions | undefined): Socket {
+function dialSecurely(endpoint: EndpointUrl, dialedHost: string, tls: ConnectionOptions | undefined): Socket {
   const { host, port } = endpoint;
   // SNI does not allow IP addresses.
   const name = isIP(host) === 0 ? { servername: host } : {};
-  return connectTls({ host, port, ...name, ...tls, ALPNProtocols: ['h2'] });
+  return connectTls({ host: dialedHost, port, ...name, ...tls, ALPNProtocols: ['h2'] });
 }
 
 /** Decodes a `grpc-message` header. Returns it unchanged if the remote server sent an invalid percent-encoding. */

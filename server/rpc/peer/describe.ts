@@ -42,7 +42,8 @@ export async function requestAdmission(target: PeerTarget, request: AdmitRequest
   await callPeer(target, ADMIT_PATH, encodeMessage(AdmitRequest, request), ADMIT_TIMEOUT_MS);
 }
 
-async function callPeer(target: PeerTarget, path: string, request: Buffer, timeoutMs: number): Promise<Buffer> {
+/** Makes one unary call on a new connection. Rejects with the gRPC error if the call fails. */
+export async function callPeer(target: PeerTarget, path: string, request: Buffer, timeoutMs: number): Promise<Buffer> {
   const client = peerClient(target);
   try {
     return await new Promise((resolve, reject) => {

@@ -78,14 +78,16 @@ class PeerClient extends Client {
 /** A member's peer URL, and the certificates for connecting to it. */
 export interface PeerTarget {
   readonly url: string;
+  /** The IP address to dial instead of resolving the host name of `url`. TLS still verifies that name. */
+  readonly ip?: string | undefined;
   readonly certificates: Certificates | undefined;
 }
 
 /** Returns a client for a member. The caller must close it. */
-export function peerClient({ url, certificates }: PeerTarget, onTlsProblem?: OnProblem): Client {
+export function peerClient({ url, ip, certificates }: PeerTarget, onTlsProblem?: OnProblem): Client {
   const endpoint = parseEndpointUrl(url);
   const channelCredentials = isSecure(endpoint)
     ? new DialCredentials(endpoint.host, certificates?.dialOptions ?? {}, onTlsProblem)
     : credentials.createInsecure();
-  return new PeerClient(addressOf(endpoint), channelCredentials);
+  return new PeerClient(addressOf({ host: ip ?? endpoint.host, port: endpoint.port }), channelCredentials);
 }

@@ -29,6 +29,8 @@ export interface PeerIdentity {
   readonly memberId: bigint;
   /** This member's peer URLs, for peers whose membership does not include it yet. */
   readonly peerUrls?: readonly string[];
+  /** A random ID of this process, by which peers detect a restart. Default: 0. */
+  readonly processId?: bigint;
 }
 
 /** The rejection text for a removed member. Members of all releases match it, so it must not change. */
@@ -38,14 +40,15 @@ export function removalOf(member: bigint): string {
   return `${memberName(member)} ${REMOVED}`;
 }
 
-export function helloFrame(identity: PeerIdentity, to: bigint, lane: string): Buffer {
-  return encodeMessage(wire.PeerFrame, { frame: { $case: 'hello', value: hello(identity, to, lane) } });
+export function helloFrame(identity: PeerIdentity, to: bigint, lane: string, isHinted = false): Buffer {
+  const value = { ...hello(identity, to, lane), isHinted };
+  return encodeMessage(wire.PeerFrame, { frame: { $case: 'hello', value } });
 }
 
 export function hello(identity: PeerIdentity, to: bigint, lane: string): wire.Hello {
-  const { clusterId, memberId: from, peerUrls = [] } = identity;
+  const { clusterId, memberId: from, peerUrls = [], processId = 0n } = identity;
   const version = { protocolVersion: PEER_PROTOCOL_VERSION, level: FEATURE_LEVEL };
-  return { ...version, clusterId, from, to, lane, peerUrls: [...peerUrls] };
+  return { ...version, clusterId, from, to, lane, peerUrls: [...peerUrls], processId, isHinted: false };
 }
 
 /** Checks a peer's handshake. Returns the reason for rejecting the peer, or undefined if it is accepted. */

@@ -2,6 +2,9 @@
  * The outgoing stream of one channel (`control` or `bulk`) to one peer. It connects, verifies the peer's identity,
  * sends queued messages, and reconnects for as long as the member runs. When its bounded queue overflows, the messages
  * are dropped and reported like a network loss.
+ *
+ * A link with an address hint makes two connection attempts in parallel, one through DNS and one to the hinted IP
+ * address. The first to complete its handshake wins, so neither a stale DNS record nor a wrong hint causes a delay.
  */
 import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -13,6 +16,7 @@ import type { PeerMessage } from '../../node/ports.js';
 import type { Certificates } from '../../tls/certificates.js';
 import { type DialHandler, OutgoingStream } from '../grpc/client-stream.js';
 import type { GrpcServerKind } from '../grpc/connections.js';
+import type { PeerRoute } from './address-hints.js';
 import { GrpcJsPeerStream } from './grpc-js-stream.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
 import { encodeFrames, helloFrame, helloIn, type PeerIdentity, type PeerChannel, sizeOf } from './peer-frames.js';
@@ -24,6 +28,8 @@ const LINK_LIMITS = {
   frameBytesMax: 2 * 1024 * 1024,
   handshakeMs: 3_000,
   reconnectMs: 150,
+  /** An address hint is dialed at most this many times in a row without success. */
+  hintAttemptsMax: 3,
   keepaliveMs: 2_000,
   refusalLogMs: 60_000,
 } as const;
@@ -45,6 +51,13 @@ export interface PeerLinkParts {
 
 type LinkStream = Pick<OutgoingStream, 'write' | 'close'>;
 
+/** A stream that is open, or still in its handshake. */
+interface Connection {
+  readonly route: PeerRoute;
+  readonly stream: LinkStream;
+  readonly handshake: Timer;
+}
+
 interface QueuedMessage {
   readonly message: PeerMessage;
   readonly bytes: number;
@@ -52,9 +65,16 @@ interface QueuedMessage {
 
 export class PeerLink {
   readonly #parts: PeerLinkParts;
-  #stream: LinkStream | undefined;
-  /** True once the peer's handshake has confirmed the expected cluster ID and member ID. */
-  #isOpen = false;
+  /** The connection whose handshake has confirmed the expected cluster ID and member ID. */
+  #open: Connection | undefined;
+  /** The attempt in progress that dials a URL. */
+  #byUrl: Connection | undefined;
+  /** The attempt in progress that dials the address hint. */
+  #byHint: Connection | undefined;
+  #hint: PeerRoute | undefined;
+  #hintAttempts = 0;
+  /** The process ID in the peer's latest handshake, whichever side dialed. */
+  #peerProcessId = 0n;
   #problem: string | undefined;
   #level = 0;
   #isBlocked = false;
@@ -62,10 +82,9 @@ export class PeerLink {
   #isStopped = false;
   #queue: QueuedMessage[] = [];
   #queueBytes = 0;
-  #url = '';
+  #route: PeerRoute = { url: '' };
   #attempt = 0;
   #retry: Timer | undefined;
-  #handshake: Timer | undefined;
   readonly #refusals: LogThrottle;
 
   constructor(parts: PeerLinkParts) {
@@ -73,37 +92,48 @@ export class PeerLink {
     this.#refusals = new LogThrottle(parts.clock, LINK_LIMITS.refusalLogMs);
   }
 
-  /** The URL in use, or the one tried last. The membership may list a different URL by now. */
-  get url(): string {
-    return this.#url;
+  /** The route in use, or the URL tried last. The membership may list a different URL by now. */
+  get route(): PeerRoute {
+    return this.#route;
   }
 
   /** The highest feature level (feature set version) that the peer supports, or undefined while disconnected. */
   get level(): number | undefined {
-    return this.#isOpen ? this.#level : undefined;
+    return this.#open === undefined ? undefined : this.#level;
   }
 
   /** The reason why the last connection attempt failed, or undefined while the peer is connected. */
   get problem(): string | undefined {
-    return this.#isOpen ? undefined : this.#problem;
+    return this.#open === undefined ? this.#problem : undefined;
   }
 
-  /** Connects now, without waiting for the retry timer. Does nothing if the link has a stream or is stopped. */
-  connectNow(): void {
-    if (this.#stream !== undefined || this.#isStopped) return;
-    this.#retry?.cancel();
+  /** Makes the first connection attempts. */
+  start(hint: PeerRoute | undefined): void {
+    this.#hint = hint;
+    this.#connect();
+  }
+
+  /** Handles the peer's incoming handshake. The peer is evidently running, so the link does not wait for a retry. */
+  onPeerHello(processId: bigint, hint: PeerRoute | undefined): void {
+    const hasRestarted = processId !== this.#peerProcessId;
+    // A connection to the peer's previous process is dead, although a lost host sends no reset to show it.
+    if (hasRestarted && this.#open !== undefined) this.#onEnded(this.#open, 'the peer has restarted');
+    if (hasRestarted || hint?.ip !== this.#hint?.ip) this.#discard(this.#byHint);
+    this.#peerProcessId = processId;
+    this.#hint = hint;
+    this.#hintAttempts = 0;
     this.#connect();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#retry?.cancel();
-    this.#close();
+    for (const connection of [this.#open, this.#byUrl, this.#byHint]) this.#discard(connection);
   }
 
   /** Queues a message, or drops it while the peer is disconnected. On overflow, the whole queue is dropped. */
   send(message: PeerMessage): void {
-    if (!this.#isOpen) return;
+    if (this.#open === undefined) return;
     if (this.#queue.length >= LINK_LIMITS.queueItemsMax || this.#queueBytes >= LINK_LIMITS.queueBytesMax) {
       this.#clearQueue();
       this.#parts.broken('the queue is full');
@@ -122,8 +152,8 @@ export class PeerLink {
   }
 
   #flush(): void {
-    const stream = this.#stream;
-    while (this.#queue.length > 0 && this.#isOpen && stream !== undefined && !this.#isBlocked) {
+    const stream = this.#open?.stream;
+    while (this.#queue.length > 0 && this.#open !== undefined && stream !== undefined && !this.#isBlocked) {
       let bytes = 0;
       let count = 0;
       for (const queued of this.#queue) {
@@ -145,15 +175,27 @@ export class PeerLink {
     this.#queueBytes = 0;
   }
 
+  /** Starts the attempts that are not in progress. Does nothing if the link is open or stopped. */
   #connect(): void {
-    const { identity, peer, lane, clock, peerStats } = this.#parts;
+    if (this.#open !== undefined || this.#isStopped) return;
+    this.#retry?.cancel();
+    if (this.#hint !== undefined && this.#byHint === undefined && this.#hintAttempts < LINK_LIMITS.hintAttemptsMax) {
+      this.#hintAttempts += 1;
+      this.#byHint = this.#begin(this.#hint);
+    }
+    if (this.#byUrl !== undefined) return;
     const urls = this.#parts.urls();
     const url = urls[this.#attempt % urls.length];
     // No URL to dial: the peer is not in our membership, and its latest handshake advertised none.
     if (url === undefined) return this.#reconnect();
-    this.#url = url;
-    const stream: LinkStream = this.#dial(url, {
-      message: (bytes) => this.#receiveHello(helloIn(bytes)),
+    this.#route = { url };
+    this.#byUrl = this.#begin(this.#route);
+  }
+
+  #begin(route: PeerRoute): Connection {
+    const { identity, peer, lane, clock, peerStats } = this.#parts;
+    const stream = this.#dial(route, {
+      message: (bytes) => this.#receiveHello(connection, helloIn(bytes)),
       drained: () => {
         this.#isBlocked = false;
         this.#flush();
@@ -161,16 +203,17 @@ export class PeerLink {
       // Measure round trips only on the `control` connection, which carries heartbeats. On the connection that carries
       // log entries, pings wait behind them.
       ...(lane === 'control' && { roundTrip: (ms: number) => peerStats.roundTrips.add(ms) }),
-      ended: (reason, isRefusal) => this.#onBroken(stream, reason, isRefusal),
+      ended: (reason, isRefusal) => this.#onEnded(connection, reason, isRefusal),
     });
-    this.#stream = stream;
-    this.#handshake = clock.setTimer(() => this.#onBroken(stream, 'handshake timed out'), LINK_LIMITS.handshakeMs);
-    stream.write(helloFrame(identity, peer, lane));
+    const handshake = clock.setTimer(() => this.#onEnded(connection, 'handshake timed out'), LINK_LIMITS.handshakeMs);
+    const connection: Connection = { route, stream, handshake };
+    stream.write(helloFrame(identity, peer, lane, route.ip !== undefined));
+    return connection;
   }
 
-  #dial(url: string, handler: DialHandler): LinkStream {
+  #dial(route: PeerRoute, handler: DialHandler): LinkStream {
     const { certificates, clock, grpcServer } = this.#parts;
-    const options = { url, clock, keepaliveMs: LINK_LIMITS.keepaliveMs };
+    const options = { ...route, clock, keepaliveMs: LINK_LIMITS.keepaliveMs };
     if (grpcServer === 'grpc-js') return new GrpcJsPeerStream({ ...options, certificates }, handler);
     const tls = certificates?.dialOptions;
     return new OutgoingStream(
@@ -180,32 +223,38 @@ export class PeerLink {
   }
 
   /** Handles the peer's handshake reply, which is the only message that the peer sends on this stream. */
-  #receiveHello(hello: Hello | undefined): void {
+  #receiveHello(connection: Connection, hello: Hello | undefined): void {
     const { identity, peer, logger, lane } = this.#parts;
-    this.#handshake?.cancel();
+    const { route, handshake } = connection;
+    handshake.cancel();
     if (hello === undefined || hello.clusterId !== identity.clusterId || hello.from !== peer) {
-      logger.error('peer has an unexpected identity', {
-        peer,
-        lane,
-        clusterId: hello?.clusterId,
-        memberId: hello?.from,
-      });
-      if (this.#stream !== undefined) this.#onBroken(this.#stream, 'wrong identity');
-      return;
+      const fields = { peer, lane, clusterId: hello?.clusterId, memberId: hello?.from };
+      if (connection !== this.#byHint) logger.error('peer has an unexpected identity', fields);
+      return this.#onEnded(connection, 'wrong identity');
     }
-    this.#isOpen = true;
+    for (const other of [this.#byUrl, this.#byHint]) if (other !== connection) this.#discard(other);
+    this.#retry?.cancel();
+    this.#byUrl = undefined;
+    this.#byHint = undefined;
+    this.#open = connection;
+    this.#route = route;
     this.#level = hello.level;
-    if (lane === 'control') logger.info('peer connected', { peer, featureLevel: hello.level });
+    this.#peerProcessId = hello.processId;
+    if (route.ip !== undefined) this.#hintAttempts = 0;
+    const hinted = route.ip !== undefined && { ip: route.ip };
+    if (lane === 'control') logger.info('peer connected', { peer, featureLevel: hello.level, ...hinted });
   }
 
-  #onBroken(stream: LinkStream, reason: string, isRefusal = false): void {
-    if (this.#stream !== stream) return;
-    const wasOpen = this.#isOpen;
-    this.#close();
-    if (this.#isStopped) return;
-    this.#problem = reason;
+  #onEnded(connection: Connection, reason: string, isRefusal = false): void {
+    const wasOpen = connection === this.#open;
+    const wasHint = connection === this.#byHint;
+    if (!wasOpen && !wasHint && connection !== this.#byUrl) return;
+    this.#discard(connection);
     const { peer, lane, logger, broken } = this.#parts;
-    const fields = { peer, lane, url: this.url, reason };
+    const fields = { peer, lane, ...connection.route, reason };
+    // Behind NAT or a proxy, hints are always wrong. The attempt by URL reports problems and schedules the retry.
+    if (wasHint) return logger.debug('peer not reached at its address hint', fields);
+    this.#problem = reason;
     if (wasOpen && lane === 'control') this.#parts.peerStats.disconnects += 1;
     if (wasOpen) logger.warn('peer stream broke', fields);
     else if (isRefusal && lane === 'control' && this.#refusals.isDue(reason)) logger.warn('peer not reached', fields);
@@ -219,13 +268,17 @@ export class PeerLink {
     this.#retry = this.#parts.clock.setTimer(() => this.#connect(), LINK_LIMITS.reconnectMs);
   }
 
-  #close(): void {
-    this.#handshake?.cancel();
-    const stream = this.#stream;
-    this.#stream = undefined;
-    this.#isOpen = false;
-    this.#isBlocked = false;
-    this.#clearQueue();
-    stream?.close();
+  /** Closes a connection without reporting it. */
+  #discard(connection: Connection | undefined): void {
+    if (connection === undefined) return;
+    if (connection === this.#byUrl) this.#byUrl = undefined;
+    if (connection === this.#byHint) this.#byHint = undefined;
+    if (connection === this.#open) {
+      this.#open = undefined;
+      this.#isBlocked = false;
+      this.#clearQueue();
+    }
+    connection.handshake.cancel();
+    connection.stream.close();
   }
 }

@@ -2,6 +2,7 @@
  * The gRPC transport between members. Each member keeps two streams to each peer, one for small messages and one for
  * log entries, and opens another connection for each snapshot. Both sides verify cluster ID and member ID first.
  */
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { type Client, type ClientWritableStream, status } from '@grpc/grpc-js';
@@ -33,9 +34,11 @@ import {
   removalOf,
 } from './peer-frames.js';
 import { Listeners } from '../listener/listeners.js';
+import { type AddressHints, hintedRoute, type PeerRoute, sourceIpOf } from './address-hints.js';
 import { serveAdmission, serveDescription } from './describe.js';
-import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient } from './peer-client.js';
+import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
 import { PeerLink } from './peer-link.js';
+import { PeerReports } from './peer-reports.js';
 import { serveState, type StateSource } from './state-fetch.js';
 
 const SNAPSHOT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.installSnapshot);
@@ -55,6 +58,8 @@ export interface PeerTransportParts {
   readonly certificates?: Certificates | undefined;
   /** The peers at startup. `update` replaces them. */
   readonly peers: PeerUrls;
+  /** Stores the source addresses of peers. Default: they are kept in memory. */
+  readonly hints?: AddressHints | undefined;
   /** Returns the encoded DescribeReply for a process that is about to join. */
   readonly describe?: () => Buffer;
   /** Handles a new member's request to join, by adding it to the cluster's membership. */
@@ -72,7 +77,10 @@ export interface PeerTransportParts {
 }
 
 export class GrpcPeerTransport implements PeerTransport {
+  /** Exchanges diagnosis reports with the peers. */
+  readonly reports: PeerReports;
   readonly #parts: PeerTransportParts;
+  readonly #hints: AddressHints;
   readonly #server: GrpcServer;
   readonly #links = new Map<bigint, Readonly<Record<PeerChannel, PeerLink>>>();
   /** The URLs that each peer advertised in its handshake, by member ID. */
@@ -87,7 +95,9 @@ export class GrpcPeerTransport implements PeerTransport {
   #receiver: PeerReceiver | undefined;
 
   constructor(parts: PeerTransportParts) {
-    this.#parts = parts;
+    const identity = { ...parts.identity, processId: randomBytes(8).readBigUInt64BE() };
+    this.#parts = { ...parts, identity };
+    this.#hints = parts.hints ?? new Map<bigint, string>();
     this.#peers = parts.peers;
     this.#stats = parts.stats ?? new PeerStatsTable(parts.clock);
     const { describe, admit, openState, clock, logger } = parts;
@@ -97,6 +107,11 @@ export class GrpcPeerTransport implements PeerTransport {
     if (describe !== undefined) serveDescription(methods, describe);
     if (admit !== undefined) serveAdmission(methods, admit);
     if (openState !== undefined) serveState(methods, { openState, refusalOf: (sent) => this.#refusalOf(sent), clock });
+    this.reports = new PeerReports(methods, {
+      identity,
+      refusalOf: (sent) => this.#refusalOf(sent),
+      targetOf: (peer) => this.#connectedTarget(peer),
+    });
     // No read throttle: a leader's messages to this follower must not wait behind this member's clients.
     const limits = { receiveBytesMax: PEER_MESSAGE_BYTES_MAX, budget: UNLIMITED, windowBytes: WINDOW_BYTES };
     this.#server = createGrpcServer(parts.grpcServer, { methods, clock, logger, ...limits });
@@ -123,7 +138,7 @@ export class GrpcPeerTransport implements PeerTransport {
   update(peers: PeerUrls, removed: ReadonlySet<bigint>): void {
     this.#peers = peers;
     this.#removed = removed;
-    for (const peer of removed) this.#unlink(peer);
+    for (const peer of removed) this.#forget(peer);
     for (const peer of peers.keys()) this.#link(peer);
     for (const [stream, from] of this.#senders) if (removed.has(from)) this.#refuse(stream, removalOf(from));
   }
@@ -145,7 +160,23 @@ export class GrpcPeerTransport implements PeerTransport {
     const link = (lane: PeerChannel): PeerLink => new PeerLink({ ...parts, lane });
     const links = { control: link('control'), bulk: link('bulk') };
     this.#links.set(peer, links);
-    for (const lane of CHANNELS) links[lane].connectNow();
+    for (const lane of CHANNELS) links[lane].start(this.#hintOf(peer));
+  }
+
+  #hintOf(peer: bigint, ip = this.#hints.get(peer)): PeerRoute | undefined {
+    return hintedRoute(ip, this.#peers.get(peer) ?? [], this.#advertisedUrls.get(peer) ?? []);
+  }
+
+  /** Returns the target at which the peer is connected, or the reason why it is not. */
+  #connectedTarget(peer: bigint): PeerTarget | string {
+    const link = this.#links.get(peer)?.control;
+    if (link?.level === undefined) return link?.problem ?? 'not connected';
+    return { ...link.route, certificates: this.#parts.certificates };
+  }
+
+  #forget(peer: bigint): void {
+    this.#unlink(peer);
+    this.#hints.delete(peer);
   }
 
   #unlink(peer: bigint): void {
@@ -170,9 +201,9 @@ export class GrpcPeerTransport implements PeerTransport {
   }
 
   async sendSnapshot(to: bigint, snapshot: OutgoingSnapshot): Promise<number> {
-    const url = this.#links.get(to)?.control.url;
-    if (url === undefined) throw new Error(`no address of member ${to.toString(16)}`);
-    const client = peerClient({ url, certificates: this.#parts.certificates });
+    const route = this.#links.get(to)?.control.route;
+    if (route === undefined) throw new Error(`no address of member ${to.toString(16)}`);
+    const client = peerClient({ ...route, certificates: this.#parts.certificates });
     const { snapshots } = this.#stats.of(to);
     try {
       const index = await this.#stream(client, to, snapshot);
@@ -261,7 +292,7 @@ export class GrpcPeerTransport implements PeerTransport {
     const from = this.#senders.get(stream);
     this.#senders.delete(stream);
     if (from === undefined || this.#peers.has(from) || [...this.#senders.values()].includes(from)) return;
-    this.#unlink(from);
+    this.#forget(from);
   }
 
   /** Validates and answers a peer's handshake. Returns the peer's member ID, or undefined if it is rejected. */
@@ -269,7 +300,7 @@ export class GrpcPeerTransport implements PeerTransport {
     const { identity } = this.#parts;
     const refusal = helloRefusal(greeting, identity, (id) => this.#removed.has(id));
     if (refusal !== undefined || greeting === undefined) {
-      this.#refuse(stream, refusal ?? 'no hello');
+      this.#refuse(stream, refusal ?? 'no hello', greeting?.isHinted === true ? 'debug' : 'error');
       return undefined;
     }
     stream.write(helloFrame(identity, greeting.from, greeting.lane));
@@ -277,10 +308,11 @@ export class GrpcPeerTransport implements PeerTransport {
     // Also dial the URLs that the peer advertises in its handshake. Our member list may be too old to have its current
     // address, and our replies would then not reach it.
     this.#advertisedUrls.set(greeting.from, greeting.peerUrls.flatMap(canonical));
+    const hint = this.#hintOf(greeting.from, sourceIpOf(stream.credentials.address()));
+    if (hint?.ip !== undefined) this.#hints.set(greeting.from, hint.ip);
     this.#link(greeting.from);
     const links = this.#links.get(greeting.from);
-    // The peer is evidently running, so do not wait for the next retry.
-    for (const lane of CHANNELS) links?.[lane].connectNow();
+    for (const lane of CHANNELS) links?.[lane].onPeerHello(greeting.processId, hint);
     return greeting.from;
   }
 
@@ -299,14 +331,14 @@ export class GrpcPeerTransport implements PeerTransport {
     }
   }
 
-  /** Returns the reason for denying a state transfer. Only members, which hold the data anyway, may fetch the state. */
+  /** Returns the reason for denying a state transfer or a report. Only members, which hold the data anyway, get them. */
   #refusalOf(greeting: Hello | undefined): string | undefined {
     const refusal = helloRefusal(greeting, this.#parts.identity, (id) => this.#removed.has(id));
     return refusal ?? (this.#peers.has(greeting?.from ?? 0n) ? undefined : 'the sender is not a member');
   }
 
-  #refuse(stream: MessageStream, reason: string): void {
-    this.#parts.logger.error('peer refused', { peer: stream.credentials.address(), reason });
+  #refuse(stream: MessageStream, reason: string, level: 'debug' | 'error' = 'error'): void {
+    this.#parts.logger[level]('peer refused', { peer: stream.credentials.address(), reason });
     stream.end({ code: status.FAILED_PRECONDITION, details: reason });
   }
 

@@ -9,6 +9,7 @@ export const NO_DIAGNOSIS: Diagnosis = {
   report: nobody,
   events: nobody,
   renewals: nobody,
+  isRoot: nobody,
   header: nobody,
   warnings: () => [],
 };

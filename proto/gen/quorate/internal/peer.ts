@@ -21,6 +21,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
+import { ClusterEvent, LookResponse } from "../v1/diagnosis.js";
 import { RaftMessage } from "./raft.js";
 import { MemberRecord, StateSum } from "./storage.js";
 
@@ -100,6 +101,10 @@ export interface Hello {
   level: number;
   /** The sender's peer URLs, in case the receiver has not yet learned that the sender joined or moved. */
   peerUrls: string[];
+  /** A random ID of the sender's process, or 0 from older releases. A new ID shows that the sender has restarted. */
+  processId: bigint;
+  /** True if the sender dialed an address hint, which may belong to another member. A rejection is then not an error. */
+  isHinted: boolean;
 }
 
 /** One message on a stream between two members. */
@@ -319,6 +324,22 @@ export interface FetchStateRequest {
   hello: Hello | undefined;
 }
 
+/** Requests a member's diagnosis. */
+export interface InspectRequest {
+  /** Identifies the requesting member and the receiver. */
+  hello: Hello | undefined;
+}
+
+/** A member's diagnosis as root sees it. The requesting member removes the fields that its client may not see. */
+export interface InspectReply {
+  /** The member's status and statistics. */
+  look:
+    | LookResponse
+    | undefined;
+  /** The member's newest events, oldest first. */
+  events: ClusterEvent[];
+}
+
 /** Confirms that a snapshot was received. */
 export interface SnapshotReply {
   /** The last log index that the receiver now has. */
@@ -326,7 +347,17 @@ export interface SnapshotReply {
 }
 
 function createBaseHello(): Hello {
-  return { protocolVersion: 0, clusterId: 0n, from: 0n, to: 0n, lane: "", level: 0, peerUrls: [] };
+  return {
+    protocolVersion: 0,
+    clusterId: 0n,
+    from: 0n,
+    to: 0n,
+    lane: "",
+    level: 0,
+    peerUrls: [],
+    processId: 0n,
+    isHinted: false,
+  };
 }
 
 export const Hello: MessageFns<Hello> = {
@@ -360,6 +391,15 @@ export const Hello: MessageFns<Hello> = {
     }
     for (const v of message.peerUrls) {
       writer.uint32(58).string(v!);
+    }
+    if (message.processId !== 0n) {
+      if (BigInt.asUintN(64, message.processId) !== message.processId) {
+        throw new globalThis.Error("value provided for field message.processId of type fixed64 too large");
+      }
+      writer.uint32(65).fixed64(message.processId);
+    }
+    if (message.isHinted !== false) {
+      writer.uint32(72).bool(message.isHinted);
     }
     return writer;
   },
@@ -433,6 +473,22 @@ export const Hello: MessageFns<Hello> = {
             message.peerUrls.push(reader.string());
             continue;
           }
+          case 8: {
+            if (tag !== 65) {
+              break;
+            }
+
+            message.processId = reader.fixed64() as bigint;
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.isHinted = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -457,6 +513,8 @@ export const Hello: MessageFns<Hello> = {
     message.lane = object.lane ?? "";
     message.level = object.level ?? 0;
     message.peerUrls = object.peerUrls?.map((e) => e) || [];
+    message.processId = (object.processId !== undefined && object.processId !== null) ? BigInt(object.processId) : 0n;
+    message.isHinted = object.isHinted ?? false;
     return message;
   },
 };
@@ -2146,6 +2204,130 @@ export const FetchStateRequest: MessageFns<FetchStateRequest> = {
   },
 };
 
+function createBaseInspectRequest(): InspectRequest {
+  return { hello: undefined };
+}
+
+export const InspectRequest: MessageFns<InspectRequest> = {
+  encode(message: InspectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hello !== undefined) {
+      Hello.encode(message.hello, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InspectRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInspectRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.hello = Hello.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<InspectRequest>): InspectRequest {
+    return InspectRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<InspectRequest>): InspectRequest {
+    const message = createBaseInspectRequest();
+    message.hello = (object.hello !== undefined && object.hello !== null) ? Hello.fromPartial(object.hello) : undefined;
+    return message;
+  },
+};
+
+function createBaseInspectReply(): InspectReply {
+  return { look: undefined, events: [] };
+}
+
+export const InspectReply: MessageFns<InspectReply> = {
+  encode(message: InspectReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.look !== undefined) {
+      LookResponse.encode(message.look, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.events) {
+      ClusterEvent.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): InspectReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseInspectReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.look = LookResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.events.push(ClusterEvent.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<InspectReply>): InspectReply {
+    return InspectReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<InspectReply>): InspectReply {
+    const message = createBaseInspectReply();
+    message.look = (object.look !== undefined && object.look !== null)
+      ? LookResponse.fromPartial(object.look)
+      : undefined;
+    message.events = object.events?.map((e) => ClusterEvent.fromPartial(e)) || [];
+    return message;
+  },
+};
+
 function createBaseSnapshotReply(): SnapshotReply {
   return { index: 0n };
 }
@@ -2258,6 +2440,15 @@ export const PeerDefinition = {
       responseStream: false,
       options: {},
     },
+    /** Returns this member's diagnosis to another member, which serves Diagnosis.Collect. */
+    inspect: {
+      name: "Inspect",
+      requestType: InspectRequest as typeof InspectRequest,
+      requestStream: false,
+      responseType: InspectReply as typeof InspectReply,
+      responseStream: false,
+      options: {},
+    },
   },
 } as const;
 
@@ -2317,6 +2508,16 @@ export const PeerService = {
     responseSerialize: (value: AdmitReply): Buffer => Buffer.from(AdmitReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): AdmitReply => AdmitReply.decode(value),
   },
+  /** Returns this member's diagnosis to another member, which serves Diagnosis.Collect. */
+  inspect: {
+    path: "/quorate.internal.Peer/Inspect" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: InspectRequest): Buffer => Buffer.from(InspectRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): InspectRequest => InspectRequest.decode(value),
+    responseSerialize: (value: InspectReply): Buffer => Buffer.from(InspectReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): InspectReply => InspectReply.decode(value),
+  },
 } as const;
 
 export interface PeerServer extends UntypedServiceImplementation {
@@ -2333,6 +2534,8 @@ export interface PeerServer extends UntypedServiceImplementation {
   describe: handleUnaryCall<DescribeRequest, DescribeReply>;
   /** Adds the caller as a member, replacing an unavailable former member with the same name or peer address. */
   admit: handleUnaryCall<AdmitRequest, AdmitReply>;
+  /** Returns this member's diagnosis to another member, which serves Diagnosis.Collect. */
+  inspect: handleUnaryCall<InspectRequest, InspectReply>;
 }
 
 export interface PeerClient extends Client {
@@ -2395,6 +2598,22 @@ export interface PeerClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: AdmitReply) => void,
+  ): ClientUnaryCall;
+  /** Returns this member's diagnosis to another member, which serves Diagnosis.Collect. */
+  inspect(
+    request: InspectRequest,
+    callback: (error: ServiceError | null, response: InspectReply) => void,
+  ): ClientUnaryCall;
+  inspect(
+    request: InspectRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: InspectReply) => void,
+  ): ClientUnaryCall;
+  inspect(
+    request: InspectRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: InspectReply) => void,
   ): ClientUnaryCall;
 }
 

@@ -22,8 +22,8 @@ export const protobufPackage = "quorate.v1";
 export const protobufFileName = "quorate/v1/diagnosis.proto";
 
 /**
- * Reports one member's local view of itself and its peers. These calls need no leader and contact no other member, so
- * operators can use them during an outage.
+ * Reports one member's local view of itself and its peers. These calls need no leader, so operators can use them during
+ * an outage. Only Collect contacts other members.
  *
  * Compatibility: fields are only added, never renumbered or reused.
  */
@@ -288,6 +288,38 @@ export interface Renewal {
   ageMs: bigint;
   /** The renewing client's address, as seen by the member that it is connected to. May be empty. */
   caller: string;
+}
+
+/** Selects the data to collect. */
+export interface CollectRequest {
+  /** Return at most this many of each member's newest events, and never more than 500. 0 returns no events. */
+  eventsLimit: number;
+}
+
+/** The state of all members. */
+export interface CollectResponse {
+  /** The responding member, with its store revision and Raft term. */
+  header:
+    | ResponseHeader
+    | undefined;
+  /** The responding member, followed by its peers. */
+  members: CollectedMember[];
+}
+
+/** The state of one member. */
+export interface CollectedMember {
+  /** The member ID. */
+  id: bigint;
+  /** The member's name. May be empty. */
+  name: string;
+  /** The member's status and statistics. Unset if it did not respond, or if its release cannot send them to a peer. */
+  look:
+    | LookResponse
+    | undefined;
+  /** The member's newest events, oldest first. */
+  events: ClusterEvent[];
+  /** A human-readable reason why the member did not respond. Empty if it responded, even without `look`. */
+  problem: string;
 }
 
 function createBaseLookRequest(): LookRequest {
@@ -1913,6 +1945,238 @@ export const Renewal: MessageFns<Renewal> = {
   },
 };
 
+function createBaseCollectRequest(): CollectRequest {
+  return { eventsLimit: 0 };
+}
+
+export const CollectRequest: MessageFns<CollectRequest> = {
+  encode(message: CollectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.eventsLimit !== 0) {
+      writer.uint32(8).uint32(message.eventsLimit);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CollectRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCollectRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.eventsLimit = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CollectRequest>): CollectRequest {
+    return CollectRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CollectRequest>): CollectRequest {
+    const message = createBaseCollectRequest();
+    message.eventsLimit = object.eventsLimit ?? 0;
+    return message;
+  },
+};
+
+function createBaseCollectResponse(): CollectResponse {
+  return { header: undefined, members: [] };
+}
+
+export const CollectResponse: MessageFns<CollectResponse> = {
+  encode(message: CollectResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.members) {
+      CollectedMember.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CollectResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCollectResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = ResponseHeader.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.members.push(CollectedMember.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CollectResponse>): CollectResponse {
+    return CollectResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CollectResponse>): CollectResponse {
+    const message = createBaseCollectResponse();
+    message.header = (object.header !== undefined && object.header !== null)
+      ? ResponseHeader.fromPartial(object.header)
+      : undefined;
+    message.members = object.members?.map((e) => CollectedMember.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseCollectedMember(): CollectedMember {
+  return { id: 0n, name: "", look: undefined, events: [], problem: "" };
+}
+
+export const CollectedMember: MessageFns<CollectedMember> = {
+  encode(message: CollectedMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0n) {
+      if (BigInt.asUintN(64, message.id) !== message.id) {
+        throw new globalThis.Error("value provided for field message.id of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.id);
+    }
+    if (message.name !== "") {
+      writer.uint32(18).string(message.name);
+    }
+    if (message.look !== undefined) {
+      LookResponse.encode(message.look, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.events) {
+      ClusterEvent.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.problem !== "") {
+      writer.uint32(42).string(message.problem);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CollectedMember {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCollectedMember();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.look = LookResponse.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.events.push(ClusterEvent.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<CollectedMember>): CollectedMember {
+    return CollectedMember.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<CollectedMember>): CollectedMember {
+    const message = createBaseCollectedMember();
+    message.id = (object.id !== undefined && object.id !== null) ? BigInt(object.id) : 0n;
+    message.name = object.name ?? "";
+    message.look = (object.look !== undefined && object.look !== null)
+      ? LookResponse.fromPartial(object.look)
+      : undefined;
+    message.events = object.events?.map((e) => ClusterEvent.fromPartial(e)) || [];
+    message.problem = object.problem ?? "";
+    return message;
+  },
+};
+
 /** Served by every member, including learners. */
 export type DiagnosisDefinition = typeof DiagnosisDefinition;
 export const DiagnosisDefinition = {
@@ -1943,6 +2207,18 @@ export const DiagnosisDefinition = {
       requestType: RenewalsRequest as typeof RenewalsRequest,
       requestStream: false,
       responseType: RenewalsResponse as typeof RenewalsResponse,
+      responseStream: false,
+      options: {},
+    },
+    /**
+     * Returns the status and events of every member, for clients that can reach only one. The responding member queries
+     * its peers over the peer port, and waits up to 1.5 seconds for them.
+     */
+    collect: {
+      name: "Collect",
+      requestType: CollectRequest as typeof CollectRequest,
+      requestStream: false,
+      responseType: CollectResponse as typeof CollectResponse,
       responseStream: false,
       options: {},
     },
@@ -1982,6 +2258,19 @@ export const DiagnosisService = {
     responseSerialize: (value: RenewalsResponse): Buffer => Buffer.from(RenewalsResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RenewalsResponse => RenewalsResponse.decode(value),
   },
+  /**
+   * Returns the status and events of every member, for clients that can reach only one. The responding member queries
+   * its peers over the peer port, and waits up to 1.5 seconds for them.
+   */
+  collect: {
+    path: "/quorate.v1.Diagnosis/Collect" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: CollectRequest): Buffer => Buffer.from(CollectRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): CollectRequest => CollectRequest.decode(value),
+    responseSerialize: (value: CollectResponse): Buffer => Buffer.from(CollectResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): CollectResponse => CollectResponse.decode(value),
+  },
 } as const;
 
 export interface DiagnosisServer extends UntypedServiceImplementation {
@@ -1991,6 +2280,11 @@ export interface DiagnosisServer extends UntypedServiceImplementation {
   events: handleUnaryCall<EventsRequest, EventsResponse>;
   /** Returns which client last renewed each lease. Only the leader has this data, and only since it was elected. */
   renewals: handleUnaryCall<RenewalsRequest, RenewalsResponse>;
+  /**
+   * Returns the status and events of every member, for clients that can reach only one. The responding member queries
+   * its peers over the peer port, and waits up to 1.5 seconds for them.
+   */
+  collect: handleUnaryCall<CollectRequest, CollectResponse>;
 }
 
 export interface DiagnosisClient extends Client {
@@ -2038,6 +2332,25 @@ export interface DiagnosisClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RenewalsResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Returns the status and events of every member, for clients that can reach only one. The responding member queries
+   * its peers over the peer port, and waits up to 1.5 seconds for them.
+   */
+  collect(
+    request: CollectRequest,
+    callback: (error: ServiceError | null, response: CollectResponse) => void,
+  ): ClientUnaryCall;
+  collect(
+    request: CollectRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: CollectResponse) => void,
+  ): ClientUnaryCall;
+  collect(
+    request: CollectRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: CollectResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -1,5 +1,6 @@
 /** Peer transports that connect to each other over loopback. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { ClusterEvent } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
@@ -283,6 +284,28 @@ describe('members', () => {
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
     one.transport.update(new Map([[2n, [`http://127.0.0.1:${await freePort()}`]]]), new Set());
     expect(await one.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined })).toBe(9);
+  });
+
+  it('share one request among concurrent fetches of a report, and omit old events from a large report', async () => {
+    const [one, two] = await pair([7n, 7n]);
+    const events = Array.from({ length: 400 }, (_, at) =>
+      ClusterEvent.fromPartial({ number: BigInt(at + 1), text: 'x'.repeat(2_000) }),
+    );
+    const own = vi.fn(async () => ({ look: undefined, events }));
+    two.transport.reports.provide(own);
+    await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
+    const [report] = await Promise.all([1, 2, 3].map(() => one.transport.reports.fetch(2n)));
+    expect(own).toHaveBeenCalledOnce();
+    expect([report?.events.length, report?.events.at(-1)?.number]).toEqual([200, 400n]);
+  });
+
+  it('stop waiting for a report that does not arrive, and send none to a non-member', async () => {
+    const [one, two] = await pair([7n, 7n]);
+    two.transport.reports.provide(() => new Promise(() => undefined));
+    await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
+    expect((await one.transport.reports.fetch(2n)).problem).toBe('no response within 1500 ms');
+    two.transport.update(new Map(), new Set());
+    expect((await one.transport.reports.fetch(2n)).problem).toBe('the sender is not a member');
   });
 
   it('do not talk to one of another cluster, and both say why', async () => {
