@@ -9,6 +9,9 @@ import { dirname, join } from 'node:path';
 import type { ServerConfig } from '../config/config.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
+import { encodeNumber } from '../storage/codec/codec.js';
+import { metaKey } from '../storage/codec/keys.js';
+import { frameRecord } from '../storage/codec/record.js';
 import {
   ENGINES_ON_DISK,
   IDENTITY_FILE,
@@ -56,11 +59,15 @@ export async function replaceData<T>(
   await createStaging(path, staging);
   try {
     const result = await restoreInto(staging);
+    let isDisposable = false;
     // A member may have started during the restore, so check the locks and the phase again.
-    await whileLocked(path, async () => {
-      // Without this check, a second run after an interrupted swap would delete the former data.
-      if ((await phaseOf(path)) !== 'restoring') await beginSwap(path, former, engine);
+    await whileLocked(path, async (engines) => {
+      // Without these checks, a second run after an interrupted or a finished swap would delete the former data.
+      if ((await phaseOf(path)) === 'restoring') return;
+      isDisposable = existsSync(former) && (await isUnusedRestore(engines));
+      await (isDisposable ? markUnfinished(path, engine) : beginSwap(path, former, engine));
     });
+    if (isDisposable) await removeEngines(path);
     await moveOut(path, former);
     await moveIn(staging, path);
     return { result, formerData: existsSync(former) ? former : undefined };
@@ -84,7 +91,7 @@ function markUnfinished(path: string, engine: EngineName): Promise<void> {
 }
 
 /** Runs `work` while holding the locks of the directory's engines. Corrupt engine files are no obstacle. */
-async function whileLocked(path: string, work: () => Promise<void>): Promise<void> {
+async function whileLocked(path: string, work: (engines: readonly Engine[]) => Promise<void>): Promise<void> {
   const engines: Engine[] = ENGINES_ON_DISK.filter((name) => existsSync(join(path, name))).map((name) =>
     createEngine(chooseEngine(name, name, thisHost()).engine, join(path, name)),
   );
@@ -94,10 +101,17 @@ async function whileLocked(path: string, work: () => Promise<void>): Promise<voi
         if (error instanceof EngineError && error.code === 'LOCKED') throw error;
       });
     }
-    await work();
+    await work(engines);
   } finally {
     for (const engine of engines) await engine.close();
   }
+}
+
+/** Whether the data is the result of a restore from which no member has started. Unreadable data counts as used. */
+async function isUnusedRestore(engines: readonly Engine[]): Promise<boolean> {
+  const zero = frameRecord(metaKey.boot, encodeNumber(0));
+  const boots = await Promise.allSettled(engines.map(async (engine) => engine.get(metaKey.boot)));
+  return boots.length > 0 && boots.every((boot) => boot.status === 'fulfilled' && boot.value?.equals(zero) === true);
 }
 
 /** Creates the directory inside `path` and moves it to `staging`, which proves that the swap can rename files. */
@@ -135,6 +149,10 @@ async function moveOut(path: string, former: string): Promise<void> {
     await syncDirectoryEntries(dirname(former));
   }
   // Any engine files that remain were left by an unfinished restore.
+  await removeEngines(path);
+}
+
+async function removeEngines(path: string): Promise<void> {
   for (const name of ENGINES_ON_DISK) await rm(join(path, name), { recursive: true, force: true });
 }
 

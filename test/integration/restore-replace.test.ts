@@ -85,6 +85,12 @@ describe('restore --replace', () => {
     expect(lstatSync(link).isSymbolicLink()).toBe(true);
   });
 
+  it('keeps the former data if no member has started since the previous restore', async () => {
+    const data = oldData('repeated');
+    for (const _ of [1, 2, 3]) expect((await replace(backup, data)).out).toContain('data.before-restore');
+    expect([await valueIn(data), await valueIn(`${data}.before-restore`)]).toEqual(['saved', 'old']);
+  });
+
   it('keeps the existing data in place if the backup is invalid', async () => {
     const data = oldData('invalid');
     expect((await replace(badBackup, data)).reason).toBe('badBackup');
