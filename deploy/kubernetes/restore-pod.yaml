@@ -5,7 +5,10 @@ kind: Pod
 metadata:
   name: quorate-restore
   labels:
-    app.kubernetes.io/name: quorate-restore
+    # The NetworkPolicy admits these labels to the peer port.
+    app.kubernetes.io/name: quorate
+    app.kubernetes.io/instance: quorate
+    app.kubernetes.io/component: restore
 spec:
   restartPolicy: Never
   automountServiceAccountToken: false

@@ -71,12 +71,12 @@ spec:
           args:
             - --peer-service=quorate-headless
             # Number of initial members. Do not change it when you scale.
-            - --bootstrap-size=3
+            # The former name of --bootstrap-size, which the 0.1.0 image also accepts.
+            - --founding-size=3
             - --leave-on-scale-down
             - --listen-client-urls=http://0.0.0.0:2379
             - --listen-peer-urls=http://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
-            - --advertise-client-domain=$(POD_NAMESPACE).svc.cluster.local
             - --auto-compaction-retention=24h
             # A subdirectory, because the volume's top directory is owned by root and may contain lost+found.
             - --data-dir=/var/lib/quorate/data
@@ -92,6 +92,9 @@ spec:
             # Settings of quoratectl, for `kubectl exec`.
             - name: QUORATE_ENDPOINTS
               value: http://$(QUORATE_NAME).quorate-headless:2379
+            # Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
+            - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
+              value: $(POD_NAMESPACE).svc.cluster.local
           ports:
             - name: client
               containerPort: 2379

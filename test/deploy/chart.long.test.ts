@@ -222,6 +222,17 @@ describe.skipIf(tools === undefined)('the chart', () => {
     expect(args).toContain(`--initial-root-password-file=${environment['QUORATE_PASSWORD_FILE']}`);
   });
 
+  it('passes only flags that the 0.1.0 image knows, except for the root password', async () => {
+    const released =
+      `peer-service founding-size leave-on-scale-down listen-client-urls listen-peer-urls listen-metrics-urls data-dir
+      auto-compaction-retention cert-file key-file trusted-ca-file peer-cert-file peer-key-file peer-trusted-ca-file`.split(
+        /\s+/,
+      );
+    const { template } = await setOf(ownChart, '--set', 'tls.certManager.enabled=true,auth.rootPasswordSecret=root');
+    const flags = template.spec.containers[0].args.map((arg) => arg.replace(/^--|=.*/g, ''));
+    expect(flags.filter((flag) => !released.includes(flag))).toEqual(['initial-root-password-file']);
+  });
+
   it('admits its helper pods to the client port, but does not select them as members', async () => {
     const values = 'backup.claimName=backups,networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8';
     const own = { 'app.kubernetes.io/name': 'quorate', 'app.kubernetes.io/instance': 'quorate' };
@@ -307,32 +318,66 @@ interface LiveObjects {
   readonly pods?: readonly string[];
   readonly replicas?: number;
   readonly restored?: string;
+  /** The UIDs of the other members' claims at the time of a restore after which no member has started. */
+  readonly before?: Readonly<Record<string, string>>;
+  readonly job?: { readonly failed?: number; readonly succeeded?: number };
+  /** Chart values that override the defaults of `renderRestore`. */
+  readonly values?: string;
 }
 
-/** Renders a restore of `a.db`, with a copy of the chart in which `lookup` returns the given objects. */
-async function renderRestore({
-  claims = ['backups'],
-  pods = [],
-  replicas,
-  restored,
-}: LiveObjects): Promise<Rendered[]> {
-  const list = (names: readonly string[]) => ({ items: names.map((name) => ({ metadata: { name } })) });
-  const set = { metadata: { annotations: { 'quorate/restored-file': restored } }, spec: { replicas } };
-  const live = { PersistentVolumeClaim: list(claims), Pod: list(pods), StatefulSet: replicas === undefined ? {} : set };
+/** Renders a restore of `a.db`, with a copy of the chart in which `lookup` returns the given objects. A UID is the name. */
+async function renderRestore(given: LiveObjects): Promise<Rendered[]> {
+  const { claims = ['backups'], pods = [], replicas, restored, before, job, values = 'replicaCount=3' } = given;
+  const list = (names: readonly string[]) => ({ items: names.map((name) => ({ metadata: { name, uid: name } })) });
+  const annotations = { 'quorate/restored-file': restored, 'quorate/claims-before-restore': JSON.stringify(before) };
+  const live = {
+    PersistentVolumeClaim: list(claims),
+    Pod: list(pods),
+    StatefulSet: replicas === undefined ? {} : { metadata: { annotations }, spec: { replicas } },
+    Job: job === undefined ? {} : { status: job },
+  };
   const chart = await copyChart();
   await writeFile(join(chart, 'live.json'), JSON.stringify(live));
-  const file = join(chart, 'templates/restore.yaml');
-  const lookup = /lookup "\S+" ("\w+") \$namespace (""|\$name)/g;
-  await writeFile(file, (await readFile(file, 'utf8')).replace(lookup, 'index (.Files.Get "live.json" | fromJson) $1'));
-  const values =
+  const lookup = /lookup "\S+" ("\w+") \$namespace (""|\$\w+)/g;
+  for (const file of ['restore.yaml', '_restore.tpl'].map((name) => join(chart, 'templates', name))) {
+    const text = await readFile(file, 'utf8');
+    await writeFile(file, text.replace(lookup, 'index ($$.Files.Get "live.json" | fromJson) $1'));
+  }
+  const defaults =
     'backup.claimName=backups,restore.file=a.db,extraArgs={--storage-engine=classic-level,--log-level=debug}';
-  return render(chart, '--skip-tests', '--set', values);
+  return render(chart, '--skip-tests', '--set', defaults, '--set', values);
 }
 
 describe.skipIf(tools === undefined)('restore.file', () => {
   const hooksOf = (objects: Rendered[]) => objects.filter((object) => JSON.stringify(object).includes('helm.sh/hook'));
   const first = ['backups', 'data-quorate-0'];
   const all = [...first, 'data-quorate-1', 'data-quorate-4', 'data-quorate-other-1'];
+  const before = { 'data-quorate-1': 'data-quorate-1', 'data-quorate-4': 'data-quorate-4' };
+  const stopped = { claims: all, replicas: 0 };
+  const restored = { ...stopped, restored: 'a.db', before };
+  const deleteOld = 'kubectl delete pvc --namespace default data-quorate-1 data-quorate-4\n';
+
+  it.each<[string, LiveObjects, string | undefined]>([
+    ['are recorded by the restore', { ...stopped, values: 'replicaCount=0' }, JSON.stringify(before)],
+    ['stay recorded without the file', { ...restored, values: 'replicaCount=0,restore.file=' }, JSON.stringify(before)],
+    ['are forgotten when the members start', { ...restored, claims: first }, undefined],
+  ])('the old claims %s', async (_, live, recorded) => {
+    const set = (await renderRestore(live)).find(({ kind }) => kind === 'StatefulSet');
+    const { annotations } = set?.metadata as { readonly annotations?: Readonly<Record<string, string>> };
+    expect(annotations?.['quorate/claims-before-restore']).toBe(recorded);
+  });
+
+  it('admits the Job to the peer port', async () => {
+    const objects = await renderRestore({});
+    const labels = {
+      'app.kubernetes.io/name': 'quorate',
+      'app.kubernetes.io/instance': 'quorate',
+      'app.kubernetes.io/component': 'restore',
+    };
+    expect(hooksOf(objects).at(-1)).toMatchObject({ spec: { template: { metadata: { labels } } } });
+    const policy = objects.find(({ kind }) => kind === 'NetworkPolicy');
+    expect(policy).toHaveProperty('spec.ingress.0.from.1', { podSelector: { matchLabels: labels } });
+  });
 
   it('creates the first claim and a Job on installation, and records the file outside the pod template', async () => {
     const objects = await renderRestore({});
@@ -351,6 +396,12 @@ describe.skipIf(tools === undefined)('restore.file', () => {
   });
 
   it.each<[string, LiveObjects, string[]]>([
+    ['at 0 replicas while the other volumes exist', { ...stopped, values: 'replicaCount=0' }, ['Job']],
+    ['on a retry after a timeout', { ...stopped, job: { succeeded: 1 }, values: 'replicaCount=0' }, ['Job']],
+    ['on a scale-up after a failed restore', { ...stopped, job: { failed: 1 }, values: 'restore.file=' }, []],
+    ['on a scale-up without the old volumes', { ...restored, claims: first }, []],
+    ['on a scale-up with new volumes of the same names', { ...restored, before: { 'data-quorate-1': 'old' } }, []],
+    ['on a return to the old volumes', { ...restored, claims: ['data-quorate-1'], values: 'restore.file=' }, []],
     ['after a failed restore', { claims: first, replicas: 0, pods: ['quorate-restore-x1'] }, ['Job']],
     ['after a restore of another file', { claims: first, replicas: 0, restored: 'b.db' }, ['Job']],
     ['in a restored cluster', { claims: all, replicas: 3, pods: ['quorate-0'], restored: 'a.db' }, []],
@@ -362,8 +413,13 @@ describe.skipIf(tools === undefined)('restore.file', () => {
   it.each<[LiveObjects, string]>([
     [{ claims: first, replicas: 3 }, '--set replicaCount=0'],
     [{ claims: first, replicas: 0, pods: ['quorate-2'] }, '--for=delete pod/quorate-2 '],
-    [{ claims: all, replicas: 0 }, 'kubectl delete pvc --namespace default data-quorate-1 data-quorate-4\n'],
+    [stopped, 'Repeat this command with --set replicaCount=0'],
+    [restored, deleteOld],
+    [{ ...restored, values: 'restore.file=' }, deleteOld],
+    [{ ...stopped, job: { succeeded: 1 }, values: 'restore.file=' }, 'did not see the Job quorate-restore finish'],
+    [{ ...stopped, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],
     [{ claims: first, replicas: 0, restored: 'a.db' }, 'a.db was restored before'],
+    [{ claims: all, replicas: 3, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],
     [{ claims: [] }, 'the claim backups was not found'],
   ])('is refused with %j', async (live, message) => {
     await expect(renderRestore(live)).rejects.toThrow(message);

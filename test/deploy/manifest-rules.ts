@@ -128,9 +128,9 @@ function selectorsOf({ kind, spec }: KubernetesObject): readonly Labels[] {
       return [spec.selector.matchLabels];
     case 'NetworkPolicy': {
       const sources = spec.ingress.flatMap(({ from = [] }) => from.map(({ podSelector }) => podSelector));
-      return [spec.podSelector, ...sources].flatMap((selector) =>
-        selector === undefined ? [] : [selector.matchLabels],
-      );
+      return [spec.podSelector, ...sources]
+        .flatMap((selector) => (selector === undefined ? [] : [selector.matchLabels]))
+        .filter((labels) => labels['app.kubernetes.io/component'] !== 'restore');
     }
     default:
       return [];

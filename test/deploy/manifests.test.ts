@@ -35,6 +35,14 @@ it('a backup is restored as the first member, into its volume', async () => {
   for (const key of ['name', 'dataDir', 'initialCluster'] as const) expect(restored?.[key]).toEqual(member?.[key]);
 });
 
+it('the NetworkPolicy admits the restore pod to the peer port', async () => {
+  const { metadata } = parse(await read('kubernetes/restore-pod.yaml'));
+  expect(parse(await read('kubernetes/network-policy.yaml')).spec.ingress).toContainEqual({
+    from: expect.arrayContaining([{ podSelector: { matchLabels: metadata.labels } }]),
+    ports: [{ port: 'peer' }],
+  });
+});
+
 it('the restore pod handles SIGTERM', async () => {
   const { spec }: Restoring = parse(await read('kubernetes/restore-pod.yaml'));
   const [shell = '', flag = '', script = ''] = spec.containers[0].command;

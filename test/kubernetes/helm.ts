@@ -93,10 +93,20 @@ async function restore(installation: Installation): Promise<void> {
     file = (await installation.guide('backup-now')).match(/quorate-\S+\.db\b/g)?.at(-1) ?? '';
   };
   await backUpAndRestore(installation, backUp, async () => {
+    const old = await installation.voters();
     await installation.guide('restore-stop');
     await assert.rejects(installation.guide('restore', { FILE: 'missing.db' }), /quorate-restore/);
     assert.match(await installation.shell('kubectl logs job/quorate-restore'), /missing\.db/);
     assert.equal(await installation.shell('kubectl get statefulset quorate -o jsonpath={.spec.replicas}'), '0');
+    await installation.guide('restore-cancel');
+    await installation.expectMembers(3);
+    assert.deepEqual(await installation.voters(), old);
+    assert.match(await installation.shell('kubectl exec quorate-0 -- quoratectl get after-backup'), /value/);
+
+    await installation.guide('restore-stop');
+    // Run only the guide's first command, so that the old volumes still exist.
+    await installation.shell(guideBlock('restore', { FILE: file }).split('&&')[0] ?? '');
+    await assert.rejects(scale(installation, 3), /kubectl delete pvc --namespace \S+ data-quorate-1 data-quorate-2/);
     await installation.guide('restore', { FILE: file });
   });
   // The value stays set, and must not restore again.

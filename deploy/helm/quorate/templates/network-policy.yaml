@@ -15,6 +15,12 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "quorate.selector" . | nindent 14 }}
+        # A restore checks that no member accepts connections.
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: quorate
+              app.kubernetes.io/instance: {{ .Release.Name }}
+              app.kubernetes.io/component: restore
       ports:
         - port: peer
     - ports:

@@ -1,34 +1,37 @@
 {{- /* Restores restore.file into the first member's volume. Helm changes the StatefulSet only after this hook has succeeded. */}}
-{{- if (.Values.restore).file }}
-{{- $file := .Values.restore.file }}
+{{- $file := (.Values.restore).file | default "" }}
 {{- $name := include "quorate.fullname" . }}
 {{- $namespace := .Release.Namespace }}
+{{- $replicas := int .Values.replicaCount }}
+{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
+{{- $isRestored := eq (dig "metadata" "annotations" "quorate/restored-file" "" $set) $file }}
+{{- if and (gt $replicas 0) (or (not $file) $isRestored) }}
+  {{- include "quorate.checkStartAfterRestore" . }}
+{{- end }}
+
+{{- if $file }}
 {{- $firstClaim := printf "data-%s-0" $name }}
 {{- $backupClaim := required "restore.file needs backup.claimName, the volume that holds the file" (.Values.backup).claimName }}
 
 {{- $claims := list }}
-{{- $otherClaims := list }}
 {{- range (lookup "v1" "PersistentVolumeClaim" $namespace "").items }}
   {{- $claims = append $claims .metadata.name }}
-  {{- if regexMatch (printf "^data-%s-[1-9][0-9]*$" $name) .metadata.name }}
-    {{- $otherClaims = append $otherClaims .metadata.name }}
-  {{- end }}
 {{- end }}
+{{- $otherClaims := include "quorate.otherClaims" . | fromJson }}
 {{- $pods := list }}
 {{- range (lookup "v1" "Pod" $namespace "").items }}
   {{- if regexMatch (printf "^%s-[0-9]+$" $name) .metadata.name }}
     {{- $pods = append $pods (printf "pod/%s" .metadata.name) }}
   {{- end }}
 {{- end }}
-{{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
 {{- $isScaledUp := gt (dig "spec" "replicas" 0 $set | int) 0 }}
 
-{{- if eq (dig "metadata" "annotations" "quorate/restored-file" "" $set) $file }}
-  {{- /* Volumes that were deleted from a stopped cluster mean that the user expects a second restore of the same file. */}}
-  {{- $replicas := int .Values.replicaCount }}
-  {{- $lacksVolumes := or (not (has $firstClaim $claims)) (and (gt $replicas 1) (not $otherClaims)) }}
-  {{- if and (not $isScaledUp) (gt $replicas 0) $lacksVolumes }}
-    {{- fail (printf "%s was restored before, and is not restored twice. To restore it again, first upgrade with --set replicaCount=0 --set restore.file= and then repeat this command. To start without a restore, use --set restore.file=" $file) }}
+{{- if $isRestored }}
+  {{- /* The user may expect a second restore of the same file, and has deleted volumes or is about to. */}}
+  {{- $hasRun := not (dig "metadata" "annotations" "quorate/claims-before-restore" "" $set) }}
+  {{- $lacksVolumes := or (not (has $firstClaim $claims)) (and $hasRun (gt $replicas 1) (not $otherClaims)) }}
+  {{- if or (and $hasRun (eq $replicas 0)) (and (not $isScaledUp) $lacksVolumes) }}
+    {{- fail (printf "%s was restored before, and is not restored twice. To restore it again, first upgrade with --set replicaCount=0 --set restore.file= and then repeat this command. To scale without a restore, add --set restore.file=" $file) }}
   {{- end }}
 {{- else }}
   {{- /* Without access to the cluster, lookup finds nothing, and every later upgrade would restore again. */}}
@@ -42,11 +45,11 @@
   {{- with $pods }}
     {{- $steps = append $steps (printf "kubectl wait --namespace %s --for=delete %s --timeout=2m" $namespace (join " " .)) }}
   {{- end }}
-  {{- with $otherClaims }}
-    {{- $steps = append $steps (printf "kubectl delete pvc --namespace %s %s" $namespace (join " " .)) }}
-  {{- end }}
   {{- with $steps }}
-    {{- fail (printf "restore.file replaces all data. No member may run, and only the first member may have a volume. Run this first:\n  %s" (join "\n  " .)) }}
+    {{- fail (printf "restore.file replaces all data, so no member may run. Run this first:\n  %s" (join "\n  " .)) }}
+  {{- end }}
+  {{- if and (gt $replicas 0) $otherClaims }}
+    {{- fail "Other members have volumes with the old data. Repeat this command with --set replicaCount=0. After the restore has succeeded, delete those volumes and scale up" }}
   {{- end }}
 
 {{- if not (has $firstClaim $claims) }}

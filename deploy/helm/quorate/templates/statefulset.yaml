@@ -7,10 +7,9 @@ metadata:
   name: {{ include "quorate.fullname" . }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-  {{- with (.Values.restore).file }}
+  {{- with include "quorate.restoreAnnotations" . }}
   annotations:
-    # Later upgrades do not restore this file again.
-    quorate/restored-file: {{ quote . }}
+    {{- . | nindent 4 }}
   {{- end }}
 spec:
   replicas: {{ .Values.replicaCount }}
@@ -65,14 +64,14 @@ spec:
           {{- include "quorate.containerSettings" . | nindent 10 }}
           args:
             - --peer-service={{ include "quorate.fullname" . }}-headless
-            - --bootstrap-size={{ .Values.foundingSize }}
+            # The former name of --bootstrap-size, which the 0.1.0 image also accepts.
+            - --founding-size={{ .Values.foundingSize }}
             {{- if .Values.leaveOnScaleDown }}
             - --leave-on-scale-down
             {{- end }}
             - --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379
             - --listen-peer-urls={{ ternary "https" "http" (not (empty $peerSecret)) }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
-            - --advertise-client-domain=$(POD_NAMESPACE).svc.{{ .Values.clusterDomain | default "cluster.local" }}
             - --auto-compaction-retention=24h
             # A subdirectory, because the volume's top directory is owned by root and may contain lost+found.
             - --data-dir=/var/lib/quorate/data
@@ -89,6 +88,7 @@ spec:
             - --peer-trusted-ca-file=/etc/quorate/peer/ca.crt
             {{- end }}
             {{- if (.Values.auth).rootPasswordSecret }}
+            # Not a variable, so that the 0.1.0 image fails instead of running without authentication.
             - --initial-root-password-file=/etc/quorate/root/password
             {{- end }}
             {{- with .Values.extraArgs }}
@@ -106,6 +106,9 @@ spec:
             # Settings of quoratectl, for `kubectl exec`.
             - name: QUORATE_ENDPOINTS
               value: {{ include "quorate.clientScheme" . }}://$(QUORATE_NAME).{{ include "quorate.fullname" . }}-headless:2379
+            # Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
+            - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
+              value: $(POD_NAMESPACE).svc.{{ .Values.clusterDomain | default "cluster.local" }}
             {{- include "quorate.credentialEnv" . | nindent 12 }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
