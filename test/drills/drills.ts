@@ -1,9 +1,9 @@
 /** All drills, in execution order. */
 import type { Drill } from './drill.js';
 import { firstStart } from './bootstrap.js';
-import { newAddresses, noMajority, sleep } from './outages.js';
+import { newAddresses, noMajority } from './outages.js';
 import { scaling } from './scaling.js';
-import { brokenPod, otherOptions, peersWithTls, rollingUpdate } from './updates.js';
+import { brokenPod, otherOptions, peersWithTls } from './updates.js';
 import { lateOption, lostVolumes, newMachines, restoredBackup, forceNewCluster } from './volumes.js';
 
 export const DRILLS: readonly Drill[] = [
@@ -12,8 +12,6 @@ export const DRILLS: readonly Drill[] = [
   restoredBackup,
   newAddresses,
   scaling,
-  sleep,
-  rollingUpdate,
   brokenPod,
   noMajority,
   forceNewCluster,

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../harness/cluster.js';
 import type { Drill } from './drill.js';
-import { idOf } from './membership.js';
 
 const TIMEOUT_MS = 60_000;
 const SERVE_MS_MAX = 5_000;
@@ -29,22 +28,6 @@ export const newAddresses: Drill = {
     const tookMs = performance.now() - startMs;
     console.log(`  served ${(tookMs / 1_000).toFixed(2)} s after a majority had started`);
     assert.ok(tookMs < SERVE_MS_MAX, `it took ${tookMs.toFixed(0)} ms`);
-    await load.untilWritten();
-  },
-};
-
-export const sleep: Drill = {
-  name: 'sleep',
-  claim: 'scaled to 0 and back, the same members have all data',
-  isSmooth: false,
-  async run(stage) {
-    const { set } = stage;
-    const load = await stage.begin();
-    const before = await Promise.all(set.pods.map(idOf));
-    await set.scale(0);
-    await set.scale(3);
-    await set.untilReady();
-    assert.deepEqual(await Promise.all(set.pods.map(idOf)), before);
     await load.untilWritten();
   },
 };

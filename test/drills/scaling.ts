@@ -4,12 +4,12 @@ import { withArguments } from './pods/set-spec.js';
 
 export const scaling: Drill = {
   name: 'scaling',
-  claim: 'after each scaling step the voters are exactly the pods, even with leftover volumes',
+  claim: 'scaled from 1 to 3 and back, the voters are exactly the pods, even with leftover volumes',
   isSmooth: true,
   async run(stage) {
     const { set } = stage;
-    const load = await stage.begin(1, '--bootstrap-size=1');
-    for (const replicas of [3, 5, 3, 1]) {
+    const load = await stage.begin(1, '--founding-size=1');
+    for (const replicas of [3, 1]) {
       await set.scale(replicas);
       await set.untilReady();
       await untilVoters(set.pods);

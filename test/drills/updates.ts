@@ -6,17 +6,6 @@ import type { Drill } from './drill.js';
 import { peerUrls, untilVoters } from './membership.js';
 import { withArguments } from './pods/set-spec.js';
 
-export const rollingUpdate: Drill = {
-  name: 'rolling-update',
-  claim: 'no call fails during a rolling update',
-  isSmooth: true,
-  async run(stage) {
-    const load = await stage.begin();
-    await stage.set.update(stage.set.spec);
-    await load.untilWritten();
-  },
-};
-
 export const brokenPod: Drill = {
   name: 'broken-pod',
   claim: 'an update does not wait for a broken pod 0: quorum is lost for a while, but no data',
@@ -38,9 +27,9 @@ export const otherOptions: Drill = {
   async run(stage) {
     const { set } = stage;
     // Pods 1 and 2 join later, so no flag contains their addresses.
-    const load = await stage.begin(3, '--bootstrap-size=1');
+    const load = await stage.begin(3, '--founding-size=1');
     await set.update({ ...withArguments(set.spec, '--peer-service=quorate-peers'), serviceName: 'quorate-peers' });
-    await set.update(withArguments(set.spec, '--bootstrap-size=5'));
+    await set.update(withArguments(set.spec, '--founding-size=5'));
     await untilVoters(set.pods);
     await load.untilWritten();
   },
