@@ -2,8 +2,8 @@
  * npm run explore -- [--minutes 60] [--only PART]...
  *
  * Searches for new bugs with fresh seeds: property tests, the simulator, mutants, real processes under faults,
- * StatefulSet drills and benchmarks against etcd. Prints each finding with the command that reproduces it, and keeps
- * each step's output in .explore/. Exits with 0 on success, 1 if there are findings and 2 for an invalid command line.
+ * StatefulSet drills, a real Kubernetes cluster and benchmarks. Prints each finding with the command that reproduces it,
+ * and keeps each step's output in .explore/. Exits with 0 on success, 1 for findings and 2 for an invalid command line.
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { parseArgs } from 'node:util';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
 import { shuffled, streamOf } from '../sim/plan/draws.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
-import { benchStep, drillStep, mutantStep, simulatorStep, type Step, testStep } from './steps.js';
+import { benchStep, drillStep, kubernetesStep, mutantStep, simulatorStep, type Step, testStep } from './steps.js';
 
 interface Part {
   readonly name: string;
@@ -41,6 +41,7 @@ export const PARTS: readonly Part[] = [
     share: 4,
     steps: ({ seed }) => [testStep(seed, 'long', ['test/conformance/gateway-clients.long.test.ts'])],
   },
+  { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
   { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
   { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3')] },
 ];

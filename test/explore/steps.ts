@@ -116,6 +116,18 @@ export function drillStep(name: string): Step {
   };
 }
 
+export function kubernetesStep(): Step {
+  const repeat = 'npm run test:kubernetes';
+  return {
+    name: 'real Kubernetes',
+    args: () => [...TYPESCRIPT, 'test/kubernetes/main.ts'],
+    read: (output) => ({
+      findings: [...output.matchAll(/^ +FAILED (.*)$/gm)].map(([, what = '']) => ({ what, repeat })),
+      summary: /^\d+ steps passed, \d+ failed$/m.exec(output)?.[0] ?? 'did not end',
+    }),
+  };
+}
+
 /** Returns a step that runs a benchmark, and reports each ratio to etcd that misses its target. */
 export function benchStep(what: string, rounds: string): Step {
   return {

@@ -3,7 +3,8 @@
  *
  *   docs: serves     Starts in the background and must elect a leader. Runs until the next such block.
  *   docs: runs       Every line must succeed, in one shell. A block that uses etcdctl runs once for each etcdctl release.
- *   docs: mentions   Is not run here, for example because it needs Kubernetes or would start this test again.
+ *   docs: kubernetes Runs in `npm run test:kubernetes`, under the name that follows.
+ *   docs: mentions   Is not run, for example because it needs Docker or would start this test again.
  *
  * A page without a `serves` block runs against the local cluster of docs/operations/bootstrap.md.
  */
@@ -44,7 +45,7 @@ async function gitFiles(...args: readonly string[]): Promise<readonly string[]> 
 
 async function readPage(path: string): Promise<Page> {
   const text = await readFile(join(root, path), 'utf8');
-  const found = [...text.matchAll(/(?:<!-- docs: (\w+) -->\n+)? *```(?:sh|bash)\n([\s\S]*?)```/g)];
+  const found = [...text.matchAll(/(?:<!-- docs: (\w+)[^>]*-->\n+)? *```(?:sh|bash)\n([\s\S]*?)```/g)];
   return { path, blocks: found.map(([, kind = 'unmarked', script = '']) => ({ kind, script })) };
 }
 
@@ -116,7 +117,7 @@ function etcdctlPaths(): readonly string[] {
 
 it('every shell block in the documentation has a marker', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
-    blocks.filter(({ kind }) => !['serves', 'runs', 'mentions'].includes(kind)).map(({ script }) => ({ path, script })),
+    blocks.filter(({ kind }) => !['serves', 'runs', 'kubernetes', 'mentions'].includes(kind)).map(({ script }) => ({ path, script })),
   );
   expect(unmarked).toEqual([]);
   expect(pages[0]?.path).toBe(localClusterPage);
