@@ -43,10 +43,12 @@ export class Peers {
   constructor(parts: PeersParts) {
     const { identity, founders, machine, config, certificates, clock, logger, stats } = parts;
     const { clusterId, memberId } = identity;
+    // Only `--peer-service` implies that all members run in one namespace.
+    const namespace = config.joinsByItself ? process.env['POD_NAMESPACE'] : undefined;
     this.#parts = parts;
     this.#machine = () => machine;
     this.transport = new GrpcPeerTransport({
-      identity: { clusterId, memberId, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) },
+      identity: { clusterId, memberId, namespace, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) },
       listen: config.listenPeerUrls,
       grpcServer: config.grpcServer,
       certificates,

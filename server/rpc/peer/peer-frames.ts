@@ -21,6 +21,8 @@ import { isErrorCode } from '../call/errors.js';
 
 /** Incremented when the meaning of a frame changes. Peers with different versions reject each other. */
 const PEER_PROTOCOL_VERSION = 1;
+/** The version of a handshake through an address hint. Older releases, which cannot check a directory ID, refuse it. */
+const HINTED_PROTOCOL_VERSION = 2;
 
 export type PeerChannel = 'control' | 'bulk';
 
@@ -31,6 +33,10 @@ export interface PeerIdentity {
   readonly peerUrls?: readonly string[];
   /** A random ID of this process, by which peers detect a restart. Default: 0. */
   readonly processId?: bigint;
+  /** A random ID of this member's data directory, which a peer must name when it dials an address hint. Default: 0. */
+  readonly directoryId?: bigint;
+  /** The Kubernetes namespace that all members share. Default: unknown, which matches every namespace. */
+  readonly namespace?: string | undefined;
 }
 
 /** The rejection text for a removed member. Members of all releases match it, so it must not change. */
@@ -40,15 +46,33 @@ export function removalOf(member: bigint): string {
   return `${memberName(member)} ${REMOVED}`;
 }
 
-export function helloFrame(identity: PeerIdentity, to: bigint, lane: string, isHinted = false): Buffer {
-  const value = { ...hello(identity, to, lane), isHinted };
+export function helloFrame(identity: PeerIdentity, to: bigint, lane: string, toDirectoryId = 0n): Buffer {
+  const value = hello(identity, to, lane, toDirectoryId);
   return encodeMessage(wire.PeerFrame, { frame: { $case: 'hello', value } });
 }
 
-export function hello(identity: PeerIdentity, to: bigint, lane: string): wire.Hello {
-  const { clusterId, memberId: from, peerUrls = [], processId = 0n } = identity;
-  const version = { protocolVersion: PEER_PROTOCOL_VERSION, level: FEATURE_LEVEL };
-  return { ...version, clusterId, from, to, lane, peerUrls: [...peerUrls], processId, isHinted: false };
+/** Returns a handshake. A connection to an address hint must pass the hint's directory ID as `toDirectoryId`. */
+export function hello(identity: PeerIdentity, to: bigint, lane: string, toDirectoryId = 0n): wire.Hello {
+  const { clusterId, memberId: from, peerUrls = [], processId = 0n, directoryId = 0n, namespace = '' } = identity;
+  const version = { protocolVersion: versionFor(toDirectoryId), level: FEATURE_LEVEL };
+  const installation = { directoryId, toDirectoryId, namespace };
+  return { ...version, ...installation, clusterId, from, to, lane, peerUrls: [...peerUrls], processId };
+}
+
+function versionFor(toDirectoryId: bigint): number {
+  return toDirectoryId === 0n ? PEER_PROTOCOL_VERSION : HINTED_PROTOCOL_VERSION;
+}
+
+/** Returns the reason why a handshake belongs to another installation, whose cluster and member IDs may equal ours. */
+export function installationRefusal(hello: wire.Hello, identity: PeerIdentity): string | undefined {
+  const { directoryId, namespace = '' } = identity;
+  if (namespace !== '' && hello.namespace !== '' && hello.namespace !== namespace) {
+    return `namespace mismatch: ${hello.namespace}, this member's is ${namespace}`;
+  }
+  if (hello.toDirectoryId !== 0n && hello.toDirectoryId !== directoryId) {
+    return 'data directory mismatch: the address hint belongs to another member';
+  }
+  return undefined;
 }
 
 /** Checks a peer's handshake. Returns the reason for rejecting the peer, or undefined if it is accepted. */
@@ -58,12 +82,14 @@ export function helloRefusal(
   isRemoved: (id: bigint) => boolean,
 ): string | undefined {
   if (hello === undefined) return 'the stream does not open with a hello';
-  if (hello.protocolVersion !== PEER_PROTOCOL_VERSION) {
+  if (hello.protocolVersion !== versionFor(hello.toDirectoryId)) {
     return `peer protocol version ${hello.protocolVersion}, this member speaks ${PEER_PROTOCOL_VERSION}`;
   }
   if (hello.clusterId !== identity.clusterId) {
     return `cluster id mismatch: ${hello.clusterId.toString(16)}, this member's is ${identity.clusterId.toString(16)}`;
   }
+  const foreign = installationRefusal(hello, identity);
+  if (foreign !== undefined) return foreign;
   // Report a removal before a wrong recipient: all peers that a removed member knows may have been replaced since.
   if (isRemoved(hello.from)) return removalOf(hello.from);
   if (hello.to !== identity.memberId) {

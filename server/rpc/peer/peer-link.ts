@@ -19,7 +19,15 @@ import type { GrpcServerKind } from '../grpc/connections.js';
 import type { PeerRoute } from './address-hints.js';
 import { GrpcJsPeerStream } from './grpc-js-stream.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX } from './peer-client.js';
-import { encodeFrames, helloFrame, helloIn, type PeerIdentity, type PeerChannel, sizeOf } from './peer-frames.js';
+import {
+  encodeFrames,
+  helloFrame,
+  helloIn,
+  installationRefusal,
+  type PeerIdentity,
+  type PeerChannel,
+  sizeOf,
+} from './peer-frames.js';
 
 const LINK_LIMITS = {
   queueItemsMax: 8_192,
@@ -207,7 +215,7 @@ export class PeerLink {
     });
     const handshake = clock.setTimer(() => this.#onEnded(connection, 'handshake timed out'), LINK_LIMITS.handshakeMs);
     const connection: Connection = { route, stream, handshake };
-    stream.write(helloFrame(identity, peer, lane, route.ip !== undefined));
+    stream.write(helloFrame(identity, peer, lane, route.directoryId));
     return connection;
   }
 
@@ -224,10 +232,10 @@ export class PeerLink {
 
   /** Handles the peer's handshake reply, which is the only message that the peer sends on this stream. */
   #receiveHello(connection: Connection, hello: Hello | undefined): void {
-    const { identity, peer, logger, lane } = this.#parts;
+    const { peer, logger, lane } = this.#parts;
     const { route, handshake } = connection;
     handshake.cancel();
-    if (hello === undefined || hello.clusterId !== identity.clusterId || hello.from !== peer) {
+    if (hello === undefined || !this.#isExpected(hello, route)) {
       const fields = { peer, lane, clusterId: hello?.clusterId, memberId: hello?.from };
       if (connection !== this.#byHint) logger.error('peer has an unexpected identity', fields);
       return this.#onEnded(connection, 'wrong identity');
@@ -243,6 +251,13 @@ export class PeerLink {
     if (route.ip !== undefined) this.#hintAttempts = 0;
     const hinted = route.ip !== undefined && { ip: route.ip };
     if (lane === 'control') logger.info('peer connected', { peer, featureLevel: hello.level, ...hinted });
+  }
+
+  #isExpected(hello: Hello, route: PeerRoute): boolean {
+    const { identity, peer } = this.#parts;
+    if (route.ip !== undefined && hello.directoryId !== route.directoryId) return false;
+    if (installationRefusal(hello, identity) !== undefined) return false;
+    return hello.clusterId === identity.clusterId && hello.from === peer;
   }
 
   #onEnded(connection: Connection, reason: string, isRefusal = false): void {

@@ -4,6 +4,7 @@ import { type Hello, InspectReply, InspectRequest, PeerDefinition } from '@quora
 import { messageOf } from '../../lib/quorate-error.js';
 import { type MethodRegistry, methodPath } from '../call/registry.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
+import type { PeerRoute } from './address-hints.js';
 import { callPeer } from './describe.js';
 import type { PeerTarget } from './peer-client.js';
 import { hello, type PeerIdentity } from './peer-frames.js';
@@ -24,7 +25,7 @@ export interface PeerReportsParts {
   /** Returns the reason for denying the sender of `hello`, or undefined if it is a member. */
   readonly refusalOf: (hello: Hello | undefined) => string | undefined;
   /** Returns the target at which a peer is connected, or the reason why it is not. */
-  readonly targetOf: (peer: bigint) => PeerTarget | string;
+  readonly targetOf: (peer: bigint) => (PeerTarget & PeerRoute) | string;
 }
 
 export class PeerReports {
@@ -57,7 +58,8 @@ export class PeerReports {
   async #request(peer: bigint): Promise<PeerReport> {
     const target = this.#parts.targetOf(peer);
     if (typeof target === 'string') return noReport(target);
-    const request = encodeMessage(InspectRequest, { hello: hello(this.#parts.identity, peer, 'inspect') });
+    const greeting = hello(this.#parts.identity, peer, 'inspect', target.directoryId);
+    const request = encodeMessage(InspectRequest, { hello: greeting });
     try {
       const reply = await callPeer(target, INSPECT_PATH, request, TIMEOUT_MS);
       if (reply.length > REPORT_BYTES_MAX) return noReport(`the report is larger than ${REPORT_BYTES_MAX} bytes`);

@@ -34,7 +34,7 @@ import {
   removalOf,
 } from './peer-frames.js';
 import { Listeners } from '../listener/listeners.js';
-import { type AddressHints, hintedRoute, type PeerRoute, sourceIpOf } from './address-hints.js';
+import { type AddressHints, hintedRoute, memoryHints, type PeerRoute, sourceIpOf } from './address-hints.js';
 import { serveAdmission, serveDescription } from './describe.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
 import { PeerLink } from './peer-link.js';
@@ -95,9 +95,10 @@ export class GrpcPeerTransport implements PeerTransport {
   #receiver: PeerReceiver | undefined;
 
   constructor(parts: PeerTransportParts) {
-    const identity = { ...parts.identity, processId: randomBytes(8).readBigUInt64BE() };
+    this.#hints = parts.hints ?? memoryHints();
+    const { directoryId } = this.#hints;
+    const identity = { ...parts.identity, directoryId, processId: randomBytes(8).readBigUInt64BE() };
     this.#parts = { ...parts, identity };
-    this.#hints = parts.hints ?? new Map<bigint, string>();
     this.#peers = parts.peers;
     this.#stats = parts.stats ?? new PeerStatsTable(parts.clock);
     const { describe, admit, openState, clock, logger } = parts;
@@ -163,12 +164,22 @@ export class GrpcPeerTransport implements PeerTransport {
     for (const lane of CHANNELS) links[lane].start(this.#hintOf(peer));
   }
 
-  #hintOf(peer: bigint, ip = this.#hints.get(peer)): PeerRoute | undefined {
-    return hintedRoute(ip, this.#peers.get(peer) ?? [], this.#advertisedUrls.get(peer) ?? []);
+  #hintOf(peer: bigint, hint = this.#hints.get(peer)): PeerRoute | undefined {
+    return hintedRoute(hint, this.#peers.get(peer) ?? [], this.#advertisedUrls.get(peer) ?? []);
+  }
+
+  /** Stores the source of an accepted handshake. An older release has no directory ID, so it gets no hint. */
+  #learnHint({ from, directoryId }: Hello, address: string): PeerRoute | undefined {
+    const ip = sourceIpOf(address);
+    const hint = ip === undefined || directoryId === 0n ? undefined : { ip, directoryId };
+    const route = hint && this.#hintOf(from, hint);
+    if (hint === undefined || route === undefined) this.#hints.delete(from);
+    else this.#hints.set(from, hint);
+    return route;
   }
 
   /** Returns the target at which the peer is connected, or the reason why it is not. */
-  #connectedTarget(peer: bigint): PeerTarget | string {
+  #connectedTarget(peer: bigint): (PeerTarget & PeerRoute) | string {
     const link = this.#links.get(peer)?.control;
     if (link?.level === undefined) return link?.problem ?? 'not connected';
     return { ...link.route, certificates: this.#parts.certificates };
@@ -206,7 +217,11 @@ export class GrpcPeerTransport implements PeerTransport {
     const client = peerClient({ ...route, certificates: this.#parts.certificates });
     const { snapshots } = this.#stats.of(to);
     try {
-      const index = await this.#stream(client, to, snapshot);
+      const index = await this.#stream(
+        client,
+        hello(this.#parts.identity, to, 'snapshot', route.directoryId),
+        snapshot,
+      );
       snapshots.sent += 1;
       return index;
     } catch (error) {
@@ -225,8 +240,8 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#server.close();
   }
 
-  #stream(client: Client, to: bigint, snapshot: OutgoingSnapshot): Promise<number> {
-    const { identity, clock } = this.#parts;
+  #stream(client: Client, greeting: Hello, snapshot: OutgoingSnapshot): Promise<number> {
+    const { clock } = this.#parts;
     return new Promise<number>((resolve, reject) => {
       const call = client.makeClientStreamRequest(SNAPSHOT_PATH, passBytes, passBytes, (error, reply?: Buffer) => {
         stall.cancel();
@@ -239,7 +254,7 @@ export class GrpcPeerTransport implements PeerTransport {
         stall.cancel();
         stall = clock.setTimer(giveUp, SNAPSHOT_STALL_MS);
       };
-      const opening = { hello: hello(identity, to, 'snapshot'), term: BigInt(snapshot.term) };
+      const opening = { hello: greeting, term: BigInt(snapshot.term) };
       call.write(encodeMessage(SnapshotChunk, { chunk: { $case: 'opening', value: opening } }));
       this.#pump(call, snapshot, progress).then(
         () => call.end(),
@@ -300,7 +315,8 @@ export class GrpcPeerTransport implements PeerTransport {
     const { identity } = this.#parts;
     const refusal = helloRefusal(greeting, identity, (id) => this.#removed.has(id));
     if (refusal !== undefined || greeting === undefined) {
-      this.#refuse(stream, refusal ?? 'no hello', greeting?.isHinted === true ? 'debug' : 'error');
+      const isHinted = greeting !== undefined && greeting.toDirectoryId !== 0n;
+      this.#refuse(stream, refusal ?? 'no hello', isHinted ? 'debug' : 'error');
       return undefined;
     }
     stream.write(helloFrame(identity, greeting.from, greeting.lane));
@@ -308,8 +324,7 @@ export class GrpcPeerTransport implements PeerTransport {
     // Also dial the URLs that the peer advertises in its handshake. Our member list may be too old to have its current
     // address, and our replies would then not reach it.
     this.#advertisedUrls.set(greeting.from, greeting.peerUrls.flatMap(canonical));
-    const hint = this.#hintOf(greeting.from, sourceIpOf(stream.credentials.address()));
-    if (hint?.ip !== undefined) this.#hints.set(greeting.from, hint.ip);
+    const hint = this.#learnHint(greeting, stream.credentials.address());
     this.#link(greeting.from);
     const links = this.#links.get(greeting.from);
     for (const lane of CHANNELS) links?.[lane].onPeerHello(greeting.processId, hint);

@@ -87,7 +87,7 @@ export namespace StateCheckPurpose {
 
 /** The handshake. It identifies both ends, so that a reassigned address cannot deliver messages to the wrong member. */
 export interface Hello {
-  /** The protocol version, currently 1. */
+  /** The protocol version: 1, or 2 if `to_directory_id` is set, so that releases that cannot check it refuse the stream. */
   protocolVersion: number;
   /** The sender's cluster ID. A stream between different clusters is closed. */
   clusterId: bigint;
@@ -103,8 +103,15 @@ export interface Hello {
   peerUrls: string[];
   /** A random ID of the sender's process, or 0 from older releases. A new ID shows that the sender has restarted. */
   processId: bigint;
-  /** True if the sender dialed an address hint, which may belong to another member. A rejection is then not an error. */
-  isHinted: boolean;
+  /**
+   * A random ID of the sender's data directory, or 0 from older releases. Unlike the cluster ID and the member ID, it
+   * differs between installations that have equal peer URLs.
+   */
+  directoryId: bigint;
+  /** The intended receiver's `directory_id` if the sender dialed an address hint, otherwise 0. */
+  toDirectoryId: bigint;
+  /** The sender's Kubernetes namespace, if all members must share it. A stream between different namespaces is closed. */
+  namespace: string;
 }
 
 /** One message on a stream between two members. */
@@ -356,7 +363,9 @@ function createBaseHello(): Hello {
     level: 0,
     peerUrls: [],
     processId: 0n,
-    isHinted: false,
+    directoryId: 0n,
+    toDirectoryId: 0n,
+    namespace: "",
   };
 }
 
@@ -398,8 +407,20 @@ export const Hello: MessageFns<Hello> = {
       }
       writer.uint32(65).fixed64(message.processId);
     }
-    if (message.isHinted !== false) {
-      writer.uint32(72).bool(message.isHinted);
+    if (message.directoryId !== 0n) {
+      if (BigInt.asUintN(64, message.directoryId) !== message.directoryId) {
+        throw new globalThis.Error("value provided for field message.directoryId of type fixed64 too large");
+      }
+      writer.uint32(73).fixed64(message.directoryId);
+    }
+    if (message.toDirectoryId !== 0n) {
+      if (BigInt.asUintN(64, message.toDirectoryId) !== message.toDirectoryId) {
+        throw new globalThis.Error("value provided for field message.toDirectoryId of type fixed64 too large");
+      }
+      writer.uint32(81).fixed64(message.toDirectoryId);
+    }
+    if (message.namespace !== "") {
+      writer.uint32(90).string(message.namespace);
     }
     return writer;
   },
@@ -482,11 +503,27 @@ export const Hello: MessageFns<Hello> = {
             continue;
           }
           case 9: {
-            if (tag !== 72) {
+            if (tag !== 73) {
               break;
             }
 
-            message.isHinted = reader.bool();
+            message.directoryId = reader.fixed64() as bigint;
+            continue;
+          }
+          case 10: {
+            if (tag !== 81) {
+              break;
+            }
+
+            message.toDirectoryId = reader.fixed64() as bigint;
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.namespace = reader.string();
             continue;
           }
         }
@@ -514,7 +551,13 @@ export const Hello: MessageFns<Hello> = {
     message.level = object.level ?? 0;
     message.peerUrls = object.peerUrls?.map((e) => e) || [];
     message.processId = (object.processId !== undefined && object.processId !== null) ? BigInt(object.processId) : 0n;
-    message.isHinted = object.isHinted ?? false;
+    message.directoryId = (object.directoryId !== undefined && object.directoryId !== null)
+      ? BigInt(object.directoryId)
+      : 0n;
+    message.toDirectoryId = (object.toDirectoryId !== undefined && object.toDirectoryId !== null)
+      ? BigInt(object.toDirectoryId)
+      : 0n;
+    message.namespace = object.namespace ?? "";
     return message;
   },
 };

@@ -10,7 +10,8 @@ import { createConfig } from '../../../../server/config/config.js';
 import { type Clock, systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
-import { sourceIpOf } from '../../../../server/rpc/peer/address-hints.js';
+import { memoryHints, sourceIpOf } from '../../../../server/rpc/peer/address-hints.js';
+import { hello } from '../../../../server/rpc/peer/peer-frames.js';
 import { GrpcPeerTransport, type PeerTransportParts } from '../../../../server/rpc/peer/peer-transport.js';
 import { PeerAddresses } from '../../../../server/storage/data-dir/peer-addresses.js';
 import { Certificates } from '../../../../server/tls/certificates.js';
@@ -65,13 +66,27 @@ async function proxy(port: number): Promise<{ freeze(): void }> {
   return { freeze: () => void (isFrozen = true) };
 }
 
+async function dataDir(): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-peer-addresses-'));
+  ends.push(() => rm(folder, { recursive: true, maxRetries: 3 }));
+  return folder;
+}
+const load = (folder: string) => PeerAddresses.load(folder, silentLogger);
+const saved = (folder: string) => readFile(join(folder, 'peer-addresses'), 'utf8');
+
 describe.each(['builtin', 'grpc-js'] as const)('with the %s gRPC server', (grpcServer) => {
   async function start(memberId: bigint, parts: Partial<PeerTransportParts>) {
     const logged: string[] = [];
     const problems: string[] = [];
-    const log = (text: string): void => void logged.push(text);
-    const warn = (text: string, facts?: object): void =>
-      void problems.push([text, ...Object.values(facts ?? {})].join());
+    const refusals: unknown[] = [];
+    const log = (text: string, facts?: { reason?: unknown }): void => {
+      logged.push(text);
+      if (text === 'peer refused') refusals.push(facts?.reason);
+    };
+    const warn = (text: string, facts?: { reason?: unknown }): void => {
+      problems.push([text, ...Object.values(facts ?? {})].join());
+      if (text === 'peer refused') refusals.push(facts?.reason);
+    };
     const transport = new GrpcPeerTransport({
       ...{ grpcServer, clock, identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)] },
       ...{ peers: new Map(), logger: { debug: log, info: log, warn, error: warn }, ...parts },
@@ -79,7 +94,7 @@ describe.each(['builtin', 'grpc-js'] as const)('with the %s gRPC server', (grpcS
     ends.push(() => transport.stop());
     await transport.listen();
     await transport.start({ receive: () => undefined, receiveSnapshot: async () => 9, unreachable: () => undefined });
-    return { transport, logged, problems, urls: transport.listening.map(({ url }) => url) };
+    return { transport, logged, problems, refusals, urls: transport.listening.map(({ url }) => url) };
   }
 
   type Member = Awaited<ReturnType<typeof start>>;
@@ -136,17 +151,73 @@ describe.each(['builtin', 'grpc-js'] as const)('with the %s gRPC server', (grpcS
 
   it('a member of another cluster provides no hint', async () => {
     const port = await freePort();
-    const hints = new Map<bigint, string>();
+    const hints = memoryHints();
     const one = await start(1n, { ...dialing(port), hints });
     await startTwo(one, port, { identity: { memberId: 2n, clusterId: 8n } });
     await expect.poll(() => one.problems.join()).toContain('cluster id mismatch');
-    expect(hints.size).toBe(0);
+    expect(hints.get(2n)).toBeUndefined();
   });
 
+  /** Connects members 1 and 2 without a DNS record for member 2, and stops both once they have saved their hints. */
+  async function stoppedPair() {
+    const [port, first, second] = [await freePort(), await dataDir(), await dataDir()];
+    const one = await start(1n, { ...dialing(port), hints: await load(first) });
+    const two = await startTwo(one, port, { hints: await load(second) });
+    await connected(one);
+    await expect.poll(() => saved(first)).toContain('127.0.0.1');
+    await expect.poll(() => saved(second)).toContain('self');
+    for (const { transport } of [one, two]) await transport.stop();
+    return { port, first, second, listen: [endpointUrl('127.0.0.1', port)] };
+  }
+
   it('a restarted member dials the addresses that its previous process saw', async () => {
+    const { port, first, second, listen } = await stoppedPair();
+    await start(2n, { listen, hints: await load(second) });
+    await connected(await start(1n, { ...dialing(port), hints: await load(first) }));
+  });
+
+  it.each([0n, 1n])('another installation that removed member %s refuses a hinted connection', async (removed) => {
+    const { port, first, listen } = await stoppedPair();
+    const stranger = await start(2n, { listen });
+    stranger.transport.update(new Map(), new Set([removed]));
+    const one = await start(1n, { ...dialing(port), hints: await load(first) });
+    await expect.poll(() => stranger.refusals[0]).toContain('data directory mismatch');
+    expect([one.transport.levelOf(2n), one.problems, stranger.problems]).toEqual([undefined, [], []]);
+  });
+
+  it('another installation that takes over the address of an open link refuses a snapshot', async () => {
     const port = await freePort();
-    await start(2n, { listen: [endpointUrl('127.0.0.1', port)] });
-    await connected(await start(1n, { ...dialing(port), hints: new Map([[2n, '127.0.0.1']]) }));
+    const listen = [endpointUrl('127.0.0.1', port)];
+    // Without timers, the link keeps its hinted route after the peer stops.
+    const stopped: Clock = { ...clock, setTimer: (call) => clock.setTimer(call, 600_000) };
+    const one = await start(1n, { ...dialing(port), clock: stopped });
+    const two = await startTwo(one, port);
+    await connected(one);
+    await two.transport.stop();
+    await start(2n, { listen });
+    await expect(sendSnapshot(one)).rejects.toThrow('data directory mismatch');
+  });
+
+  it.each(['DNS', 'a copied data directory'])('another namespace refuses a connection through %s', async (way) => {
+    const { port, first, second, listen } = await stoppedPair();
+    if (way === 'DNS') record = '127.0.0.1';
+    const hints = way === 'DNS' ? undefined : await load(first);
+    const identity = (memberId: bigint, namespace: string) => ({ memberId, clusterId: 7n, namespace });
+    const two = await start(2n, { listen, identity: identity(2n, 'b'), hints: await load(second) });
+    const one = await start(1n, { ...dialing(port), identity: identity(1n, 'a'), hints });
+    await expect.poll(() => two.refusals[0]).toContain('namespace mismatch');
+    expect(one.transport.levelOf(2n)).toBeUndefined();
+  });
+
+  it('a peer without a directory ID, as of an older release, is dialed only through DNS', async () => {
+    const port = await freePort();
+    const hints = memoryHints();
+    const one = await start(1n, { ...dialing(port), hints, identity: { memberId: 1n, clusterId: 7n, namespace: 'a' } });
+    const two = await startTwo(one, port, { hints: { ...memoryHints(), directoryId: 0n } });
+    await expect.poll(() => two.transport.levelOf(1n)).toBeDefined();
+    expect([hints.get(2n), one.transport.levelOf(2n)]).toEqual([undefined, undefined]);
+    record = '127.0.0.1';
+    await connected(one);
   });
 
   it('TLS verifies the advertised name, not the source address', async () => {
@@ -179,13 +250,18 @@ it('sourceIpOf accepts IPv4, mapped IPv4 and IPv6 addresses', () => {
   expect(addresses.map(sourceIpOf)).toEqual(['10.0.0.1', '10.0.0.1', 'fd00::1', undefined, undefined]);
 });
 
+it('only a hinted handshake has a protocol version that older releases refuse', () => {
+  const versionOf = (toDirectoryId?: bigint) =>
+    hello({ clusterId: 7n, memberId: 1n }, 2n, 'snapshot', toDirectoryId).protocolVersion;
+  expect([versionOf(), versionOf(5n)]).toEqual([1, 2]);
+});
+
 it('PeerAddresses keeps addresses across restarts, and skips damaged and truncated lines', async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-peer-addresses-'));
-  ends.push(() => rm(folder, { recursive: true }));
-  const file = join(folder, 'peer-addresses');
-  await writeFile(file, 'a 10.0.0.1\nb 10.0.0.2\nc 10.0\nd 10.0.0.4');
-  const addresses = await PeerAddresses.load(folder, silentLogger);
+  const folder = await dataDir();
+  const lines = 'self f\na 10.0.0.1 1\nb 10.0.0.2 2\nc 10.0 3\n8 10.0.0.8 0\n9 10.0.0.9\nd 10.0.0.4 4';
+  await writeFile(join(folder, 'peer-addresses'), lines);
+  const addresses = await load(folder);
   addresses.delete(0xbn);
-  addresses.set(0xen, 'fd00::5');
-  await expect.poll(() => readFile(file, 'utf8')).toBe('a 10.0.0.1\ne fd00::5\n');
+  addresses.set(0xen, { ip: 'fd00::5', directoryId: 5n });
+  await expect.poll(() => saved(folder)).toBe('self f\na 10.0.0.1 1\ne fd00::5 5\n');
 });
