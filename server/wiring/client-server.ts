@@ -76,7 +76,9 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
 
 function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originCheck' | 'messageBytesMax'>): PlainHttp {
   const { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes } = config;
-  const named = [...listenClientUrls, ...advertiseClientUrls, ...(config.shortClientUrls ?? [])].map(({ host }) => host);
+  const named = [...listenClientUrls, ...advertiseClientUrls, ...(config.shortClientUrls ?? [])].map(
+    ({ host }) => host,
+  );
   const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
   return new ClientHttp({ ...parts, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
 }

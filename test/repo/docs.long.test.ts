@@ -117,7 +117,9 @@ function etcdctlPaths(): readonly string[] {
 
 it('every shell block in the documentation has a marker', () => {
   const unmarked = pages.flatMap(({ path, blocks }) =>
-    blocks.filter(({ kind }) => !['serves', 'runs', 'kubernetes', 'mentions'].includes(kind)).map(({ script }) => ({ path, script })),
+    blocks
+      .filter(({ kind }) => !['serves', 'runs', 'kubernetes', 'mentions'].includes(kind))
+      .map(({ script }) => ({ path, script })),
   );
   expect(unmarked).toEqual([]);
   expect(pages[0]?.path).toBe(localClusterPage);

@@ -3,8 +3,6 @@
  * check across processes, and a few mutants. `npm run explore` tries new seeds and more mutants.
  */
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -98,23 +96,18 @@ const results: SeedResult[] = [];
 
 /** Runs all seeds in one worker, because each further worker spends the CPU time of several seeds on JIT compilation. */
 async function runSeeds(): Promise<void> {
-  const folder = await mkdtemp(join(tmpdir(), 'quorate-sim-'));
-  try {
-    // Node.js 24 needs a third less CPU time than Node.js 20.
-    const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24', folder) : undefined;
-    await runMany({
-      plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS])].map(drawPlan),
-      workers: 1,
-      program: {
-        ...(await simulatorProgram()),
-        node: bin === undefined ? process.execPath : join(bin, 'node'),
-        env: { TZ: 'America/St_Johns', LC_ALL: 'C', NODE_OPTIONS: '--max-old-space-size=2000' },
-      },
-      onResult: (result) => results.push(result) > 0,
-    });
-  } finally {
-    await rm(folder, { recursive: true });
-  }
+  // Node.js 24 needs a third less CPU time than Node.js 20.
+  const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
+  await runMany({
+    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS])].map(drawPlan),
+    workers: 1,
+    program: {
+      ...(await simulatorProgram()),
+      node: bin === undefined ? process.execPath : join(bin, 'node'),
+      env: { TZ: 'America/St_Johns', LC_ALL: 'C', NODE_OPTIONS: '--max-old-space-size=2000' },
+    },
+    onResult: (result) => results.push(result) > 0,
+  });
 }
 
 function resultOf(seed: number): SeedResult {

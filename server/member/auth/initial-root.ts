@@ -48,7 +48,7 @@ export class InitialRoot {
   constructor(parts: InitialRootParts, password: string) {
     this.#parts = parts;
     this.#password = password;
-    this.#requests = new Requests(parts.node, parts.clock, parts.clusterId);
+    this.#requests = new Requests(parts);
   }
 
   /** Whether the member may serve clients. Once true, it stays true. */
