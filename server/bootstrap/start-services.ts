@@ -21,7 +21,7 @@ import { LIMITS } from '../node/limits.js';
 import type { NodeParts } from '../node/node-parts.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
-import { PeerAddresses } from '../storage/data-dir/peer-addresses.js';
+import { PeerAddresses } from '../membership/peer-addresses.js';
 import { watchLimitsWithin } from '../watch/watch-limits.js';
 import { openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
@@ -60,18 +60,9 @@ export async function startServices(
   const random = systemRandom();
   const { store } = opened;
   const { clusterId } = loaded;
-  const peers = new Peers({
-    identity: loaded,
-    founders,
-    machine,
-    store,
-    config,
-    certificates: certificates.peer,
-    hints: config.dataDir === ':memory:' ? undefined : await PeerAddresses.load(config.dataDir, logger),
-    clock,
-    logger,
-    stats: stats.peers,
-  });
+  const hints = config.dataDir === ':memory:' ? undefined : await PeerAddresses.load(config.dataDir, logger);
+  const links = { certificates: certificates.peer, hints, stats: stats.peers };
+  const peers = new Peers({ identity: loaded, founders, machine, store, config, clock, logger, ...links });
   const { transport } = peers;
   await transport.listen();
   const transportTap = new TransportTap(transport);

@@ -363,7 +363,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     ['are forgotten when the members start', { ...restored, claims: first }, undefined],
   ])('the old claims %s', async (_, live, recorded) => {
     const set = (await renderRestore(live)).find(({ kind }) => kind === 'StatefulSet');
-    const { annotations } = set?.metadata as { readonly annotations?: Readonly<Record<string, string>> };
+    const { annotations } = (set?.metadata ?? {}) as { readonly annotations?: Readonly<Record<string, string>> };
     expect(annotations?.['quorate/claims-before-restore']).toBe(recorded);
   });
 

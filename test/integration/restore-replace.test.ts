@@ -1,10 +1,12 @@
 /** Tests `quorate restore --replace`, and a restore whose URL scheme differs from the one that the members use. */
 import { once } from 'node:events';
 import { cpSync, existsSync, lstatSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import fs from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
@@ -14,14 +16,20 @@ import { freePort } from '../harness/ports.js';
 import { callMember, memberList } from './members-client.js';
 import { backUp, runRestore } from './restoring.js';
 
-const hooks = vi.hoisted(() => ({ beforeRename: (): void => undefined }));
-vi.mock('node:fs/promises', async (original) => {
-  const real = await original<typeof import('node:fs/promises')>();
-  const rename: typeof real.rename = (from, to) => {
+const hooks = { beforeRename: (): void => undefined };
+const { rename } = fs;
+
+// Test files share their modules, so `vi.mock` would miss those that an earlier file has loaded.
+beforeAll(() => {
+  fs.rename = (from, to) => {
     hooks.beforeRename();
-    return real.rename(from, to);
+    return rename(from, to);
   };
-  return { ...real, rename };
+  syncBuiltinESMExports();
+});
+afterAll(() => {
+  fs.rename = rename;
+  syncBuiltinESMExports();
 });
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-replace-'));

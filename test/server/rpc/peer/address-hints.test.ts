@@ -13,7 +13,7 @@ import { silentLogger } from '../../../../server/lib/logger.js';
 import { memoryHints, sourceIpOf } from '../../../../server/rpc/peer/address-hints.js';
 import { hello } from '../../../../server/rpc/peer/peer-frames.js';
 import { GrpcPeerTransport, type PeerTransportParts } from '../../../../server/rpc/peer/peer-transport.js';
-import { PeerAddresses } from '../../../../server/storage/data-dir/peer-addresses.js';
+import { PeerAddresses } from '../../../../server/membership/peer-addresses.js';
 import { Certificates } from '../../../../server/tls/certificates.js';
 import { Authority } from '../../../harness/certificates.js';
 import { freePort } from '../../../harness/ports.js';

@@ -291,11 +291,14 @@ describe('members', () => {
     const events = Array.from({ length: 400 }, (_, at) =>
       ClusterEvent.fromPartial({ number: BigInt(at + 1), text: 'x'.repeat(2_000) }),
     );
-    const own = vi.fn(async () => ({ look: undefined, events }));
-    two.transport.reports.provide(own);
+    let calls = 0;
+    two.transport.reports.provide(async () => {
+      calls += 1;
+      return { look: undefined, events };
+    });
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
     const [report] = await Promise.all([1, 2, 3].map(() => one.transport.reports.fetch(2n)));
-    expect(own).toHaveBeenCalledOnce();
+    expect(calls).toBe(1);
     expect([report?.events.length, report?.events.at(-1)?.number]).toEqual([200, 400n]);
   });
 

@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import type { Logger } from '../../lib/logger.js';
+import type { Logger } from '../lib/logger.js';
 
 const FILE_NAME = 'peer-addresses';
 const OWN_LINE = /^self ([1-9a-f][0-9a-f]{0,15})\n/;
