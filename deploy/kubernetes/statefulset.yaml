@@ -35,6 +35,11 @@ spec:
       serviceAccountName: quorate
       automountServiceAccountToken: true
       enableServiceLinks: false
+      # quoratectl reaches its own member under this name. The wildcard certificate covers it, and unlike the pod's DNS
+      # record it is never stale after a restart.
+      hostAliases:
+        - ip: 127.0.0.1
+          hostnames: [localhost.quorate-headless]
       # Covers the 5 s preStop sleep and the up to 50 s that a member needs to leave the cluster.
       terminationGracePeriodSeconds: 60
       securityContext:
@@ -91,7 +96,7 @@ spec:
                   fieldPath: metadata.namespace
             # Settings of quoratectl, for `kubectl exec`.
             - name: QUORATE_ENDPOINTS
-              value: http://$(QUORATE_NAME).quorate-headless:2379
+              value: http://localhost.quorate-headless:2379
             # Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
             - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
               value: $(POD_NAMESPACE).svc.cluster.local

@@ -132,7 +132,8 @@ describe('the manifests for Kubernetes', () => {
     const { containers } = set.spec.template.spec;
     const [args, environment] = startedAs(`quorate-${number}`, containers[0]);
     const config = configOf(args, environment);
-    expect(environment['QUORATE_ENDPOINTS']).toBe(`http://quorate-${number}.quorate-headless:2379`);
+    const { hostname } = new URL(environment['QUORATE_ENDPOINTS'] ?? '');
+    expect(set.spec.template.spec).toMatchObject({ hostAliases: [{ ip: '127.0.0.1', hostnames: [hostname] }] });
     expect(config.advertiseClientUrls.map(({ url }) => url)).toEqual([
       `http://quorate-${number}.quorate-headless.team.svc.cluster.local:2379`,
     ]);

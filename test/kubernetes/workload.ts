@@ -9,6 +9,8 @@ const WRITE_PAUSE_MS = 50;
 const RIVAL_PAUSE_MS = 250;
 const NEW_CLIENT_PAUSE_MS = 1_000;
 const RECOVERY_MS_MAX = 120_000;
+/** The members do not stop at the same instant, so a new client may still write this long into an outage. */
+const OUTAGE_ONSET_MS = 2_000;
 const PREFIX = 'workload/';
 
 export interface WorkloadReport {
@@ -80,7 +82,9 @@ export class Workload {
       stored.add(Buffer.from(key).toString());
     const lost = expected.filter((number) => !stored.has(`${PREFIX}${number}`));
     if (lost.length > 0) violations.push(`${lost.length} acknowledged writes are lost, the first is ${lost[0]}`);
-    const lags = newClientWrites.map((ms) => (writes.find((each) => each >= ms) ?? ms) - ms);
+    const lags = newClientWrites
+      .filter((ms) => !writes.some((each) => each <= ms && each > ms - OUTAGE_ONSET_MS))
+      .map((ms) => (writes.find((each) => each >= ms) ?? ms) - ms);
     return {
       acknowledged: expected.length,
       failures,

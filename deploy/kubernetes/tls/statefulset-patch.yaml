@@ -14,10 +14,10 @@
   value: --listen-peer-urls=https://0.0.0.0:2380
 - op: test
   path: /spec/template/spec/containers/0/env/2/value
-  value: http://$(QUORATE_NAME).quorate-headless:2379
+  value: http://localhost.quorate-headless:2379
 - op: replace
   path: /spec/template/spec/containers/0/env/2/value
-  value: https://$(QUORATE_NAME).quorate-headless:2379
+  value: https://localhost.quorate-headless:2379
 - op: add
   path: /spec/template/spec/containers/0/args/-
   value: --cert-file=/etc/quorate/client/tls.crt

@@ -57,6 +57,11 @@ spec:
               {{- include "quorate.selector" $ | nindent 14 }}
         {{- end }}
         {{- end }}
+      # quoratectl reaches its own member under this name. The wildcard certificate covers it, and unlike the pod's DNS
+      # record it is never stale after a restart.
+      hostAliases:
+        - ip: 127.0.0.1
+          hostnames: [localhost.{{ include "quorate.fullname" . }}-headless]
       # Covers the 5 s preStop sleep and the up to 50 s that a member needs to leave the cluster.
       terminationGracePeriodSeconds: 60
       containers:
@@ -105,7 +110,7 @@ spec:
                   fieldPath: metadata.namespace
             # Settings of quoratectl, for `kubectl exec`.
             - name: QUORATE_ENDPOINTS
-              value: {{ include "quorate.clientScheme" . }}://$(QUORATE_NAME).{{ include "quorate.fullname" . }}-headless:2379
+              value: {{ include "quorate.clientScheme" . }}://localhost.{{ include "quorate.fullname" . }}-headless:2379
             # Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
             - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
               value: $(POD_NAMESPACE).svc.{{ .Values.clusterDomain | default "cluster.local" }}
