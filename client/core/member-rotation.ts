@@ -18,6 +18,11 @@ export class MemberRotation {
   #current: string;
   /** Maps each address to its latest failure. Cleared when any member responds. */
   readonly #reasons = new Map<string, string>();
+  /**
+   * Whether the next failure stays at the current endpoint. A sole endpoint may be a load balancer, which drops a
+   * connection whenever a member restarts. The advertised names may have stale DNS records at just that time.
+   */
+  #hasSecondTry = false;
 
   /** Starts at a random endpoint, to spread clients across the members. */
   constructor(configured: readonly string[], random: Random, discovered: DiscoveredMembers = { addresses: [] }) {
@@ -49,7 +54,10 @@ export class MemberRotation {
 
   answered(address: string): void {
     this.#reasons.clear();
-    this.#discovered.fallbackMember = this.#configured.includes(address) ? undefined : address;
+    const isConfigured = this.#configured.includes(address);
+    this.#discovered.fallbackMember = isConfigured ? undefined : address;
+    this.#hasSecondTry = isConfigured && this.#configured.length === 1;
+    if (this.#hasSecondTry) this.#current = address;
   }
 
   /**
@@ -59,6 +67,10 @@ export class MemberRotation {
   failed(address: string, reason?: string): void {
     if (reason !== undefined) this.#reasons.set(address, reason);
     if (address !== this.current) return;
+    if (this.#hasSecondTry) {
+      this.#hasSecondTry = reason === undefined;
+      return;
+    }
     const { addresses } = this;
     this.#current = addresses[(addresses.indexOf(address) + 1) % addresses.length] ?? address;
   }

@@ -53,3 +53,20 @@ describe('members that the cluster has told of', () => {
     expect(turnsOf(other, 2)).toEqual(['a', 'b']);
   });
 });
+
+describe('a sole endpoint, which may be a load balancer', () => {
+  it('is tried again after a dropped connection, before the advertised addresses', () => {
+    const rotation = new MemberRotation(['service'], first);
+    rotation.learn(['a', 'b']);
+    rotation.answered('service');
+    expect(turnsOf(rotation, 5)).toEqual(['service', 'service', 'a', 'b', 'service']);
+  });
+
+  it('is used again as soon as it answers', () => {
+    const rotation = new MemberRotation(['service'], first);
+    rotation.learn(['a', 'b']);
+    turnsOf(rotation, 1);
+    rotation.answered('service');
+    expect([rotation.prefer(['b']), rotation.current]).toEqual([undefined, 'service']);
+  });
+});
