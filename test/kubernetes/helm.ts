@@ -59,7 +59,8 @@ async function rollingUpdate(installation: Installation): Promise<string> {
     new Date((await installation.logged(pod, message))['time'] ?? '').getTime();
   const times = PODS.map(async (pod) => (await timeOf(pod, 'leader known')) - (await timeOf(pod, 'starting')));
   const slowestMs = Math.max(...(await Promise.all(times)));
-  assert.ok(slowestMs <= REJOIN_MS_MAX, `a member rejoined ${slowestMs} ms after its start`);
+  if (!(slowestMs <= REJOIN_MS_MAX))
+    installation.missedLimits.push(`a member rejoined ${slowestMs} ms after its start`);
   return `slowest rejoin ${slowestMs} ms`;
 }
 

@@ -20,6 +20,8 @@ export class Installation {
   /** The shell's working directory. It has a copy of `deploy/`. */
   readonly folder: string;
   workload: Workload | undefined;
+  /** Missed limits of the current step. They fail the step, but later steps still run. */
+  readonly missedLimits: string[] = [];
   #authority: Authority | undefined;
 
   private constructor(namespace: string, hasTls: boolean) {

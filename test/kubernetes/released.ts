@@ -1,4 +1,4 @@
-/** An upgrade from the released chart and image, with the certificates that their guide asked for. */
+/** An upgrade from the released chart and image, with the certificates that their guide required. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { guideBlock } from './guide.js';

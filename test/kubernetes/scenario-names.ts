@@ -1,4 +1,4 @@
-/** What the launcher and the suite both need to know: the scenarios, and the versions of the two images. */
+/** The scenario names and image versions, shared by the launcher and the suite. */
 import { parseArgs } from 'node:util';
 import { ownVersion } from '../../server/host/version.js';
 

@@ -48,6 +48,7 @@ async function runStep(step: Step, installation: Installation): Promise<boolean>
     const { acknowledged, failures, gapMs, lagMs, violations } = (await installation.workload?.report()) ?? IDLE;
     const faults = [
       ...violations,
+      ...installation.missedLimits.splice(0),
       ...(step.isOutage ? [] : new Set(failures)),
       ...(lagMs > LAG_MS_MAX ? [`the running client worked again ${seconds(lagMs)} after a new one`] : []),
     ];

@@ -19,7 +19,10 @@ export interface WorkloadReport {
   readonly failures: readonly string[];
   /** The longest time without an acknowledged write of the long-lived client. */
   readonly gapMs: number;
-  /** The longest time for which the long-lived client could not write although a new client could. */
+  /**
+   * The longest time for which the long-lived client could not write although a new client could. A time below
+   * OUTAGE_ONSET_MS may be reported as 0.
+   */
   readonly lagMs: number;
   /** Lost writes, and violations of mutual exclusion. */
   readonly violations: readonly string[];
