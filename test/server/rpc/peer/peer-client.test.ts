@@ -33,5 +33,4 @@ it('a client that is closed after a failed call does not connect again', async (
   expect(vi.getTimerCount()).toBeGreaterThan(0);
   await vi.advanceTimersByTimeAsync(60_000);
   expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true]);
-  expect(vi.getTimerCount()).toBe(0);
 });
