@@ -52,8 +52,8 @@ export default defineConfig({
     isolate: false,
     // Shares transformed modules between projects and runs. Otherwise each project transforms the same sources again.
     experimental: { fsModuleCache: true },
-    // Tests of real processes wait for a third of their time. With two workers per core, they become flaky.
-    maxWorkers: '150%',
+    // Vitest's default leaves one core idle. More workers than cores make tests of real processes flaky.
+    maxWorkers: '100%',
     sequence: { sequencer: SlowestFirst },
     setupFiles: ['test/harness/fast-check-seed.ts'],
     // Timeouts only catch hangs. They are generous, because the machine may be busy.
