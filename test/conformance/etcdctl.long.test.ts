@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { type Members, requirePeer, targetProgram, useMembers } from '../harness/etcd.js';
 import { isExploring } from '../harness/seed.js';
+import { grpcServer } from '../server/rpc/server-under-test.js';
 import { type CommandOutput, comparableOutput, etcdctl } from './etcdctl.js';
 import { type Step, stepGroups } from './etcdctl-steps.js';
 
@@ -99,8 +100,11 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', targetProgram))(`etcdctl: ${targ
     const urls = subject().endpoints.map((endpoint) => `http://${endpoint}`);
     for (const args of [[command], [command, '--cluster']]) {
       const { exitCode, stdout, stderr } = await etcdctl(urls, ['endpoint', ...args]);
-      expect({ exitCode, stderr }).toEqual({ exitCode: 0, stderr: '' });
-      for (const url of urls) expect(stdout).toContain(url);
+      // The HTTP/2 server of Node.js is one of them: a documented limit of --grpc-server=grpc-js.
+      const isRefused = grpcServer === 'grpc-js';
+      const refusal = { exitCode: 1, stderr: expect.stringContaining('PROTOCOL_ERROR') };
+      expect({ exitCode, stderr }).toEqual(isRefused ? refusal : { exitCode: 0, stderr: '' });
+      for (const url of urls) expect(isRefused ? stderr : stdout).toContain(url);
     }
   });
 
