@@ -1,38 +1,17 @@
-/** Benchmarks the cost of authentication: compares clusters with and without it, then measures the login rate. */
+/** The subject of the `auth` benchmark: a cluster with authentication. */
 import { Client, credentials } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
-import { Cluster } from '../harness/cluster.js';
 import { callOn } from '../server/rpc/call-on.js';
-import { measureLogins } from './logins.js';
-import { endBoth, longRaftTimeouts, sideBySide, type SideBySideOptions } from './side-by-side.js';
+import { type Contender, startCluster } from './contenders.js';
 
 /** Number of roles of the benchmark user, like an employee in several teams with one key prefix each. */
 const ROLES = 20;
 
-export async function runAuth(options: SideBySideOptions): Promise<string> {
-  const shared = { program: 'quorate', nodeArgs: options.nodeArgs, extraArgs: longRaftTimeouts } as const;
-  const open = await Cluster.start(shared);
-  const guarded = await Cluster.start(shared);
-  try {
-    const [one, two] = [await open.untilLeadership(), await guarded.untilLeadership()];
-    if (options.nodeArgs.length > 0) {
-      console.log(`leader PIDs: without auth ${one.leader.process.pid}, with auth ${two.leader.process.pid}`);
-    }
-    const auth = { user: 'alice', password: 'alice' };
-    await addUsers(two.leader.spec.endpoint);
-    const table = await sideBySide(
-      [
-        { cluster: open, endpoint: one.leader.spec.endpoint },
-        { cluster: guarded, endpoint: two.leader.spec.endpoint, auth },
-      ],
-      'no auth, auth',
-      options,
-    );
-    return `${table}\n${await measureLogins()}`;
-  } finally {
-    await endBoth(open, guarded);
-  }
+export async function startWithAuth(nodeArgs: readonly string[]): Promise<Contender> {
+  const contender = await startCluster('authentication', true, { program: 'quorate', nodeArgs });
+  await addUsers(contender.target.endpoint);
+  return { ...contender, target: { ...contender.target, auth: { user: 'alice', password: 'alice' } } };
 }
 
 async function addUsers(endpoint: string): Promise<void> {

@@ -29,7 +29,7 @@ export interface Load {
 export interface LoadResult {
   readonly calls: number;
   readonly perSecond: number;
-  readonly meanMs: number;
+  readonly p50Ms: number;
   readonly p99Ms: number;
   readonly dataBytes: number;
 }
@@ -49,7 +49,7 @@ export async function runLoad(load: Load, folder: string): Promise<LoadResult> {
   return {
     calls: requests.length,
     perSecond: requests.length / ((lastMicros - firstMicros) / microsPerMs / 1_000),
-    meanMs: latencies.reduce((sum, ms) => sum + ms, 0) / latencies.length,
+    p50Ms: percentile(latencies, 0.5),
     p99Ms: percentile(latencies, 0.99),
     dataBytes: outputs.reduce((sum, { dataBytes }) => sum + dataBytes, 0),
   };

@@ -1,148 +1,52 @@
-/**
- * Benchmarks locks through client libraries: @quorate/client on three Quorate members, and the etcd3 npm package on
- * three etcd members. It measures throughput with and without contention in short alternating rounds, and then the time
- * from a holder's crash to the next grant.
- */
+/** The lock benchmark: throughput with and without contention, and the time from a holder's crash to the next grant. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { percentile, type Spread, spreadOf } from '../e2e/figures.js';
-import { Cluster, type Leadership } from '../harness/cluster.js';
-import type { Program } from '../harness/etcd.js';
-import { LockLoad, type LockLoadOptions, type LockResult, machineMs } from './lock-load.js';
+import { percentile } from '../e2e/figures.js';
+import { ClientLoad, machineMs, type Work } from './client-load.js';
+import type { Load } from './compare.js';
+import { type Contender, invalidResult } from './contenders.js';
 
-export interface LockOptions {
-  readonly programs: readonly Program[];
-  /** Duration of one round, for each load and program. */
-  readonly seconds: number;
-  readonly rounds: number;
-  readonly nodeArgs: readonly string[];
-}
-
-export interface LockFigure {
-  readonly program: Program;
-  readonly load: string;
-  readonly rounds: readonly LockResult[];
-  readonly perSecond: Spread;
-}
-
-/** The time from a holder's crash to the next grant, minus the TTL. */
-export interface DeathFigure {
-  readonly program: Program;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  readonly count: number;
-}
-
-export interface LockFigures {
-  readonly loads: readonly LockFigure[];
-  readonly deaths: readonly DeathFigure[];
-}
-
-type Load = Omit<LockLoadOptions, 'program' | 'endpoint'>;
-
-const loads: readonly (Load & { readonly name: string })[] = [
-  { name: 'one client, one lock', clients: 1, loops: 1, locks: 'own' },
-  { name: 'one client, one cached lock', clients: 1, loops: 1, locks: 'own', areCached: true },
-  { name: 'one client, 64 locks', clients: 1, loops: 64, locks: 'own' },
-  { name: '64 clients, a lock each', clients: 64, loops: 1, locks: 'own' },
-  { name: '32 clients, one lock', clients: 32, loops: 1, locks: 'one' },
-];
-const warmUpSeconds = 2;
-const deaths = 5;
-const locksPerDeath = 20;
-const deathTtlSeconds = 2;
+const CRASHES = 5;
+const CRASH_TTL_SECONDS = 2;
+const CRASH_WORK: Work = { operation: 'lock', clients: 20, callers: 1 };
 /** Minimum time before holders are killed. Each crash adds an offset, to cover the keepalive interval (TTL / 3). */
-const deathAfterMs = 1_500;
+const CRASH_AFTER_MS = 1_500;
+const LATE_MS_MAX = 500;
 
-export async function runLocks(options: LockOptions): Promise<LockFigures> {
-  const contenders: LockContender[] = [];
-  try {
-    for (const program of options.programs) contenders.push(await LockContender.start(program, options.nodeArgs));
-    const figures: LockFigure[] = [];
-    for (const load of loads) figures.push(...(await measure(contenders, load, options)));
-    const died: DeathFigure[] = [];
-    for (const contender of contenders) died.push(await contender.killHolders());
-    return { loads: figures, deaths: died };
-  } finally {
-    for (const contender of contenders) await contender.end();
-  }
+export const LOCK_LOADS: readonly Load[] = [
+  lockLoad('1 client, 64 locks', { operation: 'lock', clients: 1, callers: 64 }, 5),
+  lockLoad('64 clients, 64 locks', { operation: 'lock', clients: 64, callers: 1 }),
+  lockLoad('32 clients, 1 lock', { operation: 'shared lock', clients: 32, callers: 1 }, 3),
+  lockLoad('1 client, 1 lock', { operation: 'lock', clients: 1, callers: 1 }),
+  lockLoad('1 client, 1 cached lock', { operation: 'cached lock', clients: 1, callers: 1 }, 5),
+];
+
+function lockLoad(name: string, work: Work, leastRatio?: number): Load {
+  return {
+    name,
+    programs: ['quorate', 'etcd', 'zookeeper', 'redis'],
+    targets: leastRatio === undefined ? undefined : { 'rocksdb / etcd': leastRatio },
+    start: ({ target }) => ClientLoad.start(target, work),
+  };
 }
 
-async function measure(
-  contenders: readonly LockContender[],
-  { name, ...load }: (typeof loads)[number],
-  { seconds, rounds }: LockOptions,
-): Promise<readonly LockFigure[]> {
-  const measured = [];
-  for (const contender of contenders) {
-    const run = await contender.load(load);
-    await run.run(warmUpSeconds);
-    measured.push({ contender, run, results: new Array<LockResult>() });
-  }
-  for (let round = 0; round < rounds; round += 1) {
-    const inTurn = round % 2 === 0 ? measured : [...measured].reverse();
-    for (const { run, results } of inTurn) results.push(await run.run(seconds));
-  }
-  for (const { contender, run } of measured) {
-    await run.end();
-    await contender.assertSettled();
-  }
-  return measured.map(({ contender: { program }, results }) => {
-    return { program, load: name, rounds: results, perSecond: spreadOf(results.map((one) => one.perSecond)) };
-  });
-}
-
-/** A three-member cluster of etcd or Quorate, with checks that each result is valid. */
-class LockContender {
-  readonly #cluster: Cluster;
-  readonly #leadership: Leadership;
-
-  private constructor(cluster: Cluster, leadership: Leadership) {
-    this.#cluster = cluster;
-    this.#leadership = leadership;
-  }
-
-  static async start(program: Program, nodeArgs: readonly string[]): Promise<LockContender> {
-    const cluster = await Cluster.start({ program, nodeArgs });
-    return new LockContender(cluster, await cluster.untilSettled());
-  }
-
-  get program(): Program {
-    return this.#cluster.program;
-  }
-
-  load(load: Load): Promise<LockLoad> {
-    const { endpoint } = this.#leadership.leader.spec;
-    return LockLoad.start({ ...load, program: this.program, endpoint });
-  }
-
-  async assertSettled(): Promise<void> {
-    const { leader, term } = await this.#cluster.untilLeadership();
-    if (leader === this.#leadership.leader && term === this.#leadership.term) return;
-    throw new Error(`${this.program}: no valid figure: the leader changed`);
-  }
-
-  async killHolders(): Promise<DeathFigure> {
-    const late: number[] = [];
-    const waiters = await this.load({ clients: locksPerDeath, loops: 1, locks: 'own' });
-    for (let death = 0; death < deaths; death += 1) {
-      const holders = await this.load({ clients: locksPerDeath, loops: 1, locks: 'own' });
-      await holders.hold(deathTtlSeconds);
-      const taken = waiters.takenAt(deathTtlSeconds);
-      await delay(deathAfterMs + (death * deathTtlSeconds * 1_000) / (3 * deaths));
-      const diedAt = machineMs();
-      holders.kill();
-      for (const at of await taken) {
-        if (at < diedAt)
-          throw new Error(`${this.program}: no valid figure: a lock was granted while its holder was alive`);
-        late.push(at - diedAt - deathTtlSeconds * 1_000);
-      }
+/** Kills processes that hold locks, and reports the time until the locks are granted again, minus the TTL. */
+export async function crashReport({ name, target, isSubject }: Contender): Promise<string> {
+  const late: number[] = [];
+  const waiters = await ClientLoad.start(target, CRASH_WORK);
+  for (let crash = 0; crash < CRASHES; crash += 1) {
+    const holders = await ClientLoad.start(target, CRASH_WORK);
+    await holders.acquire(CRASH_TTL_SECONDS, { releases: false });
+    const granted = waiters.acquire(CRASH_TTL_SECONDS, { releases: true });
+    await delay(CRASH_AFTER_MS + (crash * CRASH_TTL_SECONDS * 1_000) / (3 * CRASHES));
+    const crashedAt = machineMs();
+    holders.kill();
+    for (const at of await granted) {
+      if (at < crashedAt) throw invalidResult(name, 'a lock was granted while its holder was alive');
+      late.push(at - crashedAt - CRASH_TTL_SECONDS * 1_000);
     }
-    await waiters.end();
-    return { program: this.program, p50Ms: percentile(late, 0.5), p99Ms: percentile(late, 0.99), count: late.length };
   }
-
-  async end(): Promise<void> {
-    await Promise.all(this.#cluster.members.map((member) => member.stop()));
-    await this.#cluster.end();
-  }
+  await waiters.end();
+  const [p50, p99] = [percentile(late, 0.5), percentile(late, 0.99)];
+  const line = `${name}, crash to next grant minus the TTL: p50 ${p50.toFixed(0)} ms, p99 ${p99.toFixed(0)} ms`;
+  return isSubject ? `${p99 <= LATE_MS_MAX ? 'reached' : 'MISSED '}  ${line}, at most ${LATE_MS_MAX} ms` : line;
 }

@@ -1,38 +1,40 @@
 /**
- * npm run bench -- unary [--seconds 5] [--rounds 3] [--only quorate|etcd] [--operation put|get]
- *                        [--in-flight 1|64|1024] [--beside 6] [--profile FOLDER]
- * npm run bench -- watch [--rounds 3] [--only quorate|etcd] [--profile FOLDER]
- * npm run bench -- lease [--seconds 5] [--rounds 3] [--only quorate|etcd] [--profile FOLDER]
- * npm run bench -- sdk [--seconds 0.7] [--rounds 11] [--only quorate|etcd] [--operation put|get]
- *                      [--in-flight 1|64|512] [--profile FOLDER]
- * npm run bench -- lock [--seconds 1] [--rounds 7] [--only quorate|etcd]
- * npm run bench -- restart [--rounds 3] [--only quorate|etcd] [--keys 1000000] [--profile FOLDER]
+ * npm run bench -- sdk [--seconds 0.7] [--rounds 11] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
+ * npm run bench -- unary [--seconds 2] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
+ * npm run bench -- lock [--seconds 0.7] [--rounds 7] [SYSTEMS]
+ * npm run bench -- tls|auth [--seconds 0.7] [--rounds 11] [--operation put|get] [--in-flight 1|64|512]
+ * npm run bench -- watch [--rounds 3] [--only quorate|etcd]
+ * npm run bench -- lease [--seconds 5] [--rounds 3] [--only quorate|etcd]
+ * npm run bench -- restart [--rounds 3] [--only quorate|etcd] [--keys 1000000]
  * npm run bench -- backup [--rounds 3] [--only quorate|etcd] [--keys 100000]
  * npm run bench -- wan [--rounds 1]
  * npm run bench -- counting
- * npm run bench -- tls|auth [--seconds 0.7] [--rounds 11] [--operation put|get] [--in-flight 1|64|512] [--profile FOLDER]
  *
- * Prints the results and exits with 0, or with 1 if a result would be invalid. With --profile, every Quorate process
- * writes a .cpuprofile for DevTools to FOLDER. The file name contains the PID, and the leader's PID is printed.
+ * SYSTEMS are `--only rocksdb,classic-level,etcd,zookeeper,redis`, or some of them, and `--baseline CHECKOUT`, which
+ * adds another built checkout on the selected engines. `--beside N` adds N busy processes to those benchmarks.
+ *
+ * Prints the results and exits with 0, or with 1 if a result would be invalid. With `--profile FOLDER`, every Quorate
+ * process writes a .cpuprofile for DevTools. The file name contains the PID, and the leader's PID is printed.
  */
 import { mkdir } from 'node:fs/promises';
-import { resolve } from 'node:path';
+import { getPriority, setPriority } from 'node:os';
+import { delimiter, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type Program, requirePeer } from '../harness/etcd.js';
-import { runAuth } from './auth.js';
+import { newerEtcdFolder, type Program, requirePeer } from '../harness/etcd.js';
+import { startWithAuth } from './auth.js';
 import { runBackups } from './backup.js';
 import { withBusyProcesses } from './busy-processes.js';
-import type { Operation } from './contender.js';
+import { compare, type Load, type Schedule } from './compare.js';
+import { type Contender, ENGINES, startCluster, startersOf, type System, withContenders } from './contenders.js';
 import { countingReport } from './counting.js';
 import { runLeases } from './lease.js';
-import { runLocks } from './lock.js';
-import { lockReportOf } from './lock-report.js';
+import { crashReport, LOCK_LOADS } from './lock.js';
+import { measureLogins } from './logins.js';
+import { leaseTableOf, watchTablesOf } from './report.js';
 import { runRestarts } from './restart.js';
-import { leaseTableOf, tableOf, watchTablesOf } from './report.js';
-import { runSdk, type SdkFigure } from './sdk.js';
-import { sdkReportOf } from './sdk-report.js';
-import { runTls } from './tls.js';
-import { runUnary } from './unary.js';
+import { type KeyLoads, sdkLoads } from './sdk.js';
+import { startWithTls } from './tls.js';
+import { unaryLoads } from './unary.js';
 import { ROUND_TRIP_MS, runWan } from './wan.js';
 import { measureAudience, runWatch } from './watch.js';
 
@@ -45,127 +47,117 @@ const { positionals, values } = parseArgs({
     operation: { type: 'string' },
     'in-flight': { type: 'string' },
     keys: { type: 'string' },
+    baseline: { type: 'string' },
     beside: { type: 'string' },
     profile: { type: 'string' },
   },
 });
 
-const [what = ''] = chosen('what', positionals.join(), [
-  'unary',
-  'watch',
-  'lease',
-  'sdk',
-  'lock',
-  'restart',
-  'backup',
-  'wan',
-  'counting',
-  'tls',
-  'auth',
-]);
-const isPair = what === 'tls' || what === 'auth';
-const isAlone = what === 'wan' || what === 'counting' || isPair;
-const programs: readonly Program[] = chosen('only', isAlone ? 'quorate' : values.only, ['etcd', 'quorate']);
-const isSdk = what === 'sdk' || isPair;
-const operations: readonly Operation[] = chosen('operation', values.operation, ['put', 'get']);
-const inFlights = chosen('in-flight', values['in-flight'], ['1', '64', isSdk ? '512' : '1024']).map(Number);
-for (const program of programs) {
-  if (!requirePeer(program))
-    throw new Error(`${program} is not available (Debian: etcd-server; Quorate: npm run build)`);
-}
 const profileFolder = values.profile === undefined ? undefined : resolve(values.profile);
-if (profileFolder !== undefined) await mkdir(profileFolder, { recursive: true });
 const nodeArgs = profileFolder === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profileFolder];
-const usualRounds: Readonly<Record<string, string>> = { sdk: '11', tls: '11', auth: '11', lock: '7', wan: '1' };
-const rounds = positive('rounds', values.rounds ?? usualRounds[what] ?? '3');
-const seconds = positive('seconds', values.seconds ?? (isSdk ? '0.7' : what === 'lock' ? '1' : '5'));
-if (what === 'watch') await watch();
-else if (what === 'lease') await lease();
-else if (what === 'sdk') await sdk();
-else if (what === 'lock') await lock();
-else if (what === 'restart') await restart();
-else if (what === 'backup') await backup();
-else if (what === 'wan') await wan();
-else if (what === 'counting') console.log(countingReport());
-else if (what === 'tls') await tls();
-else if (what === 'auth') await auth();
-else await unary();
 
-async function watch(): Promise<void> {
-  console.log(
-    '3 members each; one writer, 1,000 watchers of its key over 50 streams, all at the leader; 256-byte values; medians',
-  );
-  console.log(
-    `the watch client alone can receive ${(await measureAudience()).toFixed(0)} events/s, each in a message of its own`,
-  );
-  console.log(watchTablesOf(await runWatch({ programs, rounds, nodeArgs })));
-}
+const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
+  sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.7, 11)),
+  unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(2, 5)),
+  lock: () =>
+    compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], LOCK_LOADS, schedule(0.7, 7), async (contender) => {
+      if (['rocksdb', 'etcd'].includes(contender.name)) console.log(await crashReport(contender));
+    }),
+  tls: () => compareWithPlain(startWithTls),
+  async auth() {
+    await compareWithPlain(startWithAuth);
+    console.log(await measureLogins());
+  },
+  async watch() {
+    console.log('3 members each; one writer, 1,000 watchers of its key over 50 streams, all at the leader; medians');
+    const audience = (await measureAudience()).toFixed(0);
+    console.log(`the watch client alone can receive ${audience} events/s, each in a message of its own`);
+    console.log(watchTablesOf(await runWatch({ programs: programs(), rounds: rounds(3), nodeArgs })));
+  },
+  async lease() {
+    console.log('3 members each; 100,000 leases, renewed on one stream at the leader; then 4,000 expire; medians');
+    console.log(leaseTableOf(await runLeases({ programs: programs(), ...schedule(5, 3), nodeArgs })));
+  },
+  async restart() {
+    console.log('one member, then three, on loopback and one disk; values of 100 bytes; medians');
+    const keyCounts = values.keys === undefined ? [100_000, 1_000_000] : [positive('keys', values.keys)];
+    console.log(await runRestarts({ programs: programs(), rounds: rounds(3), keyCounts, nodeArgs }));
+  },
+  async backup() {
+    const keys = positive('keys', values.keys ?? '100000');
+    console.log(`one member with ${keys} keys of 10,000 bytes each, and 1,000 puts a second; medians`);
+    console.log(await runBackups({ programs: programs(), rounds: rounds(3), keys, nodeArgs }));
+  },
+  async wan() {
+    console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);
+    console.log(await runWan(rounds(1)));
+  },
+  counting: async () => console.log(countingReport()),
+};
 
-async function lease(): Promise<void> {
-  console.log(
-    '3 members each; 100,000 leases, renewed on one stream at the leader; then 4,000 leases expire, twice; medians',
-  );
-  console.log(leaseTableOf(await runLeases({ programs, seconds, rounds, nodeArgs })));
-}
+const benchmark = benchmarks[positionals.join()];
+if (benchmark === undefined) throw new Error(`name one benchmark: ${Object.keys(benchmarks).join(', ')}`);
+if (profileFolder !== undefined) await mkdir(profileFolder, { recursive: true });
+// All processes inherit this nice value. A member raises its own priority only if it starts with the default of 0.
+if (getPriority() === 0) setPriority(1);
+process.env['PATH'] = `${newerEtcdFolder}${delimiter}${process.env['PATH']}`;
+await benchmark();
 
-async function unary(): Promise<void> {
-  console.log(
-    '3 members each, on loopback and one disk; 256-byte values; all calls to the leader; medians of all rounds',
-  );
+async function compareSystems(
+  known: readonly System[],
+  loads: readonly Load[],
+  times: Schedule,
+  afterwards?: (contender: Contender) => Promise<void>,
+): Promise<void> {
+  const systems = withEtcdInstalled(chosen('only', values.only, known));
+  const baseline = values.baseline === undefined ? undefined : resolve(values.baseline);
   const busy = values.beside === undefined ? 0 : positive('beside', values.beside);
-  const measure = () => runUnary({ programs, operations, inFlights, seconds, rounds, nodeArgs });
-  console.log(tableOf(await withBusyProcesses(busy, measure)));
+  await withContenders(startersOf({ systems, baseline, nodeArgs }), async (contenders) => {
+    await withBusyProcesses(busy, () => compare(contenders, loads, times));
+    for (const contender of contenders) await afterwards?.(contender);
+  });
 }
 
-async function sdk(): Promise<void> {
-  console.log(
-    '3 members each; @quorate/client and the etcd3 package from npm, one process, at the leader; 256-byte values; medians',
-  );
-  const onMeasured = (figures: readonly SdkFigure[]): void => console.error(sdkReportOf(figures));
-  console.log(sdkReportOf(await runSdk({ programs, operations, inFlights, seconds, rounds, nodeArgs, onMeasured })));
+/** Measures the cost of a feature: compares a cluster that uses it with one that does not. */
+function compareWithPlain(start: (nodeArgs: readonly string[]) => Promise<Contender>): Promise<void> {
+  const starters = [() => start(nodeArgs), () => startCluster('plain', false, { program: 'quorate', nodeArgs })];
+  const loads = sdkLoads(keyLoads(512), nodeArgs);
+  return withContenders(starters, (contenders) => compare(contenders, loads, schedule(0.7, 11)));
 }
 
-async function lock(): Promise<void> {
-  console.log('3 members each; @quorate/client and the etcd3 package from npm, one process, at the leader; medians');
-  console.log(lockReportOf(await runLocks({ programs, seconds, rounds, nodeArgs })));
+function programs(): readonly Program[] {
+  return withEtcdInstalled(chosen<Program>('only', values.only, ['etcd', 'quorate']));
 }
 
-async function restart(): Promise<void> {
-  console.log('one member, then three, on loopback and one disk; values of 100 bytes; medians');
-  const keyCounts = values.keys === undefined ? [100_000, 1_000_000] : [positive('keys', values.keys)];
-  console.log(await runRestarts({ programs, rounds, keyCounts, nodeArgs }));
+function withEtcdInstalled<Name extends string>(names: readonly Name[]): readonly Name[] {
+  if (names.some((name) => name === 'etcd') && !requirePeer('etcd 3.5')) {
+    throw new Error('etcd 3.5 is missing: run scripts/newer-etcd.sh');
+  }
+  return names;
 }
 
-async function backup(): Promise<void> {
-  const keys = positive('keys', values.keys ?? '100000');
-  console.log(`one member with ${keys} keys of 10,000 bytes each, and 1,000 puts a second; medians`);
-  console.log(await runBackups({ programs, rounds, keys, nodeArgs }));
+function keyLoads(inFlightMax: number): KeyLoads {
+  return {
+    operations: chosen('operation', values.operation, ['put', 'get']),
+    inFlights: chosen('in-flight', values['in-flight'], ['1', '64', String(inFlightMax)]).map(Number),
+  };
 }
 
-async function wan(): Promise<void> {
-  console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);
-  console.log(await runWan(rounds));
+function schedule(defaultSeconds: number, defaultRounds: number): Schedule {
+  return { seconds: positive('seconds', values.seconds ?? String(defaultSeconds)), rounds: rounds(defaultRounds) };
 }
 
-async function tls(): Promise<void> {
-  console.log(
-    'two clusters of 3 members, one with TLS on all ports; @quorate/client at the leader; 256-byte values; medians',
-  );
-  console.log(await runTls({ operations, inFlights, seconds, rounds, nodeArgs }));
+function rounds(defaultRounds: number): number {
+  return positive('rounds', values.rounds ?? String(defaultRounds));
 }
 
-async function auth(): Promise<void> {
-  console.log(
-    'two clusters of 3 members, one with authentication; @quorate/client at the leader; 256-byte values; medians',
-  );
-  console.log(await runAuth({ operations, inFlights, seconds, rounds, nodeArgs }));
-}
-
-/** Returns the value named by a flag, or all `known` values if the flag is absent. Throws for an unknown value. */
-function chosen<T extends string>(flag: string, named: string | undefined, known: readonly T[]): readonly T[] {
-  const found = named === undefined ? known : known.filter((each) => each === named);
-  if (found.length === 0) throw new Error(`--${flag}: ${named} is not one of ${known.join(', ')}`);
-  return found;
+/** Returns the values that a flag lists, or all `known` values if the flag is absent. Throws for an unknown value. */
+function chosen<T extends string>(flag: string, list: string | undefined, known: readonly T[]): readonly T[] {
+  return (list?.split(',') ?? known).map((name) => {
+    const found = known.find((each) => each === name);
+    if (found === undefined) throw new Error(`--${flag}: ${name} is not one of ${known.join(', ')}`);
+    return found;
+  });
 }
 
 function positive(name: string, text: string): number {

@@ -24,7 +24,7 @@ export class RemoteProcess<Request extends { readonly kind: string }> {
         clearTimeout(timer);
         this.#process.off('message', settle);
         this.#process.off('exit', exited);
-        if ('failure' in answer) reject(new Error(`no valid figure: ${request.kind}: ${answer.failure}`));
+        if ('failure' in answer) reject(new Error(`invalid result: ${request.kind}: ${answer.failure}`));
         else resolve(answer.result as T);
       };
       this.#process.on('message', settle);

@@ -1,24 +1,7 @@
 /** Formats benchmark results as text tables: one row per load, the programs side by side, and their ratio. */
 import type { Program } from '../harness/etcd.js';
 import type { LeaseFigure } from './lease.js';
-import type { UnaryFigure } from './unary.js';
 import type { WatchFigure } from './watch.js';
-
-export function tableOf(figures: readonly UnaryFigure[]): string {
-  const programs = [...new Set(figures.map(({ program }) => program))];
-  const header = [
-    'operation',
-    'in flight',
-    ...programs.flatMap((program) => [`${program} req/s`, '(min-max)', 'mean ms', 'p99 ms']),
-    ...(programs.length > 1 ? ['quorate/etcd'] : []),
-  ];
-  const loads = new Map<string, UnaryFigure[]>();
-  for (const figure of figures) {
-    const load = `${figure.operation} ${figure.inFlight}`;
-    loads.set(load, [...(loads.get(load) ?? []), figure]);
-  }
-  return aligned([header, ...[...loads.values()].map(rowOf)]);
-}
 
 /** Formats two tables: event throughput per load, then delivery delay and idle watcher cost per program. */
 export function watchTablesOf(figures: readonly WatchFigure[]): string {
@@ -82,19 +65,6 @@ export function leaseTableOf(figures: readonly LeaseFigure[]): string {
   ]);
   const [ratio] = ratioOf(figures, ({ perSecond }) => perSecond.median);
   return aligned([header, ...rows]) + (ratio === undefined ? '' : `\nkeepalives/s, quorate/etcd: ${ratio}`);
-}
-
-/** Formats one table row from the results of one load, given in program order. */
-function rowOf(figures: readonly UnaryFigure[]): readonly string[] {
-  const [first] = figures;
-  if (first === undefined) return [];
-  const cells = figures.flatMap((figure) => [
-    figure.perSecond.toFixed(0),
-    `${figure.perSecondMin.toFixed(0)}-${figure.perSecondMax.toFixed(0)}`,
-    figure.meanMs.toFixed(2),
-    figure.p99Ms.toFixed(2),
-  ]);
-  return [first.operation, String(first.inFlight), ...cells, ...ratioOf(figures, ({ perSecond }) => perSecond)];
 }
 
 function ratioOf<F extends { readonly program: Program }>(

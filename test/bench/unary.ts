@@ -1,122 +1,90 @@
 /**
- * Benchmarks unary puts and linearizable gets on three members of Quorate and of etcd. Rounds alternate between the
- * programs, so that background load affects both alike. This benchmark has no targets.
+ * The loads of the `unary` benchmark: h2load sends puts or linearizable gets to the leader. h2load counts every HTTP 200
+ * as a success, so the key versions in the store and the response sizes prove that the calls succeeded.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { spreadOf } from '../e2e/figures.js';
-import type { Program } from '../harness/etcd.js';
-import { Contender, type Operation, type Shape } from './contender.js';
-import type { LoadResult } from './h2load.js';
+import { PutRequest, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
+import { RawClient } from '../harness/raw-client.js';
+import type { Load, Run } from './compare.js';
+import { type Contender, invalidResult } from './contenders.js';
+import { runLoad } from './h2load.js';
+import type { KeyLoads } from './sdk.js';
 
-export interface UnaryOptions {
-  readonly programs: readonly Program[];
-  readonly operations: readonly Operation[];
-  /** The numbers of calls in flight to measure. Each must match an entry of `concurrencies`. */
-  readonly inFlights: readonly number[];
-  /** Duration of one round, for each load and program. */
-  readonly seconds: number;
-  readonly rounds: number;
-  /** Node.js flags for Quorate's members. */
-  readonly nodeArgs: readonly string[];
+type Operation = KeyLoads['operations'][number];
+
+const VALUE = Buffer.alloc(256, 'v');
+const FRAME_HEADER_BYTES = 5;
+const METHODS = { put: '/etcdserverpb.KV/Put', get: '/etcdserverpb.KV/Range' } as const;
+const CONNECTIONS_MAX = 8;
+/** The assumed throughput before the first measurement. */
+const FIRST_PER_SECOND = 1_000;
+
+export function unaryLoads({ operations, inFlights }: KeyLoads): readonly Load[] {
+  return inFlights
+    .toSorted((a, b) => b - a)
+    .flatMap((inFlight) =>
+      operations.map((operation) => ({
+        name: `${operation}, ${inFlight}`,
+        programs: ['quorate', 'etcd'],
+        targets: operation === 'put' && inFlight === 1024 ? { 'classic-level / etcd': 1 } : undefined,
+        start: (contender) => startRun(contender, operation, inFlight),
+      })),
+    );
 }
 
-/** Medians over all rounds. */
-export interface UnaryFigure {
-  readonly program: Program;
-  readonly operation: Operation;
-  readonly inFlight: number;
-  readonly perSecond: number;
-  readonly perSecondMin: number;
-  readonly perSecondMax: number;
-  readonly meanMs: number;
-  readonly p99Ms: number;
-}
-
-interface Measured {
-  readonly contender: Contender;
-  readonly results: LoadResult[];
-  /** Throughput of the latest run, used to choose the number of calls that gives the next run its target duration. */
-  perSecond: number;
-}
-
-/** 1, 64 and 1,024 calls in flight. Each connection reads or writes its own key. */
-const concurrencies: readonly Omit<Shape, 'operation'>[] = [
-  { connections: 1, streams: 1 },
-  { connections: 8, streams: 8 },
-  { connections: 8, streams: 128 },
-];
-/** Calls per stream in the first run, which only estimates the program's throughput. */
-const firstCalls = 40;
-const firstCallsMin = 400;
-
-export async function runUnary(options: UnaryOptions): Promise<readonly UnaryFigure[]> {
+/** Each connection reads or writes its own key. */
+async function startRun(
+  { name, target: { endpoint } }: Contender,
+  operation: Operation,
+  inFlight: number,
+): Promise<Run> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-bench-'));
-  const contenders: Contender[] = [];
-  try {
-    for (const program of options.programs) {
-      contenders.push(await Contender.start(program, folder, options.nodeArgs));
-    }
-    return await measureAll(contenders, options);
-  } finally {
-    for (const contender of contenders) await contender.end();
-    await rm(folder, { recursive: true });
-  }
-}
-
-async function measureAll(contenders: readonly Contender[], options: UnaryOptions): Promise<readonly UnaryFigure[]> {
-  const figures: UnaryFigure[] = [];
-  for (const shape of chosenShapes(options)) figures.push(...(await measureShape(contenders, shape, options)));
-  for (const { program, leaderPid } of contenders) console.log(`process of ${program}'s leader: ${leaderPid}`);
-  return figures;
-}
-
-function chosenShapes({ operations, inFlights }: UnaryOptions): readonly Shape[] {
-  const loads = concurrencies.filter((concurrency) => inFlights.includes(inFlightOf(concurrency)));
-  return operations.flatMap((operation) => loads.map((load) => ({ operation, ...load })));
-}
-
-function inFlightOf({ connections, streams }: Omit<Shape, 'operation'>): number {
-  return connections * streams;
-}
-
-async function measureShape(
-  contenders: readonly Contender[],
-  shape: Shape,
-  { seconds, rounds }: UnaryOptions,
-): Promise<readonly UnaryFigure[]> {
-  const measured = contenders.map((contender): Measured => ({ contender, results: [], perSecond: 0 }));
-  for (const one of measured) {
-    const calls = Math.max(firstCallsMin, firstCalls * shape.streams);
-    one.perSecond = (await one.contender.measure(shape, calls)).perSecond;
-    one.perSecond = (await one.contender.measure(shape, callsFor(shape, one.perSecond, seconds / 2))).perSecond;
-  }
-  for (let round = 0; round < rounds; round += 1) {
-    for (const one of measured) {
-      const result = await one.contender.measure(shape, callsFor(shape, one.perSecond, seconds));
-      one.perSecond = result.perSecond;
-      one.results.push(result);
-    }
-  }
-  return measured.map(({ contender, results }) => figureFrom(contender.program, shape, results));
-}
-
-/** Returns the number of calls per connection for a run of `seconds`. */
-function callsFor({ connections }: Shape, perSecond: number, seconds: number): number {
-  return Math.ceil((perSecond * seconds) / connections);
-}
-
-function figureFrom(program: Program, shape: Shape, results: readonly LoadResult[]): UnaryFigure {
-  const perSecond = spreadOf(results.map((result) => result.perSecond));
+  const client = new RawClient(endpoint);
+  const keys = Array.from({ length: Math.min(inFlight, CONNECTIONS_MAX) }, (_, index) => `bench/${index}`);
+  const streams = inFlight / keys.length;
+  const callEach = (what: Operation): Promise<readonly Buffer[]> =>
+    Promise.all(
+      keys.map(async (key) => {
+        const response = await client.call(METHODS[what], messageFor(what, key));
+        if (!response.ok) throw invalidResult(name, `${what} ${key}: ${response.code} ${response.text}`);
+        return response.bytes;
+      }),
+    );
+  const storedPuts = async (): Promise<number> =>
+    (await callEach('get')).reduce((sum, bytes) => sum + Number(RangeResponse.decode(bytes).kvs[0]?.version), 0);
+  /** The total size of one response per key. Sizes only grow, because revisions do. */
+  const responseBytes = async (): Promise<number> =>
+    (await callEach(operation)).reduce((sum, bytes) => sum + FRAME_HEADER_BYTES + bytes.length, 0);
+  await callEach('put');
+  let perSecond = FIRST_PER_SECOND;
   return {
-    program,
-    operation: shape.operation,
-    inFlight: inFlightOf(shape),
-    perSecond: perSecond.median,
-    perSecondMin: perSecond.min,
-    perSecondMax: perSecond.max,
-    meanMs: spreadOf(results.map(({ meanMs }) => meanMs)).median,
-    p99Ms: spreadOf(results.map(({ p99Ms }) => p99Ms)).median,
+    async measure(seconds) {
+      const calls = Math.max(streams, Math.ceil((perSecond * seconds) / keys.length));
+      const least = calls * (await responseBytes());
+      const putsBefore = await storedPuts();
+      const messages = keys.map((key) => messageFor(operation, key));
+      const result = await runLoad({ endpoint, method: METHODS[operation], messages, streams, calls }, folder);
+      const stored = (await storedPuts()) - putsBefore;
+      const most = calls * (await responseBytes());
+      const expected = operation === 'put' ? calls * keys.length : 0;
+      if (stored !== expected) throw invalidResult(name, `${stored} puts are stored, not ${expected}`);
+      if (result.dataBytes < least || result.dataBytes > most) {
+        throw invalidResult(name, `${result.dataBytes} bytes of responses, not ${least} to ${most}`);
+      }
+      perSecond = result.perSecond;
+      return result;
+    },
+    async end() {
+      client.close();
+      await rm(folder, { recursive: true });
+    },
   };
+}
+
+function messageFor(operation: Operation, key: string): Uint8Array {
+  const bytes = Buffer.from(key);
+  if (operation === 'get') return RangeRequest.encode(RangeRequest.fromPartial({ key: bytes })).finish();
+  return PutRequest.encode(PutRequest.fromPartial({ key: bytes, value: VALUE })).finish();
 }

@@ -57,7 +57,7 @@ export async function runWan(rounds: number): Promise<string> {
       links.delay(cluster.members.indexOf(laggard), delayMs);
       const tookMs = await timed(() => resumeAndCatchUp(laggard, near.stats().seenRevision));
       const count = (await snapshotsOf(laggard)) - before;
-      if (count !== snapshots) throw new Error(`no valid figure: ${count} snapshots instead of ${snapshots}`);
+      if (count !== snapshots) throw new Error(`invalid result: ${count} snapshots instead of ${snapshots}`);
       return tookMs;
     },
   });

@@ -21,7 +21,7 @@ import {
   MaintenanceDefinition,
 } from '@quorate/proto/etcd/maintenance.js';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { type Members, newerEtcdctlFolder, requirePeer, useMembers } from '../harness/etcd.js';
+import { type Members, newerEtcdFolder, requirePeer, useMembers } from '../harness/etcd.js';
 import type { UnaryMethod } from '../../server/rpc/call/unary-calls.js';
 import { callOn } from '../server/rpc/call-on.js';
 import { comparableOutput, etcdctl } from './etcdctl.js';
@@ -88,7 +88,7 @@ async function everything(ask: Ask, revision: bigint): Promise<Readonly<Record<s
   return told;
 }
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcdctl 3.5', 'quorate'))('alarms', () => {
+describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcd 3.5', 'quorate'))('alarms', () => {
   const reference = useMembers('etcd', 1);
   const subject = useMembers('quorate', 1);
 
@@ -118,7 +118,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'etcdctl 3.5', 'quorate'))('alar
     expect(actual).toEqual({ ...(expected as object), refused: { ...refused, ...wanted } });
   });
 
-  it.each([undefined, newerEtcdctlFolder])(
+  it.each([undefined, newerEtcdFolder])(
     'are listed and disarmed by etcdctl %s',
     { timeout: 60_000 },
     async (folder) => {

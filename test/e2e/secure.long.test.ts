@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { Authority } from '../harness/certificates.js';
 import { until } from '../harness/cluster.js';
-import { type MemberSpec, newerEtcdctlFolder, planMembers, requirePeer, startMember } from '../harness/etcd.js';
+import { type MemberSpec, newerEtcdFolder, planMembers, requirePeer, startMember } from '../harness/etcd.js';
 import type { RunningProcess } from '../harness/process.js';
 import { secureArgs } from '../harness/secure-members.js';
 
@@ -58,8 +58,8 @@ describe.skipIf(!requirePeer('quorate', 'etcdctl'))('three members with certific
     rmSync(root, { recursive: true });
   });
 
-  it.for(['', newerEtcdctlFolder])('serve etcdctl %s', async (folder, { skip }) => {
-    skip(folder !== '' && !requirePeer('etcdctl 3.5'), 'there is no newer etcdctl');
+  it.for(['', newerEtcdFolder])('serve etcdctl %s', async (folder, { skip }) => {
+    skip(folder !== '' && !requirePeer('etcd 3.5'), 'there is no newer etcdctl');
     expect(await etcdctl(['put', 'k', 'v'], folder)).toBe('OK\n');
     expect(await etcdctl(['get', 'k', '--print-value-only'], folder)).toBe('v\n');
     expect((await etcdctl(['member', 'list'], folder)).match(/https:/g)).toHaveLength(6);

@@ -35,15 +35,15 @@ const startTimeoutMs = servingTimeoutMs + 30_000;
 const healthRange = Buffer.from('\x0a\x06health', 'latin1');
 
 const cacheFolder = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate');
-/** The directory where `scripts/newer-etcdctl.sh` installs the etcdctl of a newer Debian release. */
-export const newerEtcdctlFolder = join(cacheFolder, 'etcdctl-3.5');
+/** The directory where `scripts/newer-etcd.sh` installs etcd, etcdctl and etcdutl of a newer Debian release. */
+export const newerEtcdFolder = join(cacheFolder, 'etcd-3.5');
 /** The directory where `scripts/kubernetes-server.sh` installs kube-apiserver. */
 export const kubernetesFolder = join(cacheFolder, 'kubernetes-1.34');
 /** The program that `scripts/actionlint.sh` installs. */
 export const actionlint = join(cacheFolder, 'actionlint-1.7/actionlint');
 
 /** An external program, or the built Quorate, that a suite requires. */
-export type Needed = Program | 'actionlint' | 'etcdctl' | 'etcdctl 3.5' | 'kube-apiserver' | 'promtool' | 'strace';
+export type Needed = Program | 'actionlint' | 'etcdctl' | 'etcd 3.5' | 'kube-apiserver' | 'promtool' | 'strace';
 
 /**
  * Returns whether all named programs are installed, for `describe.skipIf(!requirePeer('etcd'))`. With QUORATE_CI=1 it
@@ -54,7 +54,7 @@ export function requirePeer(...names: readonly Needed[]): boolean {
   if (missing.length > 0 && process.env['QUORATE_CI'] === '1') {
     const sources = [
       'Debian: etcd-server, etcd-client, prometheus, strace',
-      'etcdctl 3.5: scripts/newer-etcdctl.sh',
+      'etcd 3.5: scripts/newer-etcd.sh',
       'kube-apiserver: scripts/kubernetes-server.sh',
       'actionlint: scripts/actionlint.sh',
       'Quorate: npm run prepare',
@@ -66,7 +66,7 @@ export function requirePeer(...names: readonly Needed[]): boolean {
 
 function isInstalled(name: Needed): boolean {
   if (name === 'quorate') return existsSync(quorateMain);
-  if (name === 'etcdctl 3.5') return isExecutable(join(newerEtcdctlFolder, 'etcdctl'));
+  if (name === 'etcd 3.5') return isExecutable(join(newerEtcdFolder, 'etcd'));
   if (name === 'actionlint') return isExecutable(actionlint);
   if (name === 'kube-apiserver') return isExecutable(join(kubernetesFolder, name));
   return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, name)));

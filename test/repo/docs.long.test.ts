@@ -17,7 +17,7 @@ import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { newerEtcdctlFolder, requirePeer } from '../harness/etcd.js';
+import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -112,7 +112,7 @@ async function untilLeader(server: ChildProcess): Promise<void> {
 /** Returns one PATH with Debian's `etcdctl`, and one with the newer release if that is installed. */
 function etcdctlPaths(): readonly string[] {
   const path = process.env['PATH'] ?? '';
-  return requirePeer('etcdctl 3.5') ? [path, `${newerEtcdctlFolder}${delimiter}${path}`] : [path];
+  return requirePeer('etcd 3.5') ? [path, `${newerEtcdFolder}${delimiter}${path}`] : [path];
 }
 
 it('every shell block in the documentation has a marker', () => {

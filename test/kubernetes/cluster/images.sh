@@ -30,9 +30,7 @@ save() {
 }
 
 if ! exists localhost/debian; then
-  codename=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-  mirror=$(apt-get indextargets --format '$(CREATED_BY) $(RELEASE) $(COMPONENT) $(REPO_URI)' |
-    sed -n "s/^Packages $codename main //p")
+  mirror=$(bash "$(dirname "$0")/../../../scripts/debian-mirror.sh")
   debootstrap --variant=minbase trixie "$scratch/debian" "$mirror"
   rm -rf "$scratch"/debian/{var/cache/apt/archives/*.deb,var/lib/apt/lists/*_*,proc}
   mkdir "$scratch/debian/proc"
