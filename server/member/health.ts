@@ -44,7 +44,7 @@ type Gate = { readonly isOpen: boolean; readonly reason: string };
 
 /** Provides the check of the other members, which depends on whether all other checks pass. */
 interface MembersCheck {
-  check(isOtherwiseReady: boolean): Check;
+  readiness(isOtherwiseReady: boolean): Check;
 }
 
 export class MemberHealth implements Health {
@@ -85,7 +85,7 @@ export class MemberHealth implements Health {
       { name: 'quorum', problem: this.#quorumProblem() },
       { name: 'shutdown', problem: this.#isStopping ? 'this member is stopping' : undefined },
     ];
-    const members = this.#members?.check(own.every(({ problem }) => problem === undefined));
+    const members = this.#members?.readiness(own.every(({ problem }) => problem === undefined));
     return members === undefined ? own : [...own, members];
   }
 

@@ -13,9 +13,13 @@ export abstract class PeriodicTask {
 
   protected abstract check(): Promise<unknown> | void;
 
+  protected get isRunning(): boolean {
+    return this.#timer !== undefined;
+  }
+
   start(): void {
     const repeat = (): void => {
-      if (this.#timer !== undefined) this.start();
+      if (this.isRunning) this.start();
     };
     this.#timer = this.#clock.setTimer(() => {
       const work = this.check();

@@ -5,12 +5,14 @@
  */
 import type { ServerConfig } from '../config/config.js';
 import { parsePodName } from '../config/peer-service.js';
-import type { Clock, Timer } from '../lib/clock.js';
+import type { Clock } from '../lib/clock.js';
+import { parseEndpointUrl } from '../lib/endpoint-url.js';
 import type { Logger } from '../lib/logger.js';
 import { memberName } from '../lib/member-name.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { Check } from '../member/health.js';
 import { type Admin, AS_MEMBER } from '../member/member.js';
+import { PeriodicTask } from '../member/periodic-task.js';
 import type { PeerTransport } from '../node/ports.js';
 import type { MemberInfo } from '../state/model/result.js';
 import { isSurplus } from './leave.js';
@@ -42,7 +44,7 @@ const FOLLOWER_WAIT_MS = 15_000;
 /** Minimum time between two requests to the Kubernetes API, unless a member was removed in between. */
 const READ_INTERVAL_MS = 5_000;
 
-export class MissingMembers {
+export class MissingMembers extends PeriodicTask {
   readonly #parts: MissingMembersParts;
   /** The time since which each pod of this StatefulSet has been unreachable, by member ID. */
   #missingSince: ReadonlyMap<bigint, number> = new Map();
@@ -51,24 +53,18 @@ export class MissingMembers {
   #nextReadAt = -Infinity;
   #hasBeenReady = false;
   #lastWarning = '';
-  #timer: Timer | undefined;
 
   constructor(parts: MissingMembersParts) {
+    super(parts.clock, () => POLL_MS);
     this.#parts = parts;
   }
 
-  start(): void {
-    if (this.#parts.config.leavesOnScaleDown)
-      this.#timer = this.#parts.clock.setTimer(() => void this.#poll(), POLL_MS);
-  }
-
-  stop(): void {
-    this.#timer?.cancel();
-    this.#timer = undefined;
+  override start(): void {
+    if (this.#parts.config.leavesOnScaleDown) super.start();
   }
 
   /** Returns the readiness check `members`. It fails for surplus voters, but only until the member is first ready. */
-  check(isOtherwiseReady: boolean): Check {
+  readiness(isOtherwiseReady: boolean): Check {
     const voters = this.#unreachable().filter(({ id }) => this.#parts.node.core.conf.voters.includes(id));
     const problem = this.#hasBeenReady ? undefined : this.#surplusProblem(voters);
     if (isOtherwiseReady && problem === undefined) this.#hasBeenReady = true;
@@ -83,7 +79,7 @@ export class MissingMembers {
     return surplus.length === 0 ? undefined : `waiting for the removal of voters that have no pod: ${namesOf(surplus)}`;
   }
 
-  async #poll(): Promise<void> {
+  protected async check(): Promise<void> {
     const { node, clock } = this.#parts;
     const now = clock.now();
     const pods = this.#unreachable().filter((member) => this.#podOf(member) !== undefined);
@@ -95,9 +91,8 @@ export class MissingMembers {
       // Each removal directly follows its own read, so that a scale-up stops further removals. If a scale-up still
       // comes too late, the new pod learns that its member was removed, and joins as a new member.
       const surplus = this.#overdue().find((member) => this.#isSurplus(member));
-      if (surplus !== undefined && this.#timer !== undefined) await this.#remove(surplus);
+      if (surplus !== undefined && this.isRunning) await this.#remove(surplus);
     }
-    if (this.#timer !== undefined) this.start();
   }
 
   async #readScale(): Promise<void> {
@@ -156,7 +151,7 @@ export class MissingMembers {
    */
   #podOf({ name, peerUrls }: MemberInfo): string | undefined {
     const { name: ownName, initialAdvertisePeerUrls } = this.#parts.config;
-    const hosts = peerUrls.map((url) => /^\w+:\/\/(.*):\d+\/?$/.exec(url)?.[1]);
+    const hosts = peerUrls.map((url) => parseEndpointUrl(url).host);
     // A member that has never started has no name yet.
     const pod = name === '' ? (hosts[0]?.split('.')[0] ?? '') : name;
     const isOwn =

@@ -51,11 +51,15 @@ function setUp(scales: readonly (Scale | Error)[], others = [pod(3), pod(4)]) {
 
 it('the leader removes surplus members, becomes ready after that, and stops reading the StatefulSet', async () => {
   const { clock, state, missing, removed } = setUp([scale(3)], [pod(3), pod(4, { name: '' })]);
-  expect(missing.check(true).problem).toContain('reading the StatefulSet');
+  expect(missing.readiness(true).problem).toContain('reading the StatefulSet');
   await clock.advance(4_000);
-  expect([removed, missing.check(true).problem]).toEqual([[], expect.stringMatching(/no pod: .*q-3/)]);
+  expect([removed, missing.readiness(true).problem]).toEqual([[], expect.stringMatching(/no pod: .*q-3/)]);
   await clock.advance(60_000);
-  expect([removed, missing.check(true), state.reads]).toEqual([[4n, 5n], { name: 'members', problem: undefined }, 3]);
+  expect([removed, missing.readiness(true), state.reads]).toEqual([
+    [4n, 5n],
+    { name: 'members', problem: undefined },
+    3,
+  ]);
 });
 
 it.each<[string, Scale | Error, MemberInfo]>([
@@ -68,7 +72,7 @@ it.each<[string, Scale | Error, MemberInfo]>([
 ])('an unreachable voter stays and does not block readiness if %s', async (_, answer, other) => {
   const { clock, state, missing, removed } = setUp([answer], [other]);
   await clock.advance(1_000);
-  expect(missing.check(true)).toEqual({ name: 'members', note: `unreachable voters: ${other.name}` });
+  expect(missing.readiness(true)).toEqual({ name: 'members', note: `unreachable voters: ${other.name}` });
   await clock.advance(59_000);
   expect(removed).toEqual([]);
   expect(state.reads).toBeLessThanOrEqual(12);
@@ -85,10 +89,10 @@ it('a ready follower stays ready and sends no requests when surplus members beco
   node.leader = 2n;
   state.connected = [2n, 3n, 4n, 5n];
   await clock.advance(10_000);
-  expect(missing.check(true).problem).toBeUndefined();
+  expect(missing.readiness(true).problem).toBeUndefined();
   state.connected = [2n, 3n];
   await clock.advance(60_000);
-  expect([missing.check(true).problem, state.reads, removed]).toEqual([undefined, 0, []]);
+  expect([missing.readiness(true).problem, state.reads, removed]).toEqual([undefined, 0, []]);
 });
 
 it('a follower that is not ready requests the removal if the leader does not', async () => {
