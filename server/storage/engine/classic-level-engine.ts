@@ -12,7 +12,13 @@ import { FileBinding, OPEN_OPTIONS } from './file-binding.js';
 import { type EngineOptions, GuardedEngine } from './guarded-engine.js';
 import { bytesOfOp, fillBatch, isOneSlice } from './slices.js';
 
-type Database = ClassicLevel<Buffer, Buffer>;
+interface Database extends ClassicLevel<Buffer, Buffer> {
+  /**
+   * The method through which `abstract-level` passes a validated, encoded batch to LevelDB. The public `batch` first
+   * copies and encodes each operation, which costs a third of a busy member's CPU time and is not needed for buffers.
+   */
+  _batch(operations: readonly EngineOp[], options: { readonly sync: boolean }): Promise<void>;
+}
 
 /** The memtable size. A large memtable yields fewer, larger table files. It also bounds the WAL replayed at startup. */
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
@@ -32,7 +38,8 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
   async open(): Promise<void> {
     await mkdir(this.location, { recursive: true, mode: 0o700 });
     const { ClassicLevel: Level } = await import('classic-level');
-    const create = (): Database => new Level(this.location, { keyEncoding: 'buffer', valueEncoding: 'buffer' });
+    const create = (): Database =>
+      new Level(this.location, { keyEncoding: 'buffer', valueEncoding: 'buffer' }) as Database;
     await this.files.check(() => translated(create().open({ createIfMissing: false, errorIfExists: true })));
     const database = create();
     const options = { ...OPEN_OPTIONS, writeBufferSize: WRITE_BUFFER_BYTES, maxFileSize: TABLE_FILE_BYTES };
@@ -48,7 +55,7 @@ class ClassicLevelBinding extends FileBinding<Database> implements EngineBinding
   async write(batches: readonly (readonly EngineOp[])[], sync: boolean, repeated: number): Promise<void> {
     const operations = this.files.operationsOf(batches, repeated);
     const isSmall = isOneSlice(operations, bytesOfOp);
-    const written = isSmall ? this.database.batch(operations, { sync }) : this.#writeLarge(operations, sync);
+    const written = isSmall ? this.database._batch(operations, { sync }) : this.#writeLarge(operations, sync);
     await this.files.write(translated(written), operations.length, sync);
   }
 
