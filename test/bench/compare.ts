@@ -44,7 +44,6 @@ interface Result {
 
 /** Enough calls for the JIT compilers to optimize the request path, in the client and in the servers. */
 const WARM_UP_CALLS = 20_000;
-const WARM_UP_SECONDS_MAX = 8;
 
 /** Prints the details of each load when it has finished, and then all ratios as a Markdown table. */
 export async function compare(
@@ -74,10 +73,11 @@ export async function compare(
 }
 
 async function measure(contenders: readonly Contender[], load: Load, schedule: Schedule): Promise<readonly Result[]> {
+  const warmUpSecondsMax = 2 * schedule.rounds * schedule.seconds;
   const results: (Result & { readonly run: Run })[] = [];
   for (const contender of contenders) {
     const run = await load.start(contender);
-    for (let calls = 0, second = 0; calls < WARM_UP_CALLS && second < WARM_UP_SECONDS_MAX; second += 1) {
+    for (let calls = 0, second = 0; calls < WARM_UP_CALLS && second < warmUpSecondsMax; second += 1) {
       calls += (await run.measure(1)).calls;
     }
     results.push({ contender, run, rounds: [] });

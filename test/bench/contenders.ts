@@ -38,26 +38,31 @@ export interface Lineup {
   readonly systems: readonly System[];
   /** Another built checkout, which also runs on each selected engine. */
   readonly baseline: string | undefined;
+  /** Replaces the long Raft timeouts of Quorate and etcd. */
+  readonly extraArgs?: readonly string[];
   /** Node.js flags for Quorate's members. */
   readonly nodeArgs: readonly string[];
 }
 
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../..');
-/** Long Raft timeouts prevent spurious elections on a busy machine. They do not affect request latency. */
+/**
+ * Long Raft timeouts prevent spurious elections on a busy machine. They do not affect request latency, but they raise
+ * the minimum TTL of a lease.
+ */
 const LONG_RAFT_TIMEOUTS: readonly string[] = ['--heartbeat-interval=500', '--election-timeout=5000'];
 /** The unit of CPU times in /proc/PID/stat: 1/100 s on every architecture. */
 const MICROS_PER_TICK = 10_000;
 const START_MS_MAX = 60_000;
 
 /** Returns a function for each contender of the lineup that starts it. */
-export function startersOf({ systems, baseline, nodeArgs }: Lineup): readonly (() => Promise<Contender>)[] {
+export function startersOf({ systems, baseline, ...shared }: Lineup): readonly (() => Promise<Contender>)[] {
   return systems.flatMap((system) => {
     if (system === 'zookeeper') return [startZooKeeper];
     if (system === 'redis') return [startRedis];
-    if (system === 'etcd') return [() => startCluster('etcd', false, { program: 'etcd' })];
+    if (system === 'etcd') return [() => startCluster('etcd', false, { ...shared, program: 'etcd' })];
     const start = (name: string, checkout: string) => async (): Promise<Contender> => {
       const main = join(checkout, 'dist/server/quorate.cjs');
-      const options = { program: 'quorate', main, nodeArgs, argsOf: () => [`--storage-engine=${system}`] } as const;
+      const options = { ...shared, program: 'quorate', main, argsOf: () => [`--storage-engine=${system}`] } as const;
       const contender = await startCluster(name, name === system, options);
       return { ...contender, target: { ...contender.target, checkout } };
     };

@@ -1,4 +1,4 @@
-/** The lock benchmark: throughput with and without contention, and the time from a holder's crash to the next grant. */
+/** The `lock` and `crash` benchmarks: lock throughput, and the time from a holder's crash to the next grant. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { percentile } from '../e2e/figures.js';
 import { ClientLoad, machineMs, type Work } from './client-load.js';

@@ -1,8 +1,9 @@
 /**
- * npm run bench -- sdk [--seconds 0.7] [--rounds 11] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
- * npm run bench -- unary [--seconds 2] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
- * npm run bench -- lock [--seconds 0.7] [--rounds 7] [SYSTEMS]
- * npm run bench -- tls|auth [--seconds 0.7] [--rounds 11] [--operation put|get] [--in-flight 1|64|512]
+ * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
+ * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
+ * npm run bench -- lock [--seconds 0.5] [--rounds 5] [SYSTEMS]
+ * npm run bench -- crash [--only rocksdb|etcd]
+ * npm run bench -- tls|auth [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512]
  * npm run bench -- watch [--rounds 3] [--only quorate|etcd]
  * npm run bench -- lease [--seconds 5] [--rounds 3] [--only quorate|etcd]
  * npm run bench -- restart [--rounds 3] [--only quorate|etcd] [--keys 1000000]
@@ -57,12 +58,15 @@ const profileFolder = values.profile === undefined ? undefined : resolve(values.
 const nodeArgs = profileFolder === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profileFolder];
 
 const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
-  sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.7, 11)),
-  unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(2, 5)),
-  lock: () =>
-    compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], LOCK_LOADS, schedule(0.7, 7), async (contender) => {
-      if (['rocksdb', 'etcd'].includes(contender.name)) console.log(await crashReport(contender));
-    }),
+  sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
+  unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
+  lock: () => compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], LOCK_LOADS, schedule(0.5, 5)),
+  async crash() {
+    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
+    await withContenders(startersOf({ systems, baseline: undefined, extraArgs: [], nodeArgs }), async (contenders) => {
+      for (const contender of contenders) console.log(await crashReport(contender));
+    });
+  },
   tls: () => compareWithPlain(startWithTls),
   async auth() {
     await compareWithPlain(startWithAuth);
@@ -103,26 +107,20 @@ if (getPriority() === 0) setPriority(1);
 process.env['PATH'] = `${newerEtcdFolder}${delimiter}${process.env['PATH']}`;
 await benchmark();
 
-async function compareSystems(
-  known: readonly System[],
-  loads: readonly Load[],
-  times: Schedule,
-  afterwards?: (contender: Contender) => Promise<void>,
-): Promise<void> {
+async function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {
   const systems = withEtcdInstalled(chosen('only', values.only, known));
   const baseline = values.baseline === undefined ? undefined : resolve(values.baseline);
   const busy = values.beside === undefined ? 0 : positive('beside', values.beside);
-  await withContenders(startersOf({ systems, baseline, nodeArgs }), async (contenders) => {
-    await withBusyProcesses(busy, () => compare(contenders, loads, times));
-    for (const contender of contenders) await afterwards?.(contender);
-  });
+  await withContenders(startersOf({ systems, baseline, nodeArgs }), (contenders) =>
+    withBusyProcesses(busy, () => compare(contenders, loads, times)),
+  );
 }
 
 /** Measures the cost of a feature: compares a cluster that uses it with one that does not. */
 function compareWithPlain(start: (nodeArgs: readonly string[]) => Promise<Contender>): Promise<void> {
   const starters = [() => start(nodeArgs), () => startCluster('plain', false, { program: 'quorate', nodeArgs })];
   const loads = sdkLoads(keyLoads(512), nodeArgs);
-  return withContenders(starters, (contenders) => compare(contenders, loads, schedule(0.7, 11)));
+  return withContenders(starters, (contenders) => compare(contenders, loads, schedule(0.5, 9)));
 }
 
 function programs(): readonly Program[] {

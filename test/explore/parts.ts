@@ -43,7 +43,7 @@ export const PARTS: readonly Part[] = [
   },
   { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
   { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
-  { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3')] },
+  { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3'), benchStep('crash', '1')] },
 ];
 
 const MUTANTS_PER_STEP = 6;
