@@ -7,6 +7,7 @@
  *   grpc-js       The conformance suite again, on members that run with `--grpc-server=grpc-js`.
  */
 import { readdirSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isExploring } from './test/harness/seed.js';
@@ -52,8 +53,8 @@ export default defineConfig({
     isolate: false,
     // Shares transformed modules between projects and runs. Otherwise each project transforms the same sources again.
     experimental: { fsModuleCache: true },
-    // Vitest's default leaves one core idle. More workers than cores make tests of real processes flaky.
-    maxWorkers: '100%',
+    // Tests of real processes often wait for timers, and one more worker uses that time. With two more, they are flaky.
+    maxWorkers: availableParallelism() + 1,
     sequence: { sequencer: SlowestFirst },
     setupFiles: ['test/harness/fast-check-seed.ts'],
     // Timeouts only catch hangs. They are generous, because the machine may be busy.
