@@ -12,7 +12,7 @@ const TARGETS: Readonly<Record<string, Load['targets']>> = {
   'get, 512': { 'rocksdb / etcd': 8 },
   'put, 64': { 'rocksdb / etcd': 4 },
   'get, 64': { 'rocksdb / etcd': 4 },
-  'put, 1': { 'rocksdb / etcd': 1, 'rocksdb / zookeeper': 0.8 },
+  'put, 1': { 'rocksdb / etcd': 1.25, 'rocksdb / zookeeper': 0.8 },
   'get, 1': { 'rocksdb / etcd': 1.25 },
 };
 
