@@ -123,9 +123,10 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           # Tolerates two failures in a row, so that a leader election does not remove all members from the Service.
+          # Ignores a CORRUPT alarm, which would remove all members at once although they still serve reads and renew leases.
           readinessProbe:
             httpGet:
-              path: /readyz
+              path: /readyz?exclude=data_corruption
               port: metrics
             periodSeconds: 5
             timeoutSeconds: 3

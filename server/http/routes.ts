@@ -28,8 +28,9 @@ export class Routes {
     return this.#responds.has(pathOf(target));
   }
 
+  /** The top-level paths, for listing them in a response. */
   get paths(): readonly string[] {
-    return [...this.#responds.keys()];
+    return [...this.#responds.keys()].filter((path) => !path.includes('/', 1));
   }
 
   /** Returns the route's response, or undefined if the path has no route. */

@@ -1,5 +1,6 @@
 /** A member's health checks. It probes the quorum in the background, so frequent polling adds no cluster load. */
 import type { Clock, Timer } from '../lib/clock.js';
+import { memberName } from '../lib/member-name.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { isVoter } from '../raft/membership.js';
@@ -33,6 +34,8 @@ const PROBE_AFTER_MS = 2_000;
 const CHECK_INTERVAL_MS = 500;
 /** A disk operation pending for this long is reported as the reason why the member lags. */
 const DISK_SLOW_MS = 1_000;
+
+const REPLACING = 'the state is being replaced';
 
 type Node = Pick<
   RaftNode,
@@ -78,15 +81,18 @@ export class MemberHealth implements Health {
   }
 
   checks(): readonly Check[] {
-    const { core, id } = this.#node;
+    const { core, id, isServing } = this.#node;
     const own = [
       { name: 'voter', problem: isVoter(core.conf, id) ? undefined : 'this member does not vote' },
       { name: 'state', problem: this.#lagProblem() ?? this.#gateProblem() },
       { name: 'quorum', problem: this.#quorumProblem() },
       { name: 'shutdown', problem: this.#isStopping ? 'this member is stopping' : undefined },
+      { name: 'serializable_read', problem: this.#gateProblem() ?? (isServing ? undefined : REPLACING) },
     ];
+    // An alarm does not count here, because a member is ready despite it for a probe that excludes `data_corruption`.
     const members = this.#members?.readiness(own.every(({ problem }) => problem === undefined));
-    return members === undefined ? own : [...own, members];
+    const corruption = { name: 'data_corruption', problem: this.#corruptionProblem() };
+    return members === undefined ? [...own, corruption] : [...own, corruption, members];
   }
 
   readProblem(isSerializable: boolean, excluded: readonly string[] = []): Promise<string | undefined> {
@@ -94,11 +100,17 @@ export class MemberHealth implements Health {
     const alarm = machine.alarms.all().find(({ type }) => !excluded.includes(alarmNames[type]));
     if (alarm !== undefined) return Promise.resolve(`ALARM ${alarmNames[alarm.type]}`);
     if (this.#gateProblem() !== undefined) return Promise.resolve(this.#gateProblem());
-    if (isSerializable) return Promise.resolve(isServing ? undefined : 'RANGE ERROR:the state is being replaced');
+    if (isSerializable) return Promise.resolve(isServing ? undefined : `RANGE ERROR:${REPLACING}`);
     if (leader === 0n) return Promise.resolve('RAFT NO LEADER');
     // Concurrent probes share one read, so that they cannot fill the read queue that clients need.
     this.#reading ??= this.#read(this.#node.requestTimeoutMs).finally(() => (this.#reading = undefined));
     return this.#reading;
+  }
+
+  /** A CORRUPT alarm for any member counts, because every member then rejects writes. */
+  #corruptionProblem(): string | undefined {
+    const alarm = this.#node.machine.alarms.all().find(({ type }) => type === 'corrupt');
+    return alarm && `a CORRUPT alarm is active for ${memberName(alarm.member)}`;
   }
 
   #gateProblem(): string | undefined {

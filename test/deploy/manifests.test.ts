@@ -113,7 +113,7 @@ describe('the manifests for Kubernetes', () => {
       'a label that changes with the version stands where nothing may change',
     ],
     ['targetPort: client', 'targetPort: clients', 'Service quorate leads to port "clients"'],
-    ['path: /readyz\n              port: metrics', 'path: /readyz\n              port: health', 'port "health"'],
+    ['data_corruption\n              port: metrics', 'data_corruption\n              port: health', 'port "health"'],
     ['- port: peer', '- port: peers', 'NetworkPolicy quorate leads to port "peers"'],
     ['containerPort: 2380', 'containerPort: 2390', 'does not listen on the container\'s port "peer"'],
     ['--peer-service=quorate-headless', '--peer-service=quorate', 'members look for each other at "quorate"'],

@@ -121,11 +121,11 @@ export interface StatusResponse {
   dbSizeInUse: bigint;
   /** True if the member is a non-voting learner. */
   isLearner: boolean;
-  /** The version of etcd's storage format. Always empty in Quorate. */
+  /** The etcd minor release that the member is compatible with, as x.y.0. It does not describe Quorate's files. */
   storageVersion: string;
   /** The `dbSizeInUse` at which the NOSPACE alarm is raised, in bytes, or 0 for no limit. */
   dbSizeQuota: bigint;
-  /** The state of a downgrade in etcd. Never set in Quorate. */
+  /** The state of a downgrade in etcd. Never enabled in Quorate. */
   downgradeInfo:
     | DowngradeInfo
     | undefined;

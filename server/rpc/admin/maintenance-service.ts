@@ -9,7 +9,7 @@ import { clampedInteger } from '../../lib/integers.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { AuthMember } from '../../member/auth/auth-member.js';
-import { etcdApiVersion } from '../../member/etcd-version.js';
+import { etcdApiVersion, etcdClusterVersion } from '../../member/etcd-version.js';
 import { alarmNames } from '../../member/health.js';
 import type { AlarmsReply, Admin, MemberStatus, RequestOptions } from '../../member/member.js';
 import type { Alarm } from '../../state/model/command.js';
@@ -17,9 +17,6 @@ import { checkDowngrade } from './downgrade.js';
 import { wireErrors } from '../call/errors.js';
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
-
-/** The etcd cluster version that Downgrade responses report. */
-const clusterVersion = '3.5.0';
 
 export interface MaintenancePorts {
   readonly auth: Pick<AuthMember, 'allow'>;
@@ -64,7 +61,7 @@ export function serveMaintenance(
   calls.serve(MaintenanceDefinition, downgrade, async (request) => {
     const { header, featureLevel } = await member.status();
     checkDowngrade(request, featureLevel);
-    return { header: headerToWire(header), version: clusterVersion };
+    return { header: headerToWire(header), version: etcdClusterVersion };
   });
 
   calls.serve(MaintenanceDefinition, hash, async (_, context) => {
@@ -128,9 +125,9 @@ function statusToWire(status: MemberStatus, warnings: readonly string[], quotaBy
     errors: [...(status.leader === 0n ? [wireErrors.NO_LEADER.text] : []), ...status.alarms.map(alarmText)],
     dbSizeInUse: BigInt(status.liveBytes),
     isLearner: status.isLearner,
-    storageVersion: '',
+    storageVersion: etcdClusterVersion,
     dbSizeQuota: BigInt(quotaBytes),
-    downgradeInfo: undefined,
+    downgradeInfo: { enabled: false, targetVersion: '' },
     warnings: [...warnings],
   };
 }

@@ -47,6 +47,13 @@ describe('before the member has started', () => {
     ]);
     expect(await ask('/health')).toEqual([503, expect.stringContaining('"health":"false"')]);
   });
+
+  it('no readiness check passes, and the wait for the start cannot be excluded', async () => {
+    for (const path of ['/readyz/non_learner', '/readyz/data_corruption', '/readyz?exclude=start']) {
+      expect(await ask(path)).toEqual([503, expect.stringContaining('[-]start failed')]);
+    }
+    expect(await ask('/livez/serializable_read')).toEqual([200, 'ok\n']);
+  });
 });
 
 describe('a member', () => {
@@ -66,7 +73,7 @@ describe('a member', () => {
   it('is ready when every check is well, and says which one is not', async () => {
     expect(await ask('/readyz')).toEqual([200, '[+]voter ok\nreadyz check passed\n']);
     checks = [...checks, { name: 'quorum', problem: 'nobody is there' }];
-    expect(await ask('/readyz?verbose')).toEqual([
+    expect(await ask('/readyz')).toEqual([
       503,
       '[+]voter ok\n[-]quorum failed: nobody is there\nreadyz check failed\n',
     ]);
@@ -84,12 +91,65 @@ describe('a member', () => {
   });
 });
 
+describe("etcd's check names", () => {
+  beforeEach(() => {
+    serve();
+    checks = [
+      { name: 'voter', problem: undefined },
+      { name: 'state', problem: undefined },
+      { name: 'quorum', problem: 'no majority' },
+      { name: 'serializable_read', problem: undefined },
+      { name: 'data_corruption', problem: 'alarm' },
+    ];
+  });
+
+  it.each([
+    ['/readyz/non_learner', 200, 'ok\n'],
+    ['/readyz/non_learner?verbose', 200, '[+]non_learner ok\nok\n'],
+    ['/readyz/serializable_read', 200, 'ok\n'],
+    ['/readyz/linearizable_read', 503, '[-]linearizable_read failed: no majority\n'],
+    ['/readyz/data_corruption', 503, '[-]data_corruption failed: alarm\n'],
+    ['/readyz/quorum', 503, '[-]quorum failed: no majority\n'],
+    ['/livez/serializable_read?verbose', 200, '[+]serializable_read ok\nok\n'],
+    ['/readyz/other', 404, expect.stringContaining('not found')],
+  ])('%s returns %i', async (path, status, body) => {
+    expect(await ask(path)).toEqual([status, body]);
+  });
+
+  it('are listed with ?verbose', async () => {
+    expect((await ask('/readyz?verbose'))[1]).toContain(
+      '[+]non_learner ok\n[-]linearizable_read failed: no majority\nreadyz check failed\n',
+    );
+    expect((await ask('/livez?verbose'))[1]).toContain('[+]serializable_read ok\n');
+  });
+
+  it('can be excluded, like the other names', async () => {
+    expect((await ask('/readyz?exclude=data_corruption'))[0]).toBe(503);
+    expect((await ask('/readyz?exclude=data_corruption&exclude=quorum&verbose'))[0]).toBe(200);
+    expect(await ask('/readyz?exclude=data_corruption&exclude=linearizable_read&verbose')).toEqual([
+      200,
+      '[+]voter ok\n[+]serializable_read ok\n[+]non_learner ok\nreadyz check passed\n',
+    ]);
+    diskCallMs = 61_000;
+    expect((await ask('/livez/serializable_read'))[0]).toBe(503);
+    expect((await ask('/livez?exclude=serializable_read'))[0]).toBe(200);
+  });
+
+  it('an unknown name in ?exclude is reported, and does not fail the probe', async () => {
+    expect(await ask('/livez?exclude=NOSPACE')).toEqual([
+      200,
+      '[+]process ok\n[+]disk ok\nwarning: cannot exclude "NOSPACE": no such check\nlivez check passed\n',
+    ]);
+  });
+});
+
 it('says which etcd it is like, from the first moment', async () => {
   const [status, body] = await ask('/version');
   expect(status).toBe(200);
   expect(JSON.parse(body)).toEqual({
-    etcdserver: expect.stringMatching(/^3\.\d+\.\d+$/),
-    etcdcluster: expect.stringMatching(/^3\.\d+\.0$/),
+    etcdserver: expect.stringMatching(/^3\.6\.\d+$/),
+    etcdcluster: '3.6.0',
+    storage: '3.6.0',
   });
 });
 

@@ -89,6 +89,20 @@ it('an alarm is told as in etcd, and a member that has one is ready all the same
   health.stop();
 });
 
+it('a CORRUPT alarm for any member fails data_corruption until it is cleared', async () => {
+  const cluster = new NodeCluster(1);
+  const { node, kv, process } = await cluster.start(1n);
+  await cluster.untilLeader();
+  const health = new MemberHealth(node, process);
+  await cluster.run(health.readProblem(false));
+  const alarm = { member: 7n, type: 'corrupt', isOwn: false } as const;
+  await cluster.run(kv.admin.changeAlarm({ change: 'raise', alarm }));
+  expect(failing(health)).toEqual(['data_corruption']);
+  await cluster.run(kv.admin.changeAlarm({ change: 'clear', alarm }));
+  expect(failing(health)).toEqual([]);
+  await cluster.stopAll();
+});
+
 it('a member that does not vote is not ready', async () => {
   const cluster = new NodeCluster(1);
   const { node, process } = await cluster.start(9n);

@@ -96,9 +96,9 @@ describe('Cluster and Maintenance', () => {
       errors: [],
       dbSizeInUse: 1024n,
       isLearner: false,
-      storageVersion: '',
+      storageVersion: '3.6.0',
       dbSizeQuota: 0n,
-      downgradeInfo: undefined,
+      downgradeInfo: { enabled: false, targetVersion: '' },
       warnings: [],
     });
     expect(etcdApiVersion).toMatch(/^\d+\.\d+\.\d+$/);

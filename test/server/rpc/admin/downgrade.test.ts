@@ -24,7 +24,7 @@ function useLevel(featureLevel: number): void {
 it('says that the way back is open as long as the cluster uses nothing new', async () => {
   for (const [release, level] of releaseLevels) {
     useLevel(level);
-    expect([await ask(release), await ask(`${release}.0`, Action.ENABLE)]).toEqual(['3.5.0', '3.5.0']);
+    expect([await ask(release), await ask(`${release}.0`, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
     useLevel(level + 1);
     expect(await ask(release)).toBe('etcdserver: invalid downgrade target version');
   }
