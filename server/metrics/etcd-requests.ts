@@ -1,6 +1,7 @@
 /** Exports request latency under etcd's request type names, for both gRPC calls and requests on the session stream. */
 import { type MethodStats, type CallStats, ETCD_SECONDS } from '../stats/call-stats.js';
 import { Histogram } from '../stats/histogram.js';
+import { readsOf } from './member-metrics.js';
 import type { MetricSet } from './metric-set.js';
 
 const TYPES: ReadonlyMap<string, string> = new Map([
@@ -21,18 +22,30 @@ const TYPES: ReadonlyMap<string, string> = new Map([
   ['/etcdserverpb.Maintenance/Alarm', 'Alarm'],
 ]);
 const AUTH = '/etcdserverpb.Auth/';
+const HASH_METHODS = { etcd_mvcc_hash_duration_seconds: 'Hash', etcd_mvcc_hash_rev_duration_seconds: 'HashKV' };
 
 export function addEtcdRequests(metrics: MetricSet, calls: CallStats): void {
   metrics.histograms('etcd_server_request_duration_seconds', 'Request latency, by request type.', () =>
     [...byType(calls)].flatMap(([type, measures]) =>
       [true, false]
-        .map((isAnswered) => {
-          const durations = measures.map((stats) => stats.durationsOf(isAnswered));
-          return [{ type, success: String(isAnswered) }, Histogram.merge(durations, ETCD_SECONDS)] as const;
-        })
+        .map((isAnswered) => [{ type, success: String(isAnswered) }, durationsOf(measures, isAnswered)] as const)
         .filter(([, { count }]) => count > 0),
     ),
   );
+  metrics.histograms('etcd_server_range_duration_seconds', 'Latency of reads.', () =>
+    [true, false].map((isAnswered) => [{ success: String(isAnswered) }, durationsOf(readsOf(calls), isAnswered)]),
+  );
+  for (const [name, method] of Object.entries(HASH_METHODS)) {
+    metrics.histograms(name, `Latency of successful ${method} calls.`, () => [
+      [{}, durationsOf([calls.method(`/etcdserverpb.Maintenance/${method}`, 'unary')], true)],
+    ]);
+  }
+}
+
+/** Returns the combined latency of the successful or the failed calls, in etcd's buckets. */
+function durationsOf(methods: readonly MethodStats[], isAnswered: boolean): Histogram {
+  const durations = methods.map((stats) => stats.durationsOf(isAnswered));
+  return Histogram.merge(durations, ETCD_SECONDS);
 }
 
 function byType(calls: CallStats): ReadonlyMap<string, readonly MethodStats[]> {

@@ -1,6 +1,7 @@
 /** Leadership, proposal and apply metrics, under etcd's names. */
 import type { CallStats, MethodStats } from '../stats/call-stats.js';
 import { etcdApiVersion } from '../member/etcd-version.js';
+import { alarmNames } from '../member/health.js';
 import { isLearner } from '../raft/membership.js';
 import type { MetricSet } from './metric-set.js';
 import type { Sources } from './sources.js';
@@ -22,6 +23,16 @@ export function addMemberMetrics(metrics: MetricSet, sources: Sources): void {
   labelled('etcd_server_id', 'ID of this member.', 'server_id', node.id.toString(16));
   labelled('etcd_server_version', 'etcd API version of this member.', 'server_version', etcdApiVersion);
   labelled('etcd_cluster_version', 'etcd API version of the cluster.', 'cluster_version', minor);
+  metrics.gauges('etcd_debugging_server_alarms', '1 for each active alarm in the cluster.', () =>
+    node.machine.alarms
+      .all()
+      .map(({ member, type }) => [{ server_id: member.toString(16), alarm_type: alarmNames[type] }, 1]),
+  );
+  metrics.gauge(
+    'etcd_debugging_auth_revision',
+    'Revision of the users and roles.',
+    () => node.machine.auth.settings.revision,
+  );
 
   metrics.gauge('etcd_server_proposals_committed_total', 'Raft commit index.', () => node.core.commitIndex);
   metrics.gauge('etcd_server_proposals_applied_total', 'Raft applied index.', () => node.core.appliedIndex);

@@ -10,11 +10,13 @@ const DEFRAGMENT = '/etcdserverpb.Maintenance/Defragment';
 export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
   const { node, store, stats, writtenBytes, quotaBytes } = sources;
   metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Latency of disk writes with fsync.', stats.syncs.lifetime);
-  metrics.histogram(
-    'etcd_disk_backend_commit_duration_seconds',
-    'Latency of all disk writes. The log and the state share each write.',
-    stats.writes.lifetime,
-  );
+  for (const name of ['etcd_disk_backend_commit_duration_seconds', 'etcd_disk_wal_write_duration_seconds']) {
+    metrics.histogram(
+      name,
+      'Latency of all disk writes. The log and the state share each write.',
+      stats.writes.lifetime,
+    );
+  }
   metrics.histogram(
     'etcd_disk_backend_snapshot_duration_seconds',
     'Time to read a snapshot for a peer or a backup.',
@@ -68,11 +70,7 @@ function addKeys(metrics: MetricSet, { node, member, cluster, stats }: Sources):
   );
   metrics.counter('etcd_mvcc_txn_total', 'Transactions applied.', () => applied('txn'));
   metrics.gauge('etcd_mvcc_db_open_read_transactions', 'Open reads that pin a revision.', () => member.openReads);
-  metrics.gauge(
-    'etcd_debugging_mvcc_keys_total',
-    'Keys, including uncompacted deleted keys.',
-    () => node.machine.keyCount,
-  );
+  metrics.gauge('etcd_debugging_mvcc_keys_total', 'Keys that exist now.', () => node.machine.liveKeyCount);
   metrics.gauge('etcd_debugging_mvcc_current_revision', 'Current revision.', () => node.machine.revision);
   metrics.gauge(
     'etcd_debugging_mvcc_compact_revision',

@@ -120,6 +120,11 @@ export class StateMachine {
     return this.#store.keys.size;
   }
 
+  /** The number of keys that exist now. */
+  get liveKeyCount(): number {
+    return this.#store.liveKeyCount;
+  }
+
   /** The number of replaced versions that compaction has not removed yet. */
   get oldVersions(): number {
     return this.#store.oldVersions;

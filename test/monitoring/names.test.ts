@@ -61,9 +61,10 @@ const COLLECTED = {
     etcd_mvcc_db_open_read_transactions etcd_debugging_mvcc_keys_total etcd_debugging_mvcc_watch_stream_total
     etcd_debugging_mvcc_watcher_total etcd_debugging_mvcc_slow_watcher_total etcd_debugging_mvcc_pending_events_total
     etcd_debugging_mvcc_current_revision etcd_debugging_mvcc_compact_revision
-    etcd_debugging_mvcc_db_total_size_in_bytes`,
+    etcd_debugging_mvcc_db_total_size_in_bytes etcd_debugging_server_alarms etcd_debugging_auth_revision`,
   histogram: `etcd_server_request_duration_seconds etcd_server_apply_duration_seconds
-    etcd_disk_backend_snapshot_duration_seconds`,
+    etcd_disk_backend_snapshot_duration_seconds etcd_disk_wal_write_duration_seconds
+    etcd_server_range_duration_seconds etcd_mvcc_hash_duration_seconds etcd_mvcc_hash_rev_duration_seconds`,
 };
 
 interface Dashboard {
@@ -102,10 +103,16 @@ describe('a member exports the metrics used by', () => {
   });
 });
 
+async function post(path: string, request: object): Promise<string> {
+  return (await fetch(`${server.clientUrls[0]}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) })).text();
+}
+
+async function valueOf(series: string): Promise<number | undefined> {
+  return (await scrape(new URL(server.clientUrls[0] ?? '').host)).series.get(series);
+}
+
 it('requests are timed by the names of etcd, and so is a backup', async () => {
   const host = new URL(server.clientUrls[0] ?? '').host;
-  const post = async (path: string, request: object): Promise<string> =>
-    (await fetch(`http://${host}/v3/${path}`, { method: 'POST', body: JSON.stringify(request) })).text();
   await post('kv/put', { key: 'aw==', value: 'dg==' });
   await post('kv/compaction', { revision: 99 });
   expect(await post('maintenance/snapshot', {})).toContain('blob');
@@ -128,6 +135,32 @@ it('the size that alerts compare with the quota is what the quota counts', async
   const { series } = await scrape(host);
   expect(series.get('etcd_mvcc_db_total_size_in_bytes')).toBeGreaterThan(1_000_000);
   expect(series.get('etcd_mvcc_db_total_size_in_bytes')).toBeLessThan(1_010_000);
+});
+
+it('the key count excludes deleted keys before they are compacted', async () => {
+  const before = (await valueOf('etcd_debugging_mvcc_keys_total')) ?? 0;
+  for (const value of ['MQ==', 'Mg==']) await post('kv/put', { key: 'bmV3', value });
+  expect(await valueOf('etcd_debugging_mvcc_keys_total')).toBe(before + 1);
+  await post('kv/deleterange', { key: 'bmV3' });
+  expect(await valueOf('etcd_debugging_mvcc_keys_total')).toBe(before);
+});
+
+it('ranges and hashes are timed', async () => {
+  await post('kv/range', { key: 'aw==' });
+  await post('maintenance/hashkv', {});
+  expect(await valueOf('etcd_server_range_duration_seconds_count{success="true"}')).toBe(1);
+  expect(await valueOf('etcd_mvcc_hash_rev_duration_seconds_count')).toBe(1);
+});
+
+it('a CORRUPT alarm is exported, and fails /readyz unless the probe excludes it', async () => {
+  const statusOf = async (path: string): Promise<number> => (await fetch(`${server.metricsUrls[0]}${path}`)).status;
+  const series = 'etcd_debugging_server_alarms{server_id="1a",alarm_type="CORRUPT"}';
+  await expect.poll(() => statusOf('/readyz')).toBe(200);
+  await post('maintenance/alarm', { action: 'ACTIVATE', memberID: 26, alarm: 'CORRUPT' });
+  expect(await valueOf(series)).toBe(1);
+  expect([await statusOf('/readyz'), await statusOf('/readyz?exclude=data_corruption')]).toEqual([503, 200]);
+  await post('maintenance/alarm', { action: 'DEACTIVATE', memberID: 26, alarm: 'CORRUPT' });
+  expect([await valueOf(series), await statusOf('/readyz')]).toEqual([undefined, 200]);
 });
 
 it('both ports answer the same, to several readers at once', async () => {

@@ -30,6 +30,7 @@ export class Store {
   #compactedRevision: number;
   #bytes = 0;
   #liveBytes = 0;
+  #liveKeyCount = 0;
   #versions = 0;
 
   constructor(point: StorePoint = { revision: FIRST_REVISION, compactedRevision: NEVER_COMPACTED }) {
@@ -58,6 +59,11 @@ export class Store {
     return this.#liveBytes;
   }
 
+  /** The number of keys that exist now. */
+  get liveKeyCount(): number {
+    return this.#liveKeyCount;
+  }
+
   /** The number of versions that a later put or delete has replaced, and that compaction has not removed yet. */
   get oldVersions(): number {
     return this.#versions - this.keys.size;
@@ -70,6 +76,7 @@ export class Store {
     this.#versions += 1;
     if (kv.version > 0) this.#liveBytes += bytes;
     if (before !== undefined) this.#liveBytes -= storedBytes(before);
+    this.#liveKeyCount += Number(kv.version > 0) - Number(before !== undefined);
   }
 
   /** Records that compaction has removed one version, which took `bytes` on disk. */

@@ -153,9 +153,12 @@ describe('the bytes of a store', () => {
   it('are those of what is kept, also after a restart in the middle of a removal', () => {
     const random = seededRandom(7);
     const real = new MachineOnDisk();
+    const existing = new Set<string>();
     for (let step = 0; step < 2_000; step += 1) {
       const key = `key ${random.below(20)}`;
       const what = random.below(40);
+      if (what >= 15) existing.add(key);
+      else if (what > 1 && what < 10) existing.delete(key);
       if (what === 0) real.apply(compact(real.machine.revision - random.below(5)));
       else if (what === 1) real.restart();
       else if (what < 10) real.apply(del(key));
@@ -163,6 +166,7 @@ describe('the bytes of a store', () => {
       else real.apply(put(key, 'x'.repeat(random.below(100))));
       if (!real.machine.hasCompactionWork) expect(real.machine.bytes).toBe(kept(real));
       expect(real.machine.liveBytes).toBe(live(real));
+      expect(real.machine.liveKeyCount).toBe(existing.size);
     }
     removeWhatMayGo(real);
     expect(real.machine.bytes).toBe(kept(real));
