@@ -15,19 +15,29 @@ export interface GivenValue {
   readonly source: string;
 }
 
-export interface Given {
-  readonly action: 'run' | 'help' | 'version';
+export interface Settings {
   readonly values: ReadonlyMap<OptionName, GivenValue>;
   readonly problems: readonly string[];
+  /** Errors for etcd options that would bootstrap an unintended cluster if they were ignored. */
+  readonly refusals: readonly string[];
   readonly warnings: readonly string[];
+}
+
+export interface Given {
+  readonly action: 'run' | 'help' | 'version';
+  /** From flags, QUORATE_* variables and the config file that one of those names. */
+  readonly own: Settings;
+  /** From ETCD_* variables and the file that ETCD_CONFIG_FILE names. */
+  readonly etcd: Settings;
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** The option values, errors and warnings from one source: the flags or the config file. */
-class Collection {
+/** The option values, errors and warnings from one source: the flags, a config file or etcd's environment. */
+class Collection implements Settings {
   readonly values = new Map<OptionName, GivenValue>();
   readonly problems: string[] = [];
+  readonly refusals: string[] = [];
   readonly warnings: string[] = [];
 
   /**
@@ -48,7 +58,7 @@ class Collection {
     const verdict = classifyEtcdOption(name, value);
     if (verdict === 'ignored') this.warnings.push(`${source} is an etcd option that quorate does not support: ignored`);
     if (verdict === 'refused') {
-      this.problems.push(`${source} is not supported: list the members of the cluster in initial-cluster`);
+      this.refusals.push(`${source} is not supported: list the members of the cluster in initial-cluster`);
     }
     if (verdict === undefined) this.problems.push(`${source} is unknown${suggestion(name, optionNames)}: see --help`);
   }
@@ -57,20 +67,21 @@ class Collection {
 export function collectGiven(args: readonly string[], environment: Environment): Given {
   const flags = new Collection();
   const { action, configFile } = readFlags(args, flags);
-  if (action !== 'run') return { action, values: new Map(), problems: [], warnings: [] };
+  if (action !== 'run') return { action, own: new Collection(), etcd: new Collection() };
   const file = new Collection();
   const path = configFile || unquote(environment['QUORATE_CONFIG_FILE'] ?? '');
   if (path !== '') readFile(path, file);
-  return {
-    action,
+  const own = {
     values: new Map([...file.values, ...readEnvironment(environment), ...flags.values]),
     problems: [...flags.problems, ...file.problems],
-    warnings: [...flags.warnings, ...file.warnings, ...unknownVariables(environment), ...variablesOfEtcd(environment)],
+    refusals: [...flags.refusals, ...file.refusals],
+    warnings: [...flags.warnings, ...file.warnings, ...unknownVariables(environment)],
   };
+  return { action, own, etcd: readEtcdEnvironment(environment, path) };
 }
 
-export function environmentName(option: string): string {
-  return `QUORATE_${option.toUpperCase().replaceAll('-', '_')}`;
+export function environmentName(option: string, prefix: 'QUORATE' | 'ETCD' = 'QUORATE'): string {
+  return `${prefix}_${option.toUpperCase().replaceAll('-', '_')}`;
 }
 
 /** Strips the surrounding spaces and quotes that env files, systemd units and manifests leave in a value. */
@@ -142,20 +153,38 @@ const CTL_TLS_VARIABLES = ['QUORATE_CACERT', 'QUORATE_CERT', 'QUORATE_KEY'];
 
 /** Warns of unknown QUORATE_* variables. They are not errors, because Kubernetes sets some for its Services. */
 function unknownVariables(environment: Environment): string[] {
-  const known = [...optionNames, 'config-file'].map(environmentName);
+  const known = [...optionNames, 'config-file'].map((name) => environmentName(name));
   const ofCtl = environment['QUORATE_ENDPOINTS'] ? [...CTL_VARIABLES, ...CTL_TLS_VARIABLES] : CTL_VARIABLES;
   return Object.keys(environment)
     .filter((name) => /^QUORATE_(?!(SERVICE|PORT)(_|$))/i.test(name) && !known.includes(name))
     .filter((name) => !ofCtl.includes(name))
-    .map((name) => `${name} is not a known environment variable${suggestion(name, known)}: ignored`);
+    .map((name) => unknownVariable(name, known));
 }
 
-/** Returns warnings for ETCD_* variables left from an etcd deployment. Quorate ignores them and uses its defaults. */
-function variablesOfEtcd(environment: Environment): string[] {
-  return optionNames
-    .map((name) => [environmentName(name).replace('QUORATE', 'ETCD'), environmentName(name)] as const)
-    .filter(([theirs, ours]) => (environment[theirs] ?? '') !== '' && (environment[ours] ?? '') === '')
-    .map(([theirs, ours]) => `${theirs} is an etcd variable and is ignored: set ${ours}`);
+/** Variables that Kubernetes sets for a Service named `etcd` or `etcd-*`, and that etcd's images and tools set. */
+const NOT_ETCD_SETTINGS =
+  /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$|^ETCD_(VER|VERSION|UNSUPPORTED_ARCH|LOCK_\w+)$/;
+
+/** Reads the ETCD_* variables, and then ETCD_CONFIG_FILE, which overrides them as in etcd. */
+function readEtcdEnvironment(environment: Environment, ownConfigFile: string): Settings {
+  const etcd = new Collection();
+  const flagOf = new Map([...flagSwitches.keys()].map((name) => [environmentName(name, 'ETCD'), name]));
+  let path = '';
+  for (const variable of Object.keys(environment).filter((name) => name.startsWith('ETCD_'))) {
+    const [name, value] = [flagOf.get(variable), unquote(environment[variable] ?? '')];
+    if (value === '') continue;
+    if (name === 'config-file') path = value;
+    else if (name !== undefined) etcd.take(name, value, variable);
+    else if (!NOT_ETCD_SETTINGS.test(variable)) etcd.warnings.push(unknownVariable(variable, [...flagOf.keys()]));
+  }
+  if (path === '' || path === ownConfigFile) return etcd;
+  if (ownConfigFile === '') readFile(path, etcd);
+  else etcd.warnings.push(`ETCD_CONFIG_FILE is ignored, because the config file is ${ownConfigFile}`);
+  return etcd;
+}
+
+function unknownVariable(name: string, known: readonly string[]): string {
+  return `${name} is not a known environment variable${suggestion(name, known)}: ignored`;
 }
 
 function readFile(path: string, into: Collection): void {

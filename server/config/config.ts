@@ -15,6 +15,7 @@ import {
   type OptionValues,
 } from './config-options.js';
 import { collectGiven, type Environment, type GivenValue } from './config-sources.js';
+import { withEtcdEnvironment } from './etcd-environment.js';
 import type { Retention } from '../member/maintenance/auto-compaction.js';
 import { isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
@@ -145,8 +146,9 @@ export function loadConfig(
 ): LoadedConfig {
   const given = collectGiven(args, environment);
   if (given.action !== 'run') return { action: given.action };
-  const config = configFrom(given.values, given.problems, purpose);
-  return { action: 'run', config, warnings: [...given.warnings, ...exposureWarnings(config)] };
+  const { values, problems, refusals, warnings } = withEtcdEnvironment(given);
+  const config = configFrom(values, [...refusals, ...problems], purpose);
+  return { action: 'run', config, warnings: [...warnings, ...exposureWarnings(config)] };
 }
 
 /**

@@ -49,6 +49,7 @@ export function usage(): string {
     '',
     `Each setting also has an environment variable, such as ${environmentName('data-dir')} for --data-dir.`,
     'Flags override environment variables, which override the config file. Lists are comma-separated.',
+    "etcd's ETCD_* variables and ETCD_CONFIG_FILE apply to the settings that none of those define.",
     'The thread pool for disk I/O, DNS and crypto has 16 threads. Set UV_THREADPOOL_SIZE to change that.',
     '',
   ].join('\n');

@@ -482,7 +482,7 @@ describe('warnings', () => {
       ETCD_UNSUPPORTED_ARCH: 'arm64',
     };
     expect(loadConfig([], environment)).toMatchObject({
-      warnings: ['ETCD_NAME is an etcd variable and is ignored: set QUORATE_NAME'],
+      warnings: ['using settings of etcd: ETCD_NAME'],
     });
   });
 });

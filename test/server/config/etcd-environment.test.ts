@@ -1,0 +1,112 @@
+/** ETCD_* variables and ETCD_CONFIG_FILE, and the members that ran while earlier releases ignored them. */
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, describe, expect, it, vi } from 'vitest';
+import { createConfig, loadConfig } from '../../../server/config/config.js';
+import { collectGiven, type Environment } from '../../../server/config/config-sources.js';
+import { withEtcdEnvironment } from '../../../server/config/etcd-environment.js';
+import { IDENTITY_FILE } from '../../../server/storage/data-dir/data-directory.js';
+
+const folder = mkdtempSync(join(tmpdir(), 'quorate-etcd-environment-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+const empty = join(folder, 'empty');
+
+function load(environment: Environment, ...args: readonly string[]) {
+  return loadConfig([`--data-dir=${empty}`, ...args], environment);
+}
+
+function fileWith(name: string, content: string): string {
+  writeFileSync(join(folder, name), content);
+  return join(folder, name);
+}
+
+/** Creates a directory that counts as a member's, because it has an identity file. */
+function memberDirectory(name: string): string {
+  mkdirSync(join(folder, name));
+  fileWith(join(name, IDENTITY_FILE), 'identity');
+  return join(folder, name);
+}
+
+it('the variables that etcdctl member add prints make a member join', () => {
+  const environment = {
+    ETCD_NAME: '"m2"',
+    ETCD_INITIAL_CLUSTER: 'm1=http://127.0.0.1:1,m2=http://127.0.0.1:2',
+    ETCD_INITIAL_ADVERTISE_PEER_URLS: 'http://127.0.0.1:2',
+    ETCD_INITIAL_CLUSTER_STATE: 'existing',
+  };
+  expect(load(environment)).toMatchObject({
+    config: { name: 'm2', initialClusterState: 'existing', initialCluster: { length: 2 } },
+    warnings: [`using settings of etcd: ${Object.keys(environment).join(', ')}`],
+  });
+});
+
+it('the precedence is flag, QUORATE_*, config file, ETCD_CONFIG_FILE, ETCD_*', () => {
+  const etcd = { ETCD_CONFIG_FILE: fileWith('etcd.yml', 'name: etcd-file'), ETCD_NAME: 'etcd', ETCD_MAX_TXN_OPS: '7' };
+  expect(load(etcd)).toMatchObject({ config: { name: 'etcd-file', maxTxnOps: 7 } });
+  expect(load(etcd, '--config-file', fileWith('own.yml', 'name: own-file'))).toMatchObject({
+    config: { name: 'own-file' },
+    warnings: expect.arrayContaining([expect.stringContaining('ETCD_CONFIG_FILE is ignored')]),
+  });
+  expect(load({ ...etcd, QUORATE_NAME: 'own' })).toMatchObject({ config: { name: 'own' } });
+  expect(load(etcd, '--name=flag')).toMatchObject({ config: { name: 'flag' } });
+});
+
+it('a variable is renamed, ignored with a warning or refused like its flag', () => {
+  expect(load({ ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL: '5s' })).toMatchObject({
+    config: { watchProgressIntervalMs: 5000 },
+  });
+  expect(load({ ETCD_MAX_WALS: '5', ETCD_NAMES: 'a' })).toMatchObject({
+    warnings: [expect.stringContaining('ETCD_MAX_WALS is an etcd option'), expect.stringContaining('"ETCD_NAME"?')],
+  });
+  expect(() => load({ ETCD_DISCOVERY_TOKEN: 'a' })).toThrow('ETCD_DISCOVERY_TOKEN is not supported');
+  expect(() => load({ ETCD_MAX_TXN_OPS: 'many' })).toThrow('ETCD_MAX_TXN_OPS: "many": must be an integer');
+  expect(() => load({ ETCD_CONFIG_FILE: join(folder, 'missing.yml') })).toThrow('missing.yml');
+});
+
+it('empty variables and those of a Kubernetes Service cause no warning', () => {
+  const names = ['SERVICE_HOST', 'SERVICE_PORT_CLIENT', 'PORT', 'PORT_2379_TCP_ADDR', 'CLIENT_SERVICE_PORT'];
+  const injected = Object.fromEntries(names.map((name) => [`ETCD_${name}`, '1']));
+  expect(load({ ...injected, ETCD_NAME: '' })).toMatchObject({ config: { name: 'default' }, warnings: [] });
+});
+
+it('createConfig does not read the variables', () => {
+  vi.stubEnv('ETCD_NAME', 'etcd');
+  const { name } = createConfig();
+  vi.unstubAllEnvs();
+  expect(name).toBe('default');
+});
+
+describe('a member that ran while the variables were ignored', () => {
+  const used = memberDirectory('used');
+  const settings = (environment: Environment) => withEtcdEnvironment(collectGiven([], environment), used);
+
+  it('stays in the default data directory and ignores all of them', () => {
+    const file = fileWith('moved.yml', `data-dir: ${empty}`);
+    for (const moved of [{ ETCD_DATA_DIR: empty }, { ETCD_CONFIG_FILE: file }]) {
+      const { values, problems, warnings } = settings({ ...moved, ETCD_NAME: 'm2' });
+      expect([...values, ...problems]).toEqual([]);
+      expect(warnings).toEqual([expect.stringContaining(`${used} holds a member: using that member`)]);
+    }
+  });
+
+  it('does not start if both directories hold a member', () => {
+    expect(settings({ ETCD_DATA_DIR: memberDirectory('other') }).problems).toEqual([
+      expect.stringContaining('holds a member too'),
+    ]);
+  });
+
+  it('uses the variables if they name the same directory, or if QUORATE_DATA_DIR chooses one', () => {
+    symlinkSync(used, join(folder, 'link'));
+    expect(settings({ ETCD_DATA_DIR: join(folder, 'link'), ETCD_NAME: 'm2' }).values.has('name')).toBe(true);
+    expect(settings({ ETCD_DATA_DIR: empty, QUORATE_DATA_DIR: empty, ETCD_NAME: 'm2' }).values.has('name')).toBe(true);
+  });
+
+  it('is not forced into a new cluster, and starts in spite of a discovery variable', () => {
+    const environment = { ETCD_FORCE_NEW_CLUSTER: 'true', ETCD_DISCOVERY_TOKEN: 'a' };
+    expect(loadConfig([`--data-dir=${used}`], environment)).toMatchObject({
+      config: { forceNewCluster: false },
+      warnings: [expect.stringContaining('pass --force-new-cluster'), expect.stringContaining('ETCD_DISCOVERY_TOKEN')],
+    });
+  });
+});
