@@ -12,10 +12,12 @@ import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import { type RestoredState, type RestoreOptions, restoreState } from '../storage/etcd-snapshot/restored-state.js';
 import { SEEDED_LOG_START, FIRST_GENERATION, firstRecords, memberWrite } from '../storage/first-state.js';
 import {
+  type FirstMember,
   hexId,
   type IdentityFile,
   type MemberIdentity,
   readIdentity,
+  type StoredIdentity,
   writeIdentity,
 } from '../storage/data-dir/identity.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
@@ -34,40 +36,76 @@ export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'>
   readonly members: readonly MemberRecord[];
   /** Deletes the engine's files, including those left by a failed attempt. */
   readonly clear: () => Promise<void>;
+  /** Lets members that have restored the same backup recognize this member. */
+  readonly restoreId?: string | undefined;
+  /** Checks the restored data in the reopened engine. If it rejects, the restore fails. */
+  readonly verify?: ((engine: Engine, restored: RestoredState) => Promise<void>) | undefined;
 }
+
+type Target = Pick<RestoreMemberOptions, 'newEngine' | 'identityFile' | 'identity' | 'clear'>;
 
 /**
  * Runs the restore. Rejects with BackupError, DataDirectoryError or EngineError; after a partial write, no member can
  * start there until a restore succeeds.
  */
 export async function restoreMember(options: RestoreMemberOptions): Promise<RestoredState> {
-  const { newEngine, identityFile, identity, clear } = options;
-  const stored = await readIdentity(identityFile);
-  if (stored !== undefined && stored.phase !== 'restoring') {
-    const message = `the data directory belongs to member ${hexId(stored.memberId)}: use an empty directory, or --replace`;
-    throw new DataDirectoryError('IN_USE', message);
-  }
-  await assertFree(newEngine());
-  const engine = newEngine();
-  const begun = { ...identity, engine: engine.name, founders: new Map(), isAlone: false };
-  await writeIdentity(identityFile, { ...begun, phase: 'restoring' });
-  await clear();
+  const { newEngine, identity, clear, restoreId, verify } = options;
+  const begun = await beginRestore(options);
   let restored: RestoredState;
-  await engine.open();
   try {
-    restored = await restoreInto(engine, options);
-    await engine.close();
+    restored = await withEngine(newEngine(), (engine) => restoreInto(engine, options));
+    if (verify !== undefined) await withEngine(newEngine(), (engine) => verify(engine, restored));
   } catch (error: unknown) {
-    await engine.close().catch(() => undefined);
-    await clear();
+    if (!isLocked(error)) await clear();
     throw error;
   }
-  if ((await readIdentity(identityFile))?.memberId !== identity.memberId) {
+  const founders = new Map(restoreId === undefined ? [] : [[identity.memberId, restoreId]]);
+  await finishRestore(options, { ...begun, founders, phase: 'ready' });
+  return restored;
+}
+
+/** Prepares the data directory of a member that gets the restored state from `firstMember` when it starts. */
+export async function restoreJoiningMember(target: Target, firstMember: FirstMember): Promise<void> {
+  await finishRestore(target, { ...(await beginRestore(target)), phase: 'joining', firstMember });
+}
+
+async function beginRestore({ newEngine, identityFile, identity, clear }: Target): Promise<StoredIdentity> {
+  const stored = await readIdentity(identityFile);
+  if (stored !== undefined && stored.phase !== 'restoring') {
+    const owner = stored.phase === 'joining' ? 'an earlier restore' : `member ${hexId(stored.memberId)}`;
+    const message = `the data directory belongs to ${owner}: use an empty directory, or --replace`;
+    throw new DataDirectoryError('IN_USE', message);
+  }
+  const engine = newEngine();
+  await assertFree(engine);
+  const begun = { ...identity, engine: engine.name, founders: new Map(), isAlone: false, phase: 'restoring' } as const;
+  await writeIdentity(identityFile, begun);
+  await clear();
+  return begun;
+}
+
+async function finishRestore({ identityFile }: Target, finished: StoredIdentity): Promise<void> {
+  if ((await readIdentity(identityFile))?.memberId !== finished.memberId) {
     const message = 'another restore ran in the data directory at the same time: run the restore again';
     throw new DataDirectoryError('IN_USE', message);
   }
-  await writeIdentity(identityFile, { ...begun, phase: 'ready' });
-  return restored;
+  await writeIdentity(identityFile, finished);
+}
+
+async function withEngine<T>(engine: Engine, work: (engine: Engine) => Promise<T>): Promise<T> {
+  await engine.open();
+  try {
+    const result = await work(engine);
+    await engine.close();
+    return result;
+  } catch (error: unknown) {
+    await engine.close().catch(() => undefined);
+    throw error;
+  }
+}
+
+function isLocked(error: unknown): boolean {
+  return error instanceof EngineError && error.code === 'LOCKED';
 }
 
 /**
@@ -78,7 +116,7 @@ async function assertFree(engine: Engine): Promise<void> {
   try {
     await engine.open();
   } catch (error: unknown) {
-    if (error instanceof EngineError && error.code === 'LOCKED') throw error;
+    if (isLocked(error)) throw error;
   }
   await engine.close();
 }

@@ -3,7 +3,8 @@ import type { ServerConfig } from '../config/config.js';
 import type { PeerParts } from './cluster-info.js';
 import { type DiscoveryParts, withDiscovered } from './dns-discovery.js';
 import { agreeOnBootstrap } from './new-cluster.js';
-import { joinCluster } from './join.js';
+import { joinCluster, type Joined } from './join.js';
+import { joinRestoredCluster } from './join-restored.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
 import { firstNumberOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
@@ -30,6 +31,8 @@ export async function bootstrapOrJoin(
 ): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
   checkRestored(stored);
+  if (stored?.firstMember !== undefined)
+    return joinedState(await joinRestoredCluster(config, stored.firstMember, identityFile, parts));
   const exists = stored?.phase === 'ready';
   if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, parts);
   return withDiscovered(config, parts, (found, signal) => begin(found, engine, identityFile, { ...parts, signal }));
@@ -51,13 +54,17 @@ async function begin(
       logLostData(config, parts.logger);
       ({ callers } = agreed);
     }
-    // A joining member starts with an empty configuration; the leader sends it the log and the real one.
     const joined = await joinCluster(config, parts, callers);
     if (joined === undefined) continue;
-    const { identity, members } = joined;
+    const { identity } = joined;
     await writeIdentity(identityFile, { ...identity, engine, phase: 'founding', founders: new Map(), isAlone: false });
-    return { identity, bootstrap: { conf: { voters: [], learners: [] }, members } };
+    return joinedState(joined);
   }
+}
+
+/** A joining member starts with an empty configuration; the leader sends it the log and the real one. */
+function joinedState({ identity, members }: Joined): InitialState {
+  return { identity, bootstrap: { conf: { voters: [], learners: [] }, members } };
 }
 
 /**

@@ -107,7 +107,8 @@ function unstartedText(description: Description): string {
   return urls.length === 0 ? '' : `; it expects a new member at ${urls.join()}`;
 }
 
-function joinedAs(own: readonly string[], description: Description): Joined | undefined {
+/** Returns the identity of the unstarted member that has one of the peer URLs in `own`, if there is one. */
+export function joinedAs(own: readonly string[], description: Description): Joined | undefined {
   const { clusterId, members } = description;
   const me = unstartedMembers(description).find(({ peerUrls }) => peerUrls.some((url) => own.includes(url)));
   return me === undefined ? undefined : { identity: { clusterId, memberId: me.id }, members };

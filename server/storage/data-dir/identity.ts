@@ -16,6 +16,14 @@ export interface MemberIdentity {
   readonly memberId: NodeId;
 }
 
+/** The member that starts a cluster whose members have all restored the same backup. */
+export interface FirstMember {
+  readonly name: string;
+  readonly peerUrls: readonly string[];
+  /** Identifies the backup's content and the restore's options. The first member must report the same ID. */
+  readonly restoreId: string;
+}
+
 export interface StoredIdentity extends MemberIdentity {
   readonly engine: EngineName;
   /**
@@ -23,11 +31,15 @@ export interface StoredIdentity extends MemberIdentity {
    * - `founding`: peers know this disk's ID, and the directory holds nothing else.
    * - `creating`: the initial state may not be durable in the engine yet.
    * - `restoring`: the directory holds part of a backup, and no member may start from it.
+   * - `joining`: a restore ran here, and the member gets the restored state from the member in `firstMember`.
    */
-  readonly phase: 'founding' | 'creating' | 'restoring' | 'ready';
+  readonly phase: 'founding' | 'creating' | 'restoring' | 'joining' | 'ready';
+  /** Set only in the phase `joining`. */
+  readonly firstMember?: FirstMember;
   /**
    * The random disk IDs of the members that bootstrapped the cluster together. Empty if this member bootstrapped alone,
-   * joined later, or was created by a release without disk IDs.
+   * joined later, or was created by a release without disk IDs. The first member of a restored cluster has its restore ID
+   * here, if other members may join it.
    */
   readonly founders: BootstrapDisks;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
@@ -64,13 +76,14 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
 }
 
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
-  const { clusterId, memberId, engine, phase, founders, isAlone } = identity;
+  const { clusterId, memberId, engine, phase, founders, isAlone, firstMember } = identity;
   const content = {
     formatVersion: IDENTITY_FORMAT,
     clusterId: hexId(clusterId),
     memberId: hexId(memberId),
     engine,
     phase,
+    firstMember,
     ...(isAlone && { isAlone }),
     ...(founders.size > 0 && {
       [foundersField(founders)]: Object.fromEntries([...founders].map(([id, disk]) => [hexId(id), disk])),
@@ -103,11 +116,13 @@ export function parseIdentity(text: string): StoredIdentity {
     const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} only`;
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
+  const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);
   return {
     clusterId: parseId(fields, 'clusterId'),
     memberId: parseId(fields, 'memberId'),
     engine: parseChoice(fields, 'engine', ['rocksdb', 'classic-level', 'memory']),
-    phase: parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'ready']),
+    phase,
+    ...(phase === 'joining' && { firstMember: parseFirstMember(fields['firstMember']) }),
     isAlone: fields['isAlone'] === true,
     founders: parseFounders(fields['datedFounders'] ?? fields['founders'] ?? {}),
   };
@@ -138,6 +153,13 @@ function parseFounders(value: unknown): BootstrapDisks {
     return [BigInt(`0x${id}`), disk] as const;
   });
   return new Map(disks);
+}
+
+function parseFirstMember(value: unknown): FirstMember {
+  const { name, peerUrls, restoreId }: Readonly<Record<string, unknown>> = Object(value);
+  const isValid = typeof name === 'string' && typeof restoreId === 'string' && Array.isArray(peerUrls);
+  if (!isValid) throw unreadable('firstMember lacks its name, peerUrls or restoreId');
+  return { name, peerUrls: peerUrls.map(String), restoreId };
 }
 
 function parseChoice<T extends string>(
