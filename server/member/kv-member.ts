@@ -26,6 +26,7 @@ import {
   LINEARIZABLE,
   type Member,
   type PutReply,
+  type RangeChunkReply,
   type RangeReply,
   type RequestOptions,
   SERIALIZABLE,
@@ -37,7 +38,7 @@ import {
 import { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { HotPrefixes, type PrefixLoad } from '../stats/hot-prefixes.js';
-import { cursorOf, errorOf, Requests } from './requests.js';
+import { cursorOf, errorOf, type Maybe, Requests } from './requests.js';
 import { WatchFeeder } from './watch/watch-feeder.js';
 
 export interface KvMemberOptions {
@@ -103,11 +104,21 @@ export class KvMember implements Member, WatchSource {
   /** Reads a range at the given consistency level. `query.serializable` is ignored. */
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
     this.countRequest(query, true);
-    return this.#requests.read(query, consistency, options, () => {
-      const cursor = cursorOf(this.#node.machine.openRange(query));
-      const header = this.header(cursor.revision);
-      return map(this.#ranges.read(cursor), (result) => ({ header, ...result }));
+    return this.#requests.read(query, consistency, options, () => this.#readNow(query));
+  }
+
+  rangeChunk(query: RangeQuery, options?: RequestOptions): Promise<RangeChunkReply> {
+    this.countRequest(query, true);
+    return this.#requests.read(query, query.serializable ? SERIALIZABLE : LINEARIZABLE, options, () => {
+      const nextKey = this.#node.machine.chunkEnd(query);
+      return map(this.#readNow({ ...query, rangeEnd: nextKey ?? query.rangeEnd }), (reply) => ({ ...reply, nextKey }));
     });
+  }
+
+  #readNow(query: RangeQuery): Maybe<RangeReply> {
+    const cursor = cursorOf(this.#node.machine.openRange(query));
+    const header = this.header(cursor.revision);
+    return map(this.#ranges.read(cursor), (result) => ({ header, ...result }));
   }
 
   async compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ header: Header }> {

@@ -3,6 +3,7 @@
  * and rejects with QuorateError except on a bug or a disk failure. OUTCOME_UNKNOWN means that the request may have
  * taken effect; a definite error code means that it did not.
  */
+import type { ByteString } from '../lib/bytes.js';
 import type { BackupReader } from '../storage/member-store.js';
 import { type Caller, MEMBER } from '../state/model/caller.js';
 import type {
@@ -56,6 +57,12 @@ export interface DeleteRangeReply {
 
 export interface RangeReply extends RangeResult {
   readonly header: Header;
+}
+
+/** The start of a range. Unless it is the last chunk, `count` and `more` describe only the keys before `nextKey`. */
+export interface RangeChunkReply extends RangeReply {
+  /** The key at which the next chunk starts, or undefined for the last chunk. */
+  readonly nextKey: ByteString | undefined;
 }
 
 export interface TxnReply {
@@ -119,6 +126,8 @@ export interface Member {
   /** Runs a transaction: as a read if it is read-only, and otherwise through the log. */
   txn(command: TxnCommand, options?: RequestOptions): Promise<TxnReply>;
   range(query: RangeQuery, options?: RequestOptions): Promise<RangeReply>;
+  /** Reads the first chunk of a range in key order. The caller needs permission for the whole range. */
+  rangeChunk(query: RangeQuery, options?: RequestOptions): Promise<RangeChunkReply>;
   /** Compacts history. With `physical`, resolves only after the old revisions are deleted from this member's disk. */
   compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ readonly header: Header }>;
   readonly admin: Admin;

@@ -20,10 +20,7 @@ import type { GrantMember } from '../member/grant-member.js';
 import type { LeaseMember } from '../member/lease-member.js';
 import type { Member, WatchSource } from '../member/member.js';
 import type { SessionMember } from '../member/session-member.js';
-import { QuorateError } from '../lib/quorate-error.js';
-import { wireStatusOf } from './call/errors.js';
-import { IGNORING_READER } from './call/message-stream.js';
-import { type MethodRegistry, methodPath, StreamCalls } from './call/registry.js';
+import { type MethodRegistry, StreamCalls } from './call/registry.js';
 import { accessRuleOf } from './access-rules.js';
 import { serveAuth } from './admin/auth-service.js';
 import { serveBackups } from './admin/backup-service.js';
@@ -32,6 +29,7 @@ import { serveCoordination } from './coordination/coordination-service.js';
 import { serveElections } from './coordination/election-service.js';
 import { type ReportExchange, serveDiagnosis } from './admin/diagnosis-service.js';
 import { serveKv } from './kv/kv-service.js';
+import { serveRangeStream } from './kv/range-stream.js';
 import { LeaderLoss } from './call/leader-loss.js';
 import { serveLeases } from './lease/lease-service.js';
 import { serveLocks } from './coordination/lock-service.js';
@@ -110,6 +108,7 @@ export function registerClientServices(
   const ports = { streams, guard, limiter, auth, clock, logger, stats };
   const calls = new UnaryCalls({ ...ports, methods, longCalls, member, ruleOf: accessRuleOf });
   serveKv(calls, member, options);
+  serveRangeStream({ ...ports, member });
   serveLeases(calls, leases, ports);
   const recipe = { kv: member, watches, leases };
   serveLocks(calls, recipe, options);
@@ -130,12 +129,6 @@ export function registerClientServices(
   });
   const sessions = new MemberSessions({ ...options, limiter, longCalls, limits: options, stats });
   serveSessions(streams, sessions, auth);
-  // RangeStream is part of etcd's API but not implemented. The error names the method.
-  const rangeStream = methodPath(KVDefinition, KVDefinition.methods.rangeStream);
-  methods.streams.set(rangeStream, (stream) => {
-    stream.end(wireStatusOf(new QuorateError('UNIMPLEMENTED', rangeStream)));
-    return IGNORING_READER;
-  });
   return {
     sessions,
     stop() {

@@ -4,7 +4,7 @@
  * a refusal, never an exception.
  */
 import { assert } from '../lib/assert.js';
-import { compareBigints } from '../lib/bytes.js';
+import { type ByteString, compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
 import { AlarmTable, type AlarmView } from './alarms.js';
 import { type Action, authorize } from './auth/authorize.js';
@@ -37,6 +37,7 @@ import { HashCursor } from './mvcc/hash-cursor.js';
 import type { Pin } from './mvcc/pins.js';
 import { WriteSize } from './mvcc/write-size.js';
 import { PreparedDeletion } from './prepared-deletion.js';
+import { chunkEnd } from './mvcc/range-chunk.js';
 import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
 import { afterAllOf } from './mvcc/revision.js';
 import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
@@ -291,6 +292,11 @@ export class StateMachine {
     if (refusal !== undefined) return refusal;
     const point = afterAllOf(query.revision > 0 ? query.revision : this.revision);
     return { ok: true, cursor: new RangeCursor(this.#store, query, point, maxKeys) };
+  }
+
+  /** Returns the key before which the first chunk of a streamed range ends, or undefined if it is the only chunk. */
+  chunkEnd(query: RangeQuery): ByteString | undefined {
+    return chunkEnd(this.#store, query);
   }
 
   /** Protects the versions that a read at `revision` needs from physical compaction, until the pin is released. */

@@ -3,9 +3,6 @@ import { expect, it } from 'vitest';
 import { firstSeed, runs } from '../harness/seed.js';
 import { Matrix } from './matrix.js';
 
-/** The RPCs that return UNIMPLEMENTED. Remove one from this list when it is implemented. */
-const NOT_SERVED = ['/etcdserverpb.KV/RangeStream'];
-
 it('lets everybody do what the rules say, and nothing else', async () => {
   const cases = runs({ always: 2_000, exploring: 60_000 });
   const mismatches: string[] = [];
@@ -14,5 +11,5 @@ it('lets everybody do what the rules say, and nothing else', async () => {
   for (const verdict of ['allowed', 'denied', 'unauthenticated', 'invalid token'] as const) {
     expect(verdicts.get(verdict)).toBeGreaterThan(cases / 10);
   }
-  expect([...notServed].sort()).toEqual(NOT_SERVED);
+  expect([...notServed]).toEqual([]);
 }, 600_000);

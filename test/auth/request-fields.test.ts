@@ -81,10 +81,10 @@ const registry = createFileRegistry({
   ),
 });
 
-/** RangeStream is refused as a whole, and the health service is no part of a member's services. */
+/** The health service is no part of a member's services. */
 const METHODS = [...registry]
   .flatMap((type) => (type.kind === 'service' && type.name !== 'Health' ? type.methods : []))
-  .filter(({ name, input }) => name !== 'RangeStream' && input.fields.length > 0);
+  .filter(({ input }) => input.fields.length > 0);
 
 const nameOf = (field: DescField): string => `${field.parent.name}.${field.name}`;
 

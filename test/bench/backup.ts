@@ -5,7 +5,6 @@
  * disk the benchmark would mostly measure that disk.
  */
 import { execFile } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,6 +16,7 @@ import { planMembers, type Program, quorateMain } from '../harness/etcd.js';
 import { mayRaisePriority, MEASURING_PRIORITY } from '../harness/priority.js';
 import { RawClient } from '../harness/raw-client.js';
 import { fill } from './fill.js';
+import { memoryOf } from './memory.js';
 import { aligned } from './report.js';
 
 const VALUE_BYTES = 10_000;
@@ -146,16 +146,6 @@ async function putsWhile(endpoint: string, work: () => Promise<unknown>): Promis
   if (mayGoFirst) setPriority(0);
   client.close();
   return times;
-}
-
-/** Resets the peak RSS of a process. Returns the current RSS and a function that reads the new peak, in bytes. */
-function memoryOf(pid: number): { readonly now: number; readonly peak: () => number } {
-  const read = (field: string): number => {
-    const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-    return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, 'm').exec(status)?.[1]) * 1_024;
-  };
-  writeFileSync(`/proc/${pid}/clear_refs`, '5');
-  return { now: read('VmRSS'), peak: () => read('VmHWM') };
 }
 
 /** Returns the time in ms to restore the backup and start a member, until that member reports a leader. */

@@ -8,6 +8,7 @@
  * npm run bench -- lease [--seconds 5] [--rounds 3] [--only quorate|etcd]
  * npm run bench -- restart [--rounds 3] [--only quorate|etcd] [--keys 1000000]
  * npm run bench -- backup [--rounds 3] [--only quorate|etcd] [--keys 100000]
+ * npm run bench -- scan [--rounds 3] [--keys 1000000]
  * npm run bench -- wan [--rounds 1]
  * npm run bench -- counting
  *
@@ -33,6 +34,7 @@ import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
 import { leaseTableOf, watchTablesOf } from './report.js';
 import { runRestarts } from './restart.js';
+import { runScans } from './scan.js';
 import { type KeyLoads, sdkLoads } from './sdk.js';
 import { startWithTls } from './tls.js';
 import { unaryLoads } from './unary.js';
@@ -91,6 +93,11 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     const keys = positive('keys', values.keys ?? '100000');
     console.log(`one member with ${keys} keys of 10,000 bytes each, and 1,000 puts a second; medians`);
     console.log(await runBackups({ programs: programs(), rounds: rounds(3), keys, nodeArgs }));
+  },
+  async scan() {
+    const keys = positive('keys', values.keys ?? '1000000');
+    console.log(`one member with ${keys} keys; values of 100 bytes; medians`);
+    console.log(await runScans({ rounds: rounds(3), keys, nodeArgs }));
   },
   async wan() {
     console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);

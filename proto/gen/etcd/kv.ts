@@ -1940,7 +1940,7 @@ export const KVDefinition = {
       responseStream: false,
       options: {},
     },
-    /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
+    /** Streams a range in key order, in chunks of one revision. Only the last has `header`, `more` and `count`. */
     rangeStream: {
       name: "RangeStream",
       requestType: RangeRequest as typeof RangeRequest,
@@ -2001,7 +2001,7 @@ export const KVService = {
     responseSerialize: (value: RangeResponse): Buffer => Buffer.from(RangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): RangeResponse => RangeResponse.decode(value),
   },
-  /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
+  /** Streams a range in key order, in chunks of one revision. Only the last has `header`, `more` and `count`. */
   rangeStream: {
     path: "/etcdserverpb.KV/RangeStream" as const,
     requestStream: false as const,
@@ -2056,7 +2056,7 @@ export const KVService = {
 export interface KVServer extends UntypedServiceImplementation {
   /** Reads a range, at the current or at an older revision. */
   range: handleUnaryCall<RangeRequest, RangeResponse>;
-  /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
+  /** Streams a range in key order, in chunks of one revision. Only the last has `header`, `more` and `count`. */
   rangeStream: handleServerStreamingCall<RangeRequest, RangeStreamResponse>;
   /** Writes one key. Creates one revision and one event. */
   put: handleUnaryCall<PutRequest, PutResponse>;
@@ -2085,7 +2085,7 @@ export interface KVClient extends Client {
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: RangeResponse) => void,
   ): ClientUnaryCall;
-  /** Not implemented by Quorate. In etcd, streams a large range in chunks that are all read at one revision. */
+  /** Streams a range in key order, in chunks of one revision. Only the last has `header`, `more` and `count`. */
   rangeStream(request: RangeRequest, options?: Partial<CallOptions>): ClientReadableStream<RangeStreamResponse>;
   rangeStream(
     request: RangeRequest,

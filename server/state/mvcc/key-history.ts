@@ -80,8 +80,7 @@ export class KeyHistory {
   /** Returns the version that a read at position `at` sees, or undefined if the key does not exist there. */
   at(at: Revision): SelectedVersion | undefined {
     if (isVisibleAt(at, this.#latest.modRevision, this.#sub)) return this.live;
-    const isVisible = (older: number): boolean => isVisibleAt(at, this.#number(older, 0), this.#number(older, 1));
-    const entry = countLeading(this.#olderCount, isVisible) - 1;
+    const entry = this.#olderAt(at);
     const version = this.#number(entry, 2);
     if (entry < 0 || version === 0) return undefined;
     return {
@@ -91,6 +90,14 @@ export class KeyHistory {
       version,
       sub: this.#number(entry, 1),
     };
+  }
+
+  /** Returns the stored size of the version that a read at position `at` sees, or 0 if the key does not exist there. */
+  bytesAt(at: Revision): number {
+    if (isVisibleAt(at, this.#latest.modRevision, this.#sub))
+      return this.live === undefined ? 0 : storedBytes(this.#latest);
+    const entry = this.#olderAt(at);
+    return entry < 0 || this.#number(entry, 2) === 0 ? 0 : this.#number(entry, 3);
   }
 
   /**
@@ -136,6 +143,12 @@ export class KeyHistory {
     return (this.#older?.length ?? 0) / STRIDE;
   }
 
+  /** Returns the index of the newest older version that is visible at position `at`, or -1 if there is none. */
+  #olderAt(at: Revision): number {
+    const isVisible = (older: number): boolean => isVisibleAt(at, this.#number(older, 0), this.#number(older, 1));
+    return countLeading(this.#olderCount, isVisible) - 1;
+  }
+
   /**
    * Returns the index of the oldest version that a compaction at revision `bound` keeps. Versions are indexed oldest
    * first: those in #older, then #latest.
@@ -164,7 +177,7 @@ export class KeyHistory {
     return entry < this.#olderCount ? this.#number(entry, 1) : this.#sub;
   }
 
-  #number(entry: number, field: 0 | 1 | 2): number {
+  #number(entry: number, field: 0 | 1 | 2 | 3): number {
     const index = entry * STRIDE + field;
     return (Array.isArray(this.#older) ? this.#older[index] : this.#older?.get(index)) ?? 0;
   }

@@ -343,6 +343,14 @@ describe('while a snapshot becomes the state', () => {
     for (const { kvs } of await cluster.run(all)) expect(kvs.map(({ value }) => value)).toEqual(['v51']);
   });
 
+  it('the next chunk of a range stream waits, and fails if the snapshot lacks its revision', async () => {
+    const { reloaded, finish } = await reloading();
+    const code = codeOf(reloaded.kv.rangeChunk(getAll({ revision: 26, serializable: true })));
+    await cluster.clock.advance(100);
+    finish();
+    expect(await cluster.run(code)).toBe('COMPACTED');
+  });
+
   it('the member is not ready, and says so when it is again', async () => {
     const { leader, reloaded, finish } = await reloading();
     const told: boolean[] = [];

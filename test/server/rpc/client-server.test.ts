@@ -6,10 +6,7 @@ import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { type FileDescriptorProto, FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
 import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
-import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
 import { KVDefinition, PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
-import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
@@ -181,66 +178,6 @@ describe('Cluster and Maintenance', () => {
 });
 
 describe('what is not served', () => {
-  const leases = ['LeaseGrant', 'LeaseRevoke', 'LeaseKeepAlive', 'LeaseTimeToLive', 'LeaseLeases'];
-  const kv = ['Range', 'Put', 'DeleteRange', 'Txn', 'Compact'];
-  const recipes = ['Lock', 'Unlock', 'Campaign', 'Proclaim', 'Leader', 'Observe', 'Resign'];
-  const cluster = ['MemberList', 'MemberAdd', 'MemberRemove', 'MemberUpdate', 'MemberPromote', 'MoveLeader'];
-  const served = new Set([
-    ...kv,
-    ...leases,
-    'Watch',
-    ...recipes,
-    ...cluster,
-    'Alarm',
-    'Defragment',
-    'Downgrade',
-    'Status',
-    'Snapshot',
-    'Hash',
-    'HashKV',
-  ]);
-  const definitions = [
-    KVDefinition,
-    ClusterDefinition,
-    MaintenanceDefinition,
-    ElectionDefinition,
-    LeaseDefinition,
-    LockDefinition,
-  ];
-  const methods = definitions.flatMap(({ fullName, methods: all }) =>
-    Object.values(all)
-      .filter(({ name }) => !served.has(name))
-      .map(({ name, requestStream, responseStream }) => ({
-        path: `/${fullName}/${name}`,
-        requestStream,
-        responseStream,
-      })),
-  );
-
-  function callAny(path: string, requestStream: boolean, responseStream: boolean): Promise<unknown> {
-    if (!responseStream) return fixture.raw(path, Buffer.alloc(0));
-    const stream = requestStream
-      ? fixture.client.makeBidiStreamRequest(path, passBytes, passBytes, new Metadata())
-      : fixture.client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());
-    return new Promise((resolve, reject) => {
-      stream.on('data', () => undefined);
-      stream.on('error', reject);
-      stream.on('end', resolve);
-    });
-  }
-
-  it('are the other methods of the API', () => {
-    expect(methods.map(({ path }) => path)).toEqual(['/etcdserverpb.KV/RangeStream']);
-  });
-
-  it.each(methods)('$path is named in the refusal', async ({ path, requestStream, responseStream }) => {
-    expect(await refusalOf(callAny(path, requestStream, responseStream))).toMatchObject({
-      code: 12,
-      text: `quorate: not implemented: ${path}`,
-      quorateCode: 'UNIMPLEMENTED',
-    });
-  });
-
   it.each(['/etcdserverpb.KV/Nonsense', '/nonsense.Service/Method'])('%s is unknown', async (path) => {
     expect(await refusalOf(fixture.raw(path, Buffer.alloc(0)))).toMatchObject({ code: 12 });
   });

@@ -60,6 +60,7 @@ export class FakeMember implements Member, Admin {
   #listeners: ((isReady: boolean) => void)[] = [];
 
   readonly range = this.#answering('range', () => this.onRange);
+  readonly rangeChunk = this.#answering('rangeChunk', () => ({ ...this.onRange, nextKey: undefined }));
   readonly put = this.#answering('put', () => this.onPut);
   readonly deleteRange = this.#answering('deleteRange', () => this.onDeleteRange);
   readonly txn = this.#answering('txn', () => this.onTxn);

@@ -13,6 +13,7 @@ function wrap(kv: Member, changed: Partial<Member>): Member {
     deleteRange: (command, options) => kv.deleteRange(command, options),
     txn: (command, options) => kv.txn(command, options),
     range: (query, options) => kv.range(query, options),
+    rangeChunk: (query, options) => kv.rangeChunk(query, options),
     compact: (command, physical, options) => kv.compact(command, physical, options),
     admin: kv.admin,
     isLearner: false,

@@ -19,6 +19,7 @@ import type {
   MemberChange,
   MemberStatus,
   PutReply,
+  RangeChunkReply,
   RangeReply,
   RequestOptions,
   TxnReply,
@@ -112,6 +113,15 @@ export class KvEndpoint implements Member, Admin {
       name: 'range',
       isLinearizable: !query.serializable,
       make: (kv, local) => kv.range(query, local),
+      headerOf: ({ header }) => header,
+    });
+  }
+
+  rangeChunk(query: RangeQuery, options?: RequestOptions): Promise<RangeChunkReply> {
+    return this.#call(options, {
+      name: 'rangeChunk',
+      isLinearizable: !query.serializable,
+      make: (kv, local) => kv.rangeChunk(query, local),
       headerOf: ({ header }) => header,
     });
   }

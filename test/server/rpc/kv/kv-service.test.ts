@@ -408,17 +408,13 @@ const badRequests: readonly Bad[] = [
   ),
 
   raw('Compact', 'that ends too early', Buffer.from([0x08]), malformed),
-  raw('RangeStream', 'is not served', rangeOfK, { code: 12, quorateCode: 'UNIMPLEMENTED' }),
 ];
 
 describe('refuses, before the member is asked,', () => {
-  it.each(badRequests.filter(({ path }) => !path.endsWith('Stream')))(
-    '$name',
-    async ({ path, bytes: message, refused }) => {
-      expect(await refusalOf(fixture.raw(path, message))).toMatchObject(refused);
-      expect(fixture.member.asked).toEqual([]);
-    },
-  );
+  it.each(badRequests)('$name', async ({ path, bytes: message, refused }) => {
+    expect(await refusalOf(fixture.raw(path, message))).toMatchObject(refused);
+    expect(fixture.member.asked).toEqual([]);
+  });
 
   it('a request that names limit and value in its trailer', async () => {
     const refused = await refusalOf(
