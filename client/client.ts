@@ -1,7 +1,8 @@
 import type { Admin } from './admin/admin.js';
-import type { Caller, CallerStats } from './calls/caller.js';
+import type { Caller, CallerStats, CallOptions } from './calls/caller.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
+import type { RangeChunk } from './calls/stream/range-stream.js';
 import type { CronJob } from './cron/run.js';
 import type { Schedule } from './cron/schedule.js';
 import { Schedules } from './cron/schedules.js';
@@ -42,6 +43,7 @@ export interface ClientParts {
   readonly leaseKeeper: Keeper;
   readonly onLeaseEvent: (event: LeaseEvent) => void;
   readonly openWatch: WatchPorts['open'];
+  readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
   readonly board: StatusEmitter;
   readonly clock: Clock;
   /** A lower bound of a member's wall-clock time in Unix milliseconds. Undefined until a member sends its time. */

@@ -27,6 +27,7 @@ import { LeaseKeeper } from './calls/stream/lease-keeper.js';
 import { OpenStreams } from './calls/stream/member-stream.js';
 import { SessionCaller, type SessionCallerOptions } from './calls/session/session-caller.js';
 import { UnaryCaller } from './calls/unary-caller.js';
+import { streamRange } from './calls/stream/range-stream.js';
 import { WatchStream } from './calls/stream/watch-stream.js';
 import { canceled, orAborted, pause, withTimeout } from './calls/waiting.js';
 import { backoffMs } from './core/backoff.js';
@@ -342,6 +343,7 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
     observe: streams,
     memberTime: () => basis.memberTime.wallTime(basis.clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
+    streamRange: (request, options) => streamRange(basis, request, options),
     stats() {
       caller.count();
       return { ...stats };

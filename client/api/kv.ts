@@ -11,6 +11,7 @@ import {
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
+import type { RangeChunk } from '../calls/stream/range-stream.js';
 import { pause, withTimeout } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -45,7 +46,7 @@ export interface ListOptions extends ReadOptions {
 
 /** Options of {@link Kv.scan}. */
 export interface ScanOptions extends ReadOptions {
-  /** The number of keys to fetch per request. Default: 1,000. */
+  /** The number of keys to fetch per request. Default: 1,000, and a large range is streamed if the member supports it. */
   readonly pageSize?: number;
   /** Returns the keys with empty values. Default: false. */
   readonly keysOnly?: boolean;
@@ -86,6 +87,8 @@ const SWAP_OPTIONS: NamesOf<LeaseOptions & CallOptions> = { lease: true, keepLea
 const COMPACT_OPTIONS = { physical: true, ...CALL_OPTIONS } as const;
 const NONE = {};
 const PAGE_SIZE = 1_000;
+/** `scan` streams a range with more keys than this. For each page, a member counts all remaining keys of the range. */
+const PAGED_KEYS_MAX = 10_000;
 /** The maximum number of queued `update` calls per client. It equals the client's limit of pending calls. */
 const UPDATES_WAITING_MAX = 65_536;
 /** Marks `change` callbacks. An `update` inside one skips the per-key queue, where it could deadlock. */
@@ -95,6 +98,7 @@ interface KvPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
 }
 
 /** Reads and writes keys. Reads at a past revision reject with COMPACTED or FUTURE_REVISION if it is unavailable. */
@@ -168,10 +172,20 @@ export class Kv {
     let page = await fetch(range, consistency);
     const isPinned = typeof consistency === 'object' && 'revision' in consistency;
     const pinned = isPinned ? consistency : { revision: page.revision };
+    let shouldStream = options.pageSize === undefined && page.count > PAGED_KEYS_MAX;
     for (;;) {
       yield* page.entries;
-      const last = page.entries.at(-1);
+      let last = page.entries.at(-1);
       if (!page.more || last === undefined || isSingleKey(range)) return;
+      if (shouldStream) {
+        shouldStream = false;
+        const { body } = this.#requests.range(rangeAfter(range, last.keyBytes), pinned, { keysOnly });
+        for await (const { entries, isLast } of this.#ports.streamRange(body, options)) {
+          yield* entries;
+          if (isLast) return;
+          last = entries.at(-1) ?? last;
+        }
+      }
       page = await fetch(rangeAfter(range, last.keyBytes), pinned);
     }
   }

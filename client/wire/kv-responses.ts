@@ -63,6 +63,13 @@ export function readRange(reader: ResponseReader): RangeResult {
   return { entries, more, count, revision: reader.revision };
 }
 
+/** Decodes a RangeStreamResponse, whose only field is a RangeResponse. */
+export function readRangeChunk(reader: ResponseReader): RangeResult {
+  for (let tag = reader.tag(); tag !== 10; tag = reader.tag()) reader.skip(tag);
+  reader.enter();
+  return readRange(reader);
+}
+
 /** Decodes the RangeResponse for a single key. Returns null if the key does not exist. */
 export function readOne(reader: ResponseReader): KeyValue | null {
   let found: KeyValue | null = null;

@@ -96,7 +96,12 @@ it('a scan fetches fewer keys at a time where the values are too large for more'
     return decode(new ResponseReader(RangeResponse.encode(page).finish()));
   };
   const writes = { unknownOutcomes: 0, settled: () => undefined };
-  const ports = { clock: systemClock, random: systemRandom, logger: silentLogger };
+  const ports = {
+    clock: systemClock,
+    random: systemRandom,
+    logger: silentLogger,
+    streamRange: () => expect.unreachable(),
+  };
   const kv = new Kv({ call, writes, close: () => Promise.resolve() }, new Requests(undefined), ports, 5_000);
   const keys: string[] = [];
   for await (const { key } of kv.scan({ prefix: '' }, { pageSize: 10 })) keys.push(key);
