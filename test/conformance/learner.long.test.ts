@@ -93,7 +93,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl'))('a learner of Quorate and one o
     });
     const expected = await ask(await startEtcdLearner(root));
     const actual = await ask(`127.0.0.1:${ours.port}`);
-    const isServed = (line = ''): boolean => !/: 12 (quorate: not implemented|unknown method)/.test(line);
+    const isServed = (line = ''): boolean => !/: 12 unknown method/.test(line);
     const compared = actual
       .map((line, at) => [expected[at], line] as const)
       .filter((lines) => lines.every((line) => isServed(line)));

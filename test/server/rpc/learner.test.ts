@@ -51,9 +51,7 @@ describe('a learner', () => {
       // It has no leader either: that is not what it says.
       metadata.set('hasleader', 'true');
       const call = OpenStream.ofKind({ requestStream, responseStream }, client, path, nothing, metadata);
-      const { quorateCode, ...refusal } = await call.ended;
-      // What no member serves is refused as that.
-      if (quorateCode !== 'UNIMPLEMENTED') expect({ ...refusal, quorateCode }).toEqual(refused);
+      expect(await call.ended).toEqual(refused);
     },
   );
 
