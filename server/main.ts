@@ -4,7 +4,7 @@ import { isatty } from 'node:tty';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { type ExitReason, exitCodes } from './host/exit-codes.js';
 import { systemClock } from './lib/clock.js';
-import { createLogger, stderrOutput } from './host/pino-logger.js';
+import { openLogger } from './host/pino-logger.js';
 import { run, type HostProcess } from './run.js';
 import { notifyReady } from './host/systemd.js';
 import { deprioritizeCompaction, prioritizeMainThread } from './host/thread-priority.js';
@@ -24,7 +24,7 @@ const host: HostProcess = {
   printError: (text) => {
     process.stderr.write(text);
   },
-  createLogger: (level) => createLogger(level, stderrOutput(process.stderr.isTTY)),
+  createLogger: openLogger,
   onSignal: (listener) => {
     process.on('SIGTERM', listener);
     process.on('SIGINT', listener);

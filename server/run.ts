@@ -12,7 +12,7 @@ import { InvariantError } from './lib/assert.js';
 import type { Clock } from './lib/clock.js';
 import { createDeferred } from './lib/deferred.js';
 import type { Logger } from './lib/logger.js';
-import type { LogLevel, ProcessLogger } from './host/pino-logger.js';
+import type { LogSettings, ProcessLogger } from './host/pino-logger.js';
 import type { RunningServer } from './host/running-server.js';
 import { ownVersion } from './host/version.js';
 
@@ -30,7 +30,7 @@ export interface HostProcess {
   readonly hasTerminal: boolean;
   printOut(text: string): void;
   printError(text: string): void;
-  createLogger(level: LogLevel): ProcessLogger;
+  createLogger(settings: LogSettings): ProcessLogger;
   onSignal(listener: (signal: string) => void): void;
   /** Registers a listener for uncaught exceptions and unhandled rejections. */
   onUncaught(listener: (error: unknown) => void): void;
@@ -56,7 +56,7 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
     host.printError(`quorate: ${refusal}\n`);
     return 'badDataDir';
   }
-  const logger = host.createLogger(loaded.config.logLevel);
+  const logger = host.createLogger(loaded.config);
   for (const warning of loaded.warnings) logger.warn(warning);
   adviseThreads(host.environment, logger);
   const reason = await runMember(host, logger, loaded.config, start);

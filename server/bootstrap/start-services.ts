@@ -126,6 +126,7 @@ function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerCon
       snapshotCount: config.snapshotCount,
       snapshotCatchUpEntries: config.snapshotCatchupEntries,
       logBytesMax: Math.min(LIMITS.logBytesMax, getHeapStatistics().heap_size_limit * LOG_HEAP_SHARE),
+      learnersMax: config.maxLearners,
       checkInvariants: config.checkInvariants,
     },
   });

@@ -26,6 +26,9 @@ const memberOptions = {
   'listen-client-urls': endpoints(1)
     .prefault('http://127.0.0.1:2379')
     .describe('URLs to listen on for clients. Port 0 picks a free port'),
+  'listen-client-http-urls': endpoints(0)
+    .prefault('')
+    .describe('Additional URLs that serve the HTTP API, but not gRPC'),
   'advertise-client-urls': endpoints(0)
     .prefault('')
     .describe('URLs at which clients reach this member. If empty, --listen-client-urls'),
@@ -88,6 +91,9 @@ const raftOptions = {
   'snapshot-catchup-entries': integer(0, 100_000_000)
     .prefault(5000)
     .describe('Number of log entries that a compaction keeps for slow followers'),
+  'max-learners': integer(0, 1_000_000)
+    .prefault(1)
+    .describe('Maximum number of learners that wait for a manual promotion. The value of the leader applies'),
 };
 
 const storageOptions = {
@@ -110,6 +116,9 @@ const apiOptions = {
     .prefault(1_572_864)
     .describe('Maximum size of a write request, in bytes'),
   'max-txn-ops': integer(1, 65_536).prefault(128).describe('Maximum number of operations in each list of a txn'),
+  'max-concurrent-streams': integer(0, 2 ** 32 - 1)
+    .prefault(0)
+    .describe('Maximum number of concurrent calls on one client connection, up to 16384. 0 means 16384'),
   // The Kubernetes API server compacts every five minutes. The default is well below that, so that its idle watches
   // know a recent revision and can resume on another member.
   'watch-progress-interval': milliseconds(100, 86_400_000)
@@ -141,6 +150,10 @@ const clientTlsOptions = {
 const peerTlsOptions = {
   'peer-cert-file': file().describe('Certificate that this member presents to other members (PEM)'),
   'peer-key-file': file().describe('Private key of --peer-cert-file (PEM)'),
+  'peer-client-cert-file': file().describe(
+    'Certificate for connections to other members (PEM). If empty, --peer-cert-file',
+  ),
+  'peer-client-key-file': file().describe('Private key of --peer-client-cert-file (PEM)'),
   'peer-trusted-ca-file': file().describe('CA certificates that verify peers (PEM). Implies --peer-client-cert-auth'),
   'peer-client-cert-auth': flag().describe('Require a valid certificate from every peer that connects'),
   'peer-crl-file': file().describe('Revocation list for peer certificates'),
@@ -178,7 +191,13 @@ const monitoringOptions = {
   'listen-metrics-urls': endpoints(0).prefault('').describe('Additional URLs that serve metrics and health probes'),
   'log-level': word(['debug', 'info', 'warn', 'error'], 'must be debug, info, warn or error', etcdLevels)
     .prefault('info')
-    .describe('Minimum level logged to stderr: debug, info, warn or error'),
+    .describe('Minimum level logged: debug, info, warn or error'),
+  'log-format': word(['auto', 'json', 'console'], 'must be auto, json or console')
+    .prefault('auto')
+    .describe('Log format: json, console (readable lines), or auto (console on a terminal, otherwise json)'),
+  'log-outputs': listOf(logOutput, 0, 'outputs')
+    .prefault('stderr')
+    .describe('Log destinations: stderr, stdout or file paths'),
   'check-invariants': flag().describe('Check the Raft invariants after every step. Slow; for debugging'),
 };
 
@@ -306,7 +325,7 @@ function tokenKind() {
 }
 
 function flag() {
-  const words = z.enum(['true', 'false']).transform((text) => text === 'true');
+  const words = z.enum(['true', 't', '1', 'false', 'f', '0']).transform((text) => ['true', 't', '1'].includes(text));
   return z.preprocess(lowerCase, z.union([z.boolean(), words], 'must be true or false')).prefault(false);
 }
 
@@ -358,6 +377,12 @@ function endpoint(text: string, context: z.RefinementCtx<string>) {
 function name(text: string, context: z.RefinementCtx<string>) {
   if (text !== '') return text;
   return reject(context, 'must not contain an empty name');
+}
+
+/** etcd's `default` and `systemd/journal` mean stderr, which systemd connects to the journal. */
+function logOutput(text: string, context: z.RefinementCtx<string>) {
+  if (text === '' || text.includes('\0')) return reject(context, 'must list stderr, stdout or file paths');
+  return text === 'default' || text === 'systemd/journal' ? 'stderr' : text;
 }
 
 function origin(text: string, context: z.RefinementCtx<string>) {

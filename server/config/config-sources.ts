@@ -47,6 +47,10 @@ class Collection implements Settings {
   take(name: string, value: string | readonly string[], source: string, canonical?: string): void {
     const option = isOptionName(name) ? { name } : Object.hasOwn(renamedOptions, name) && renamedOptions[name];
     if (option !== false && option !== undefined) {
+      if (meansDefault(option.name, option.isDuration === true, value)) {
+        this.values.set(option.name, { value: undefined, source });
+        return;
+      }
       const [written, other] = [value, canonical].map((text) =>
         option.isDuration === true && /^\d+$/.test(String(text)) ? `${String(text)}ns` : text,
       );
@@ -62,6 +66,21 @@ class Collection implements Settings {
     }
     if (verdict === undefined) this.problems.push(`${source} is unknown${suggestion(name, optionNames)}: see --help`);
   }
+}
+
+/** Options for which etcd accepts an empty value, as templates produce it. An empty path, name or URL stays an error. */
+const MAY_BE_EMPTY: readonly OptionName[] = [
+  'auth-token',
+  'auto-compaction-mode',
+  'auto-compaction-retention',
+  'log-format',
+  'log-level',
+  'tls-min-version',
+];
+
+/** Returns whether `value` is etcd's spelling of "use the default": empty, or a duration of zero. */
+function meansDefault(name: OptionName, isDuration: boolean, value: string | readonly string[]): boolean {
+  return isDuration ? /^0(ns|us|ms|s|m|h)?$/.test(String(value)) : value === '' && MAY_BE_EMPTY.includes(name);
 }
 
 export function collectGiven(args: readonly string[], environment: Environment): Given {

@@ -43,6 +43,8 @@ export interface ServerConfig {
   readonly memberId: bigint;
   readonly clusterId: bigint;
   readonly listenClientUrls: readonly EndpointUrl[];
+  /** Additional URLs that serve the HTTP API, but not gRPC. May be empty. */
+  readonly listenClientHttpUrls?: readonly EndpointUrl[];
   /** If empty, the member advertises its listen URLs with the ports that it actually bound. */
   readonly advertiseClientUrls: readonly EndpointUrl[];
   readonly advertiseClientDomain?: string;
@@ -88,6 +90,10 @@ export interface ServerConfig {
   readonly electionTimeoutMs: number;
   readonly snapshotCount: number;
   readonly snapshotCatchupEntries: number;
+  /** Default: 1. */
+  readonly maxLearners?: number;
+  /** Per client connection. Absent or 0 means the largest value, 16,384. */
+  readonly maxConcurrentStreams?: number;
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
@@ -104,6 +110,10 @@ export interface ServerConfig {
   /** The gRPC server that handles client and peer calls. Absent means `builtin`; `grpc-js` is `@grpc/grpc-js`. */
   readonly grpcServer?: 'builtin' | 'grpc-js';
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
+  /** Like `logLevel` and `logOutputs`, it applies to the `quorate` command. `startServer` takes a logger instead. */
+  readonly logFormat?: 'auto' | 'json' | 'console';
+  /** `stderr`, `stdout` or file paths. Absent or empty means `stderr`. */
+  readonly logOutputs?: readonly string[];
   readonly enableReflection: boolean;
   readonly checkInvariants: boolean;
 }
@@ -148,7 +158,11 @@ export function loadConfig(
   if (given.action !== 'run') return { action: given.action };
   const { values, problems, refusals, warnings } = withEtcdEnvironment(given);
   const config = configFrom(values, [...refusals, ...problems], purpose);
-  return { action: 'run', config, warnings: [...warnings, ...exposureWarnings(config)] };
+  return {
+    action: 'run',
+    config,
+    warnings: [...warnings, ...exposureWarnings(config), ...wildcardPeerWarnings(config, values)],
+  };
 }
 
 /**
@@ -194,6 +208,7 @@ function configFrom(
     memberId: memberIdOf(urlsOf(advertisedPeerUrls(values)), values['initial-cluster-token']),
     clusterId: clusterIdOf(initialCluster.map(({ id }) => id)),
     listenClientUrls: values['listen-client-urls'],
+    listenClientHttpUrls: values['listen-client-http-urls'],
     advertiseClientUrls: values['advertise-client-urls'],
     advertiseClientDomain: values['advertise-client-domain'],
     shortClientUrls: shortClientUrls(parsed.data),
@@ -218,6 +233,8 @@ function configFrom(
     electionTimeoutMs: values['election-timeout'],
     snapshotCount: values['snapshot-count'],
     snapshotCatchupEntries: values['snapshot-catchup-entries'],
+    maxLearners: values['max-learners'],
+    maxConcurrentStreams: values['max-concurrent-streams'],
     maxRequestBytes: values['max-request-bytes'],
     maxTxnOps: values['max-txn-ops'],
     watchProgressIntervalMs: values['watch-progress-interval'],
@@ -229,6 +246,8 @@ function configFrom(
     storageEngine: values['storage-engine'],
     grpcServer: values['grpc-server'],
     logLevel: values['log-level'],
+    logFormat: values['log-format'],
+    logOutputs: values['log-outputs'],
     enableReflection: values['enable-reflection'],
     checkInvariants: values['check-invariants'],
   };
@@ -293,7 +312,7 @@ function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
   if (values['advertise-client-domain'] !== '' && values['peer-service'] === '') {
     problems.push(['advertise-client-domain', 'needs --peer-service. Without it, set --advertise-client-urls']);
   }
-  problems.push(...sharedListeners(values), ...undialable('advertise-client-urls', values['advertise-client-urls']));
+  problems.push(...sharedListeners(values), ...undialable('advertise-client-urls', values));
   if (purpose === 'restore') return [...problems, ...bootstrapProblems(values)];
   problems.push(...tlsProblems(values), ...rootPasswordProblems(values['initial-root-password-file']));
   return holdsMember(values['data-dir']) ? problems : [...problems, ...bootstrapProblems(values)];
@@ -302,29 +321,43 @@ function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
 function sharedListeners(values: OptionValues): Problem[] {
   const fixed = (endpoints: readonly EndpointUrl[]) => urlsOf(endpoints.filter(({ port }) => port !== 0));
   const serving = fixed([...values['listen-client-urls'], ...values['listen-peer-urls']]);
-  const all = [...new Set(serving), ...fixed(values['listen-metrics-urls'])];
+  const withMetrics = [...new Set(serving), ...fixed(values['listen-metrics-urls'])];
+  const withHttp = [...new Set(withMetrics), ...fixed(values['listen-client-http-urls'])];
   return [
     ...repeated(serving).map(
       (url): Problem => ['listen-peer-urls', `${url} is listed twice in the client and peer URLs`],
     ),
-    ...repeated(all).map((url): Problem => ['listen-metrics-urls', `${url} is listed twice in the listen URLs`]),
+    ...repeated(withHttp).map(
+      (url): Problem => ['listen-client-http-urls', `${url} is listed twice in the listen URLs`],
+    ),
+    ...repeated(withMetrics).map(
+      (url): Problem => ['listen-metrics-urls', `${url} is listed twice in the listen URLs`],
+    ),
   ];
 }
 
-function undialable(name: OptionName, endpoints: readonly EndpointUrl[]): Problem[] {
+/** A lone member may advertise `0.0.0.0`, as etcd's quick-start command does: on its own machine, that address works. */
+function undialable(
+  name: 'advertise-client-urls' | 'initial-advertise-peer-urls' | 'initial-cluster',
+  values: OptionValues,
+): Problem[] {
+  const isAlone =
+    values['initial-cluster'].every((member) => member.name === values.name) &&
+    values['initial-cluster-state'] === 'new' &&
+    values['discovery-srv'] + values['peer-service'] === '';
+  const endpoints = name === 'initial-cluster' ? values[name].map(({ endpoint }) => endpoint) : values[name];
   return endpoints
-    .filter((endpoint) => isWildcard(endpoint) || endpoint.port === 0)
+    .filter((endpoint) => endpoint.port === 0 || (isWildcard(endpoint) && !(isAlone && endpoint.host === '0.0.0.0')))
     .map(({ url }) => [name, `${url} cannot be dialed: use a specific host and a non-zero port`]);
 }
 
 /** Checks the bootstrap options, which are ignored once the data directory contains a member. */
 function bootstrapProblems(values: OptionValues): Problem[] {
-  const listed = values['initial-cluster'].map(({ endpoint }) => endpoint);
-  const isNamedTwice = values['discovery-srv'] !== '' && listed.length > 0;
+  const isNamedTwice = values['discovery-srv'] !== '' && values['initial-cluster'].length > 0;
   return [
     ...(isNamedTwice ? [discoveryConflict(values)] : []),
-    ...undialable('initial-advertise-peer-urls', values['initial-advertise-peer-urls']),
-    ...undialable('initial-cluster', listed),
+    ...undialable('initial-advertise-peer-urls', values),
+    ...undialable('initial-cluster', values),
     ...initialClusterProblems(values),
   ];
 }
@@ -377,8 +410,15 @@ function urlsOf(endpoints: readonly EndpointUrl[]): readonly string[] {
   return endpoints.map(({ url }) => url).sort();
 }
 
+function wildcardPeerWarnings(config: ServerConfig, given: ReadonlyMap<OptionName, GivenValue>): string[] {
+  const advertised = given.has('initial-advertise-peer-urls') ? config.initialAdvertisePeerUrls : [];
+  return advertised
+    .filter(isWildcard)
+    .map(({ url }) => `other machines cannot dial ${url}: update this member's peer URL before you add a member`);
+}
+
 function exposureWarnings(config: ServerConfig): string[] {
-  const open = [...config.listenClientUrls, ...config.listenPeerUrls].filter(
+  const open = [...config.listenClientUrls, ...(config.listenClientHttpUrls ?? []), ...config.listenPeerUrls].filter(
     (endpoint) => !isLoopback(endpoint) && !isSecure(endpoint),
   );
   const warnings = open.map(({ url }) => `${url} is reachable from other machines without TLS or authentication`);
@@ -389,5 +429,7 @@ function exposureWarnings(config: ServerConfig): string[] {
   if (config.advertiseClientUrls.length === 0 && config.listenClientUrls.some(isWildcard)) {
     warnings.push('clients cannot dial a wildcard listen URL: set advertise-client-urls');
   }
+  for (const { url } of config.advertiseClientUrls.filter(isWildcard))
+    warnings.push(`clients on other machines cannot dial ${url}: set advertise-client-urls to a specific host`);
   return warnings;
 }

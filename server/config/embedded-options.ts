@@ -14,6 +14,11 @@ const otherKinds: Readonly<Record<string, string>> = {
   grpcServer: 'undefined',
   advertiseClientDomain: 'undefined',
   shortClientUrls: 'undefined',
+  listenClientHttpUrls: 'undefined',
+  maxLearners: 'undefined',
+  maxConcurrentStreams: 'undefined',
+  logFormat: 'undefined',
+  logOutputs: 'undefined',
   initialRootPasswordFile: 'undefined',
 } satisfies Partial<Record<keyof ServerConfig, string>>;
 

@@ -25,6 +25,8 @@ export const renamedOptions: Readonly<Record<string, Renamed>> = {
   ...securityOptions('peer-transport-security', {
     'cert-file': 'peer-cert-file',
     'key-file': 'peer-key-file',
+    'client-cert-file': 'peer-client-cert-file',
+    'client-key-file': 'peer-client-key-file',
     'trusted-ca-file': 'peer-trusted-ca-file',
     'client-cert-auth': 'peer-client-cert-auth',
     'allowed-cn': 'peer-cert-allowed-cn',
@@ -34,6 +36,8 @@ export const renamedOptions: Readonly<Record<string, Renamed>> = {
   'watch-progress-notify-interval': PROGRESS,
   'experimental-watch-progress-notify-interval': PROGRESS,
   'experimental-snapshot-catchup-entries': { name: 'snapshot-catchup-entries' },
+  'experimental-snapshot-catch-up-entries': { name: 'snapshot-catchup-entries' },
+  'experimental-max-learners': { name: 'max-learners' },
 };
 
 /** Maps the keys of one TLS section of etcd's config file to Quorate options. */
@@ -59,10 +63,9 @@ const others = words(`backend-batch-interval
   discovery-key discovery-password discovery-proxy discovery-request-timeout discovery-user
   distributed-tracing-address distributed-tracing-instance-id distributed-tracing-sampling-rate
   distributed-tracing-service-name downgrade-check-time enable-v2v3 feature-gates grpc-keepalive-interval
-  grpc-keepalive-min-time grpc-keepalive-timeout listen-client-http-urls
-  local-address log-format log-outputs log-package-levels log-rotation-config-json logger max-concurrent-streams
-  max-learners max-snapshots max-wals metrics
-  peer-client-cert-file peer-client-key-file
+  grpc-keepalive-min-time grpc-keepalive-timeout
+  local-address log-package-levels log-rotation-config-json logger
+  max-snapshots max-wals metrics
   proxy-dial-timeout proxy-failure-wait proxy-read-timeout proxy-refresh-interval proxy-write-timeout raft-read-timeout
   raft-write-timeout
   v2-deprecation wait-cluster-ready-timeout wal-dir warning-apply-duration warning-unary-request-duration`);
@@ -73,7 +76,7 @@ const security = words('client-cert-file client-key-file skip-client-san-verific
 const sections: Readonly<Record<string, readonly string[]>> = {
   'client-transport-security': security,
   // Older sample files of etcd have `peer-client-cert-auth` here, a key that etcd itself ignores.
-  'peer-transport-security': [...security, 'peer-client-cert-auth'],
+  'peer-transport-security': words('skip-client-san-verification peer-client-cert-auth'),
   'socket-options': words('reuse-address reuse-port'),
 };
 

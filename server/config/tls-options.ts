@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
 import { cipherList } from '../tls/cipher-suites.js';
 import { CertificateError, readCredentials, type TlsFile } from '../tls/credentials.js';
-import { hasTls, type TlsSettings } from '../tls/tls-settings.js';
+import { dialSettings, hasTls, type TlsSettings } from '../tls/tls-settings.js';
 import type { OptionName, OptionValues } from './config-options.js';
 
 export type Problem = readonly [name: OptionName, text: string];
@@ -37,6 +37,8 @@ export const peerTlsOptions = {
   selfSignedDir: 'fixtures/peer',
 } as const satisfies Readonly<Record<TlsFile, OptionName>> & Readonly<Record<string, string>>;
 
+const dialOptions = { ...peerTlsOptions, certFile: 'peer-client-cert-file', keyFile: 'peer-client-key-file' } as const;
+
 type PortOptions = typeof clientTlsOptions | typeof peerTlsOptions;
 
 const versions = { '': 'TLSv1.3', 'tls1.2': 'TLSv1.2', 'tls1.3': 'TLSv1.3' } as const;
@@ -45,7 +47,9 @@ export function tlsSettings(values: OptionValues, options: PortOptions): TlsSett
   const isSelfSigned = values[options.isSelfSigned] && values[options.certFile] === '';
   const own = (file: string): string => join(values['data-dir'], options.selfSignedDir, file);
   const trustedCaFile = values[options.trustedCaFile];
+  const dialing = { certFile: values[dialOptions.certFile], keyFile: values[dialOptions.keyFile] };
   return {
+    ...(options === peerTlsOptions && dialing.certFile !== '' && { dialing }),
     certFile: isSelfSigned ? own('cert.pem') : values[options.certFile],
     keyFile: isSelfSigned ? own('key.pem') : values[options.keyFile],
     trustedCaFile,
@@ -65,18 +69,34 @@ export function tlsProblems(values: OptionValues): Problem[] {
   const problems: Problem[] = [];
   if (versions[values['tls-min-version']] > versions[values['tls-max-version']])
     problems.push(['tls-max-version', 'is older than tls-min-version']);
-  const clientUrls = [...values['listen-client-urls'], ...values['listen-metrics-urls']];
+  const clientUrls = [
+    ...values['listen-client-urls'],
+    ...values['listen-client-http-urls'],
+    ...values['listen-metrics-urls'],
+  ];
+  const ofPeers = portProblems(values, peerTlsOptions, values['listen-peer-urls']);
   return [
     ...problems,
     ...portProblems(values, clientTlsOptions, clientUrls),
-    ...portProblems(values, peerTlsOptions, values['listen-peer-urls']),
+    ...(ofPeers.length > 0 ? ofPeers : dialProblems(values)),
   ];
 }
 
-function portProblems(values: OptionValues, options: PortOptions, urls: readonly EndpointUrl[]): Problem[] {
-  const { certFile, keyFile, allowedCns, allowedHostnames, isSelfSigned } = options;
+function dialProblems(values: OptionValues): Problem[] {
+  const unpaired = unpairedFiles(values, dialOptions);
+  const settings = dialSettings(tlsSettings(values, peerTlsOptions));
+  return unpaired.length > 0 || settings === undefined ? unpaired : unusableFiles(settings, dialOptions);
+}
+
+function unpairedFiles(values: OptionValues, { certFile, keyFile }: PortOptions | typeof dialOptions): Problem[] {
   if (values[certFile] === '' && values[keyFile] !== '') return [[certFile, `is needed with ${keyFile}`]];
-  if (values[certFile] !== '' && values[keyFile] === '') return [[keyFile, `is needed with ${certFile}`]];
+  return values[certFile] !== '' && values[keyFile] === '' ? [[keyFile, `is needed with ${certFile}`]] : [];
+}
+
+function portProblems(values: OptionValues, options: PortOptions, urls: readonly EndpointUrl[]): Problem[] {
+  const { certFile, allowedCns, allowedHostnames, isSelfSigned } = options;
+  const unpaired = unpairedFiles(values, options);
+  if (unpaired.length > 0) return unpaired;
   if (values[allowedCns].length > 0 && values[allowedHostnames].length > 0)
     return [[allowedHostnames, `cannot be combined with ${allowedCns}`]];
   const settings = tlsSettings(values, options);
@@ -91,7 +111,7 @@ function portProblems(values: OptionValues, options: PortOptions, urls: readonly
   return isInUse ? unusableFiles(settings, options) : [];
 }
 
-function unusableFiles(settings: TlsSettings, options: PortOptions): Problem[] {
+function unusableFiles(settings: TlsSettings, options: Readonly<Record<TlsFile, OptionName>>): Problem[] {
   try {
     readCredentials(settings);
     return [];
@@ -105,6 +125,7 @@ interface Listening {
   readonly clientTls: TlsSettings;
   readonly peerTls: TlsSettings;
   readonly listenClientUrls: readonly EndpointUrl[];
+  readonly listenClientHttpUrls?: readonly EndpointUrl[];
   readonly listenMetricsUrls: readonly EndpointUrl[];
   readonly listenPeerUrls: readonly EndpointUrl[];
 }
@@ -113,7 +134,7 @@ const NO_CA = 'no trusted CA is set, so no certificate is required';
 
 /** Returns warnings for TLS options that have no effect, since the operator expects encryption or access control. */
 export function unusedTlsWarnings(config: Listening): string[] {
-  const { clientTls, peerTls, listenClientUrls, listenMetricsUrls, listenPeerUrls } = config;
+  const { clientTls, peerTls, listenClientUrls, listenClientHttpUrls = [], listenMetricsUrls, listenPeerUrls } = config;
   const warn = (what: string, settings: TlsSettings, urls: readonly EndpointUrl[]): string[] => {
     const { certFile, requiresCallerCert, crlFile, allowedCns, allowedHostnames } = settings;
     const isLimited = [crlFile, allowedCns, allowedHostnames].some(({ length }) => length > 0);
@@ -126,7 +147,7 @@ export function unusedTlsWarnings(config: Listening): string[] {
     return [`${idle} ${what}: no listen URL uses https`];
   };
   return [
-    ...warn('client connections', clientTls, [...listenClientUrls, ...listenMetricsUrls]),
+    ...warn('client connections', clientTls, [...listenClientUrls, ...listenClientHttpUrls, ...listenMetricsUrls]),
     ...warn('peer connections', peerTls, listenPeerUrls),
   ];
 }

@@ -1,10 +1,13 @@
 /**
- * Implements Logger with pino, on stderr: JSON lines, or short readable lines on a terminal. 64-bit ids are written as
- * hex strings, because JSON numbers would round them. Field values are escaped, so that a key or user name cannot forge
- * a line or move the terminal's cursor.
+ * Implements Logger with pino: JSON lines, or short readable lines for a terminal. 64-bit ids are written as hex
+ * strings, because JSON numbers would round them. Field values are escaped, so that a key or user name cannot forge a
+ * line or move the terminal's cursor.
  */
+import { openSync } from 'node:fs';
+import { isatty } from 'node:tty';
 import { pino, type DestinationStream } from 'pino';
 import type { LogFields, Logger } from '../lib/logger.js';
+import { messageOf } from '../lib/quorate-error.js';
 
 export interface ProcessLogger extends Logger {
   /** Flushes the log, waiting at most 500 ms. Await it before exiting; later messages are dropped. */
@@ -20,14 +23,45 @@ export interface LogOutput {
   close(): Promise<void>;
 }
 
-/** When stderr is blocked, lines beyond this buffer are dropped: logging must not exhaust memory or block a member. */
+/** When an output is blocked, lines beyond this buffer are dropped: logging must not exhaust memory or block a member. */
 const bufferedBytesMax = 8 * 1024 * 1024;
 const flushTimeoutMs = 500;
 const stderrDescriptor = 2;
+/** A log can name keys and users, so other users of the machine must not read a new log file. */
+const FILE_MODE = 0o640;
 
-export function stderrOutput(isTerminal: boolean): LogOutput {
+export interface LogSettings {
+  readonly logLevel: LogLevel;
+  readonly logFormat?: 'auto' | 'json' | 'console';
+  readonly logOutputs?: readonly string[];
+}
+
+/** Opens the outputs. A file that cannot be opened is replaced by stderr, so that it does not keep the member down. */
+export function openLogger({ logLevel, logFormat = 'auto', logOutputs = [] }: LogSettings): ProcessLogger {
+  const failures: LogFields[] = [];
+  const open = (output: string): number => {
+    if (output === 'stderr' || output === '/dev/stderr') return stderrDescriptor;
+    // Accessing process.stdout makes a pipe non-blocking, so that a stalled reader cannot block a thread.
+    if (output === 'stdout' || output === '/dev/stdout') return process.stdout.fd;
+    try {
+      return openSync(output, 'a', FILE_MODE);
+    } catch (error) {
+      failures.push({ output, reason: messageOf(error) });
+      return stderrDescriptor;
+    }
+  };
+  const descriptors = new Set(logOutputs.length === 0 ? [stderrDescriptor] : [...new Set(logOutputs)].map(open));
+  const outputs = [...descriptors].map((descriptor) =>
+    outputTo(descriptor, logFormat === 'auto' ? isatty(descriptor) : logFormat === 'console'),
+  );
+  const logger = createLogger(logLevel, ...outputs);
+  for (const failure of failures) logger.error('cannot open a file of --log-outputs: logging to stderr', failure);
+  return logger;
+}
+
+function outputTo(descriptor: number, isTerminal: boolean): LogOutput {
   // With a minLength of 0, flush() would complete while a write is still in flight.
-  const stream = pino.destination({ dest: stderrDescriptor, sync: false, minLength: 1, maxLength: bufferedBytesMax });
+  const stream = pino.destination({ dest: descriptor, sync: false, minLength: 1, maxLength: bufferedBytesMax });
   // A failed write is retried with the next line. A full log disk must not stop the member.
   stream.on('error', () => undefined);
   return {
@@ -46,8 +80,10 @@ export function stderrOutput(isTerminal: boolean): LogOutput {
   };
 }
 
-export function createLogger(level: LogLevel, output: LogOutput): ProcessLogger {
-  const stream: DestinationStream = { write: (line) => output.write(output.isTerminal ? readableLine(line) : line) };
+export function createLogger(level: LogLevel, ...outputs: readonly LogOutput[]): ProcessLogger {
+  const stream: DestinationStream = {
+    write: (line) => outputs.forEach((output) => output.write(output.isTerminal ? readableLine(line) : line)),
+  };
   const log = pino(
     {
       level,
@@ -62,7 +98,9 @@ export function createLogger(level: LogLevel, output: LogOutput): ProcessLogger 
     info: (message, fields) => log.info(plain(fields), message),
     warn: (message, fields) => log.warn(plain(fields), message),
     error: (message, fields) => log.error(plain(fields), message),
-    close: () => output.close(),
+    close: async () => {
+      await Promise.all(outputs.map((output) => output.close()));
+    },
   };
 }
 

@@ -6,7 +6,14 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../lib/endpoint-url.js';
+import {
+  type EndpointUrl,
+  endpointUrl,
+  ipv6AddressOf,
+  isSecure,
+  type ListenAddress,
+  schemeOf,
+} from '../lib/endpoint-url.js';
 import type { Health } from '../member/health.js';
 import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.js';
 import { ListenError } from '../rpc/listener/listeners.js';
@@ -51,7 +58,13 @@ export class ProbeServer {
 
   /** Binds every URL. Rejects with ListenError if one cannot be bound; `close` then releases the others. */
   async listen(urls: readonly EndpointUrl[]): Promise<void> {
-    for (const endpoint of urls) this.#urls.push(await this.#listenOn(endpoint));
+    const bound: EndpointUrl[] = [];
+    for (const endpoint of urls) bound.push(await this.#listenOn(endpoint, endpoint));
+    this.#urls.push(...bound.map(({ url }) => url));
+    for (const endpoint of bound) {
+      const address = ipv6AddressOf(endpoint);
+      if (address !== undefined) await this.#listenOn(endpoint, address).catch(() => undefined);
+    }
   }
 
   /** Makes the probes report the member's health from now on, instead of "starting". */
@@ -70,8 +83,7 @@ export class ProbeServer {
     await Promise.all(closed);
   }
 
-  #listenOn(endpoint: EndpointUrl): Promise<string> {
-    const { host, port } = endpoint;
+  #listenOn(endpoint: EndpointUrl, { host, port, ipv6Only = false }: ListenAddress): Promise<EndpointUrl> {
     const server = isSecure(endpoint) ? this.#createSecureServer() : createServer(serverOptions);
     server.on('request', (request, response) => void this.#answer(request, response));
     server.maxConnections = CONNECTIONS_MAX;
@@ -86,9 +98,9 @@ export class ProbeServer {
     return new Promise((resolve, reject) => {
       // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
       server.on('error', (error) => reject(new ListenError(`${host} port ${port}`, error)));
-      server.listen({ host, port }, () => {
+      server.listen({ host, port, ipv6Only }, () => {
         this.#servers.push(server);
-        resolve(endpointUrl(host, (server.address() as AddressInfo).port, schemeOf(endpoint)).url);
+        resolve(endpointUrl(host, (server.address() as AddressInfo).port, schemeOf(endpoint)));
       });
     });
   }

@@ -57,3 +57,18 @@ export function isLoopback({ host }: EndpointUrl): boolean {
 export function isWildcard({ host }: EndpointUrl): boolean {
   return host === '0.0.0.0' || host === '::';
 }
+
+/**
+ * Returns the IPv6 address to bind for a bound `0.0.0.0` URL, which in etcd accepts both IP versions. It is a second
+ * socket, because one socket for both would report IPv4 clients as `::ffff:a.b.c.d` to limits, logs and peers. Bind it
+ * last and tolerate a failure: the machine may lack IPv6, or another URL may use the port on an IPv6 address.
+ */
+export function ipv6AddressOf({ host, port }: EndpointUrl): ListenAddress | undefined {
+  return host === '0.0.0.0' ? { host: '::', port, ipv6Only: true } : undefined;
+}
+
+export interface ListenAddress {
+  readonly host: string;
+  readonly port: number;
+  readonly ipv6Only?: boolean;
+}

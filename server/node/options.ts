@@ -30,6 +30,8 @@ export interface NodeOptions {
   readonly raft?: Partial<Omit<RaftConfig, 'id' | 'boot' | 'electionTicks' | 'heartbeatTicks'>>;
   readonly iterationBudgetMs?: number;
   readonly deletionSliceKeys?: number;
+  /** Maximum number of learners that wait for a manual promotion. Default: 1. */
+  readonly learnersMax?: number | undefined;
 }
 
 /** Ten ticks per heartbeat are fine-grained enough that an election starts close to its randomized timeout. */

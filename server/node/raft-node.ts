@@ -110,6 +110,7 @@ export class RaftNode implements PeerReceiver {
       resendMs: options.electionMs / 2,
       level: new ClusterLevel({ raft: this.#raft, transport, features: this.#features, state, encode, logger }),
       machine: () => this.machine,
+      learnersMax: options.learnersMax,
     });
     const schedule = (): void => this.#scheduler.schedule();
     this.#commitNotifier = new CommitNotifier({ raft: this.#raft, clock: parts.clock, schedule });

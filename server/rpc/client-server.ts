@@ -17,7 +17,13 @@ import {
 } from './client-services.js';
 import type { StreamListener } from './grpc-js/stream-hook.js';
 import { RequestLimiter } from './call/request-limiter.js';
-import { createGrpcServer, type GrpcServerKind } from './grpc/connections.js';
+import {
+  createGrpcServer,
+  type GrpcServer,
+  type GrpcServerKind,
+  type GrpcServerOptions,
+  streamsPerConnectionMax,
+} from './grpc/connections.js';
 import { Health } from './admin/health-service.js';
 import { Listeners } from './listener/listeners.js';
 import { type InProcessTransport, InProcessServer } from './call/in-process.js';
@@ -40,6 +46,10 @@ export interface ClientServerOptions extends ClientServicesOptions {
   /** Creates the handler for plain HTTP, which calls the services in-process. Default: the port serves only gRPC. */
   readonly plainHttp?: ((inProcess: InProcessTransport, leases: LeaseMember) => PlainHttp) | undefined;
   readonly listen: readonly EndpointUrl[];
+  /** Additional URLs that serve only plain HTTP. Default: none. */
+  readonly listenHttp?: readonly EndpointUrl[] | undefined;
+  /** Maximum concurrent streams on one connection. Default, also for 0 and for larger values: 16,384. */
+  readonly streamsMax?: number | undefined;
   /** While this gate is closed, only health checks are served. Default: no gate. */
   readonly gate?: StartGate | undefined;
   /** The TLS certificates for the `https` URLs in `listen`. */
@@ -74,7 +84,7 @@ const lingerMs = 250;
 
 /** Starts serving clients. Rejects with ListenError if an address cannot be bound, after releasing everything. */
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
-  const { member, clock, logger, certificates, gate } = options;
+  const { member, clock, logger, gate, streamsMax = 0, listenHttp = [] } = options;
   const methods = new MethodRegistry();
   const limiter = new RequestLimiter();
   const services = registerClientServices(methods, limiter, options);
@@ -85,56 +95,80 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
 
   const inProcess = new InProcessServer(clock, methods);
   const plainHttp = options.plainHttp?.(inProcess, options.leases);
-  const server = createGrpcServer(options.grpcServer, {
-    methods,
+  if (streamsMax > streamsPerConnectionMax)
+    logger.warn(`--max-concurrent-streams is ${streamsMax}: using the maximum of ${streamsPerConnectionMax}`);
+  const shared = {
     clock,
     logger,
     receiveBytesMax: options.maxRequestBytes + receiveOverheadBytes,
     budget: limiter,
     windowBytes: WINDOW_BYTES,
+    streamsMax,
     // ReadThrottle waits for real I/O, so it uses the system clock even if a test has frozen the member's clock.
     throttle: new ReadThrottle(systemClock, options.backlog ?? (() => 0)),
     onHttpRequest: plainHttp?.takeStream,
+  };
+  const main = createPort(options, plainHttp, {
+    ...shared,
+    methods,
     addServices: (library) => reflection?.serveReflection(library, [...names, HealthDefinition.fullName]),
   });
+  // This port needs an HTTP/2 server too. It has no methods, so gRPC calls fail with UNIMPLEMENTED.
+  const httpOnly =
+    listenHttp.length === 0 ? undefined : createPort(options, plainHttp, { ...shared, methods: new MethodRegistry() });
+  const ports = httpOnly === undefined ? [main] : [main, httpOnly];
+  try {
+    const addresses = await main.listeners.listen(options.listen);
+    const bound = await httpOnly?.listeners.listen(listenHttp);
+    if (bound !== undefined) logger.info('serving HTTP', { clientHttpUrls: bound.map(({ url }) => url) });
+    let stopped: Promise<void> | undefined;
+    return { addresses, sessions: services.sessions, inProcess, stop: (graceMs) => (stopped ??= stop(graceMs)) };
+  } catch (error) {
+    plainHttp?.drain();
+    ports.forEach(closePort);
+    throw error;
+  }
+
+  async function stop(graceMs: number): Promise<void> {
+    for (const { listeners } of ports) listeners.stopListening();
+    health.stop();
+    inProcess.drain();
+    plainHttp?.drain();
+    const idle = services.stop();
+    for (const { server } of ports) server.drain();
+    await waitAtMost(graceMs, idle);
+    // Give clients a moment to disconnect before their sockets are destroyed.
+    await waitAtMost(lingerMs, Promise.all(ports.map(({ listeners }) => listeners.allClosed())));
+    ports.forEach(closePort);
+    inProcess.close();
+  }
+}
+
+/** Listeners and the HTTP/2 server that serves their connections. */
+interface Port {
+  readonly listeners: Listeners;
+  readonly server: GrpcServer;
+}
+
+function createPort(options: ClientServerOptions, plainHttp: PlainHttp | undefined, serving: GrpcServerOptions): Port {
+  const { clock, logger, certificates } = options;
+  const server = createGrpcServer(options.grpcServer, serving);
   const onConnection = (socket: Socket): void => {
     options.traffic?.track(socket);
     server.accept(socket);
   };
   const listeners = new Listeners({ clock, logger, certificates, onConnection, onHttp1: plainHttp?.takeConnection });
-  try {
-    const addresses = await listeners.listen(options.listen);
-    let stopped: Promise<void> | undefined;
-    return {
-      addresses,
-      sessions: services.sessions,
-      inProcess,
-      stop: (graceMs) => (stopped ??= stop(graceMs)),
-    };
-  } catch (error) {
-    plainHttp?.drain();
-    server.close();
-    throw error;
-  }
+  return { listeners, server };
+}
 
-  async function stop(graceMs: number): Promise<void> {
-    listeners.stopListening();
-    health.stop();
-    inProcess.drain();
-    plainHttp?.drain();
-    const idle = services.stop();
-    server.drain();
-    await waitAtMost(graceMs, idle);
-    // Give clients a moment to disconnect before their sockets are destroyed.
-    await waitAtMost(lingerMs, listeners.allClosed());
-    listeners.destroyConnections();
-    inProcess.close();
-    server.close();
-  }
+function closePort({ listeners, server }: Port): void {
+  listeners.stopListening();
+  listeners.destroyConnections();
+  server.close();
 }
 
 /** Waits for `event`, for at most `ms`. Uses the system clock, because a test may have frozen the member's clock. */
-function waitAtMost(ms: number, event: Promise<void>): Promise<void> {
+function waitAtMost(ms: number, event: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const timer = systemClock.setTimer(resolve, ms);
     void event.then(() => {

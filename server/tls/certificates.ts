@@ -13,7 +13,7 @@ import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } fro
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
 import { supportsPartialChains } from './pem.js';
 import { identityProblem } from './server-identity.js';
-import type { TlsSettings } from './tls-settings.js';
+import { dialSettings, type TlsSettings } from './tls-settings.js';
 
 export interface CertificatesParts {
   readonly settings: TlsSettings;
@@ -30,6 +30,8 @@ export class Certificates {
   readonly settings: TlsSettings;
   readonly #parts: CertificatesParts;
   readonly #onChange = new Set<() => void>();
+  /** The separate certificate for outgoing connections, which is reloaded by itself. */
+  readonly #dialing: Certificates | undefined;
   #credentials: Credentials;
   /** Fingerprint (inode, size, times) of the certificate files at the last successful load. */
   #loadedFingerprint: string;
@@ -48,6 +50,8 @@ export class Certificates {
     this.#loadedFingerprint = this.#fingerprintSync();
     this.#polledFingerprint = this.#loadedFingerprint;
     this.#credentials = this.#read();
+    const settings = dialSettings(parts.settings);
+    this.#dialing = settings && new Certificates({ ...parts, settings });
     this.#warnOfExpiry();
     this.#schedulePoll();
   }
@@ -56,10 +60,11 @@ export class Certificates {
     return this.#credentials;
   }
 
-  /** When this member's certificate chain expires, in Unix milliseconds. Undefined if it has no certificate. */
+  /** When this member's first certificate chain expires, in Unix milliseconds. Undefined without a certificate. */
   get endsAt(): number | undefined {
     const { firstToExpire } = this.#credentials;
-    return firstToExpire && expiryOf(firstToExpire);
+    const ends = [firstToExpire && expiryOf(firstToExpire), this.#dialing?.endsAt].flatMap((end) => end ?? []);
+    return ends.length === 0 ? undefined : Math.min(...ends);
   }
 
   /** Registers a listener that is called after each reload of the files. */
@@ -75,6 +80,7 @@ export class Certificates {
   }
 
   get dialOptions(): ConnectionOptions {
+    if (this.#dialing !== undefined) return this.#dialing.dialOptions;
     const { settings } = this;
     const { context, revoked } = this.#credentials;
     return {
@@ -92,6 +98,7 @@ export class Certificates {
 
   close(): void {
     this.#isClosed = true;
+    this.#dialing?.close();
     this.#timer?.cancel();
     this.#onChange.clear();
   }

@@ -5,6 +5,8 @@ export interface TlsSettings {
   /** The certificate that this member presents, followed by any intermediate CA certificates. */
   readonly certFile: string;
   readonly keyFile: string;
+  /** The certificate for outgoing connections. Default: `certFile`. */
+  readonly dialing?: Pick<TlsSettings, 'certFile' | 'keyFile'>;
   /** The CA certificates that verify remote certificates. */
   readonly trustedCaFile: string;
   /** The certificate revocation list. */
@@ -23,6 +25,11 @@ export interface TlsSettings {
 }
 
 /** Returns whether a certificate or a trusted CA is configured. */
-export function hasTls({ certFile, trustedCaFile }: TlsSettings): boolean {
-  return certFile !== '' || trustedCaFile !== '';
+export function hasTls({ certFile, trustedCaFile, dialing }: TlsSettings): boolean {
+  return certFile !== '' || trustedCaFile !== '' || dialing !== undefined;
+}
+
+/** Returns the settings of outgoing connections, or undefined if they have no certificate of their own. */
+export function dialSettings({ dialing, ...shared }: TlsSettings): TlsSettings | undefined {
+  return dialing && { ...shared, ...dialing };
 }

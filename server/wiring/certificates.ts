@@ -19,7 +19,7 @@ export interface PortCertificates {
 /** Loads the certificates and starts polling their files. If it rejects (CertificateError), no polling continues. */
 export async function openCertificates(config: ServerConfig, logger: Logger): Promise<PortCertificates> {
   const { clientTls, peerTls } = config;
-  const forClients = [...config.listenClientUrls, ...config.listenMetricsUrls];
+  const forClients = [...config.listenClientUrls, ...(config.listenClientHttpUrls ?? []), ...config.listenMetricsUrls];
   const forPeers = [...config.listenPeerUrls, ...config.initialAdvertisePeerUrls];
   const isForClients = forClients.some(isSecure);
   const advertised = [...config.advertiseClientUrls, ...(config.shortClientUrls ?? [])];

@@ -54,6 +54,8 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     random,
     logger,
     listen: config.listenClientUrls,
+    listenHttp: config.listenClientHttpUrls,
+    streamsMax: config.maxConcurrentStreams,
     gate: parts.gate,
     grpcServer: config.grpcServer,
     certificates: parts.certificates.client,
@@ -76,9 +78,12 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
 
 function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originCheck' | 'messageBytesMax'>): PlainHttp {
   const { advertiseClientUrls, corsOrigins, hostWhitelist, listenClientUrls, maxRequestBytes } = config;
-  const named = [...listenClientUrls, ...advertiseClientUrls, ...(config.shortClientUrls ?? [])].map(
-    ({ host }) => host,
-  );
+  const named = [
+    ...listenClientUrls,
+    ...(config.listenClientHttpUrls ?? []),
+    ...advertiseClientUrls,
+    ...(config.shortClientUrls ?? []),
+  ].map(({ host }) => host);
   const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
   return new ClientHttp({ ...parts, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
 }

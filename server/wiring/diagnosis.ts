@@ -48,10 +48,14 @@ function firstEndOf({ client, peer }: PortCertificates): number {
 
 /** Returns a warning for each non-loopback client URL without TLS or authentication. Status responses include them. */
 export function securityWarnings(
-  { listenClientUrls, clientTls }: Pick<ServerConfig, 'listenClientUrls' | 'clientTls'>,
+  {
+    listenClientUrls,
+    listenClientHttpUrls = [],
+    clientTls,
+  }: Pick<ServerConfig, 'listenClientUrls' | 'listenClientHttpUrls' | 'clientTls'>,
   hasUsers: boolean,
 ): readonly string[] {
-  return listenClientUrls
+  return [...listenClientUrls, ...listenClientHttpUrls]
     .filter((endpoint) => !isLoopback(endpoint))
     .flatMap((endpoint) => {
       const requiresCertificates = isSecure(endpoint) && clientTls.requiresCallerCert;

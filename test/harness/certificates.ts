@@ -14,6 +14,8 @@ export interface IssueOptions {
   readonly toDays?: number;
   /** Whether to generate an RSA key instead of a P-256 key. */
   readonly isRsa?: boolean;
+  /** The only extended key usage. Default: any usage. */
+  readonly usage?: 'serverAuth' | 'clientAuth';
 }
 
 export interface Issued {
@@ -60,10 +62,11 @@ export class Authority {
 
   issue(
     name: string,
-    { cn = name, san = LOCAL, fromDays = -1, toDays = 365, isRsa = false }: IssueOptions = {},
+    { cn = name, san = LOCAL, fromDays = -1, toDays = 365, isRsa = false, usage }: IssueOptions = {},
   ): Issued {
     const [certFile, keyFile, request] = [`${name}.pem`, `${name}.key`, `${name}.csr`];
     const names = ['-subj', `/CN=${cn}`, '-addext', `subjectAltName=${san}`];
+    if (usage !== undefined) names.push('-addext', `extendedKeyUsage=${usage}`);
     const newKey = isRsa ? ['-newkey', 'rsa:2048', '-nodes'] : NEW_KEY;
     this.#openssl('req', '-new', ...newKey, '-keyout', keyFile, '-out', request, ...names);
     const dates = ['-startdate', dateIn(fromDays), '-enddate', dateIn(toDays)];

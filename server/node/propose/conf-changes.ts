@@ -21,6 +21,8 @@ export interface ConfChangesParts {
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   /** Returns the state machine. Its member list is current, because membership changes are applied one at a time. */
   readonly machine: () => Pick<StateMachine, 'memberRecords' | 'authorize'>;
+  /** Only the leader checks this limit, before it appends a change, so members may have different values. */
+  readonly learnersMax?: number | undefined;
 }
 
 /** The error that the client gets when the leader does not append its command. */
@@ -32,7 +34,7 @@ export type Appended =
   /** A member removal must wait until a quorum of the remaining voters has responded. Retry soon. */
   | { readonly ok: false; readonly reason: 'unconfirmed' };
 
-/** Maximum number of learners, as in etcd. Those that will be promoted automatically do not count. */
+/** Default maximum number of learners, as in etcd. Those that will be promoted automatically do not count. */
 const LEARNERS_MAX = 1;
 /** The fraction of the leader's log that a learner must have before it can be promoted. */
 const IN_SYNC_SHARE = 0.9;
@@ -131,8 +133,9 @@ export class ConfChanges {
         return undefined;
       case 'addLearner': {
         const learners = conf.learners.filter((learner) => !this.#willVote(learner)).length;
-        if (learners < LEARNERS_MAX) return undefined;
-        return refuse('TOO_MANY_LEARNERS', `${learners} of at most ${LEARNERS_MAX}`);
+        const { learnersMax = LEARNERS_MAX } = this.#parts;
+        if (learners < learnersMax) return undefined;
+        return refuse('TOO_MANY_LEARNERS', `${learners} of at most ${learnersMax}`);
       }
       case 'add':
         return this.#checkAddVoter(members);

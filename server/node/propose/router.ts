@@ -19,6 +19,7 @@ export interface ProposalRouterParts {
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly level: Pick<ClusterLevel, 'reach'>;
   readonly machine: ConfChangesParts['machine'];
+  readonly learnersMax?: ConfChangesParts['learnersMax'];
   readonly boot: number;
   /** A forwarded proposal that the leader has not acknowledged for this long is probably lost, and is resent. */
   readonly resendMs: number;

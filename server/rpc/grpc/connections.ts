@@ -32,12 +32,14 @@ export interface GrpcServer {
 export interface GrpcServerOptions extends CommonServerOptions {
   /** The HTTP/2 flow-control window for receiving, per stream and per connection. */
   readonly windowBytes: number;
+  /** Maximum concurrent streams on one connection. Default, also for 0 and for larger values: 16,384. */
+  readonly streamsMax?: number | undefined;
   /** Slows down reading from a client that floods the member. Only the built-in server uses it. Default: no throttle. */
   readonly throttle?: ReadThrottle | undefined;
 }
 
 /** Maximum concurrent streams on one connection. It is generous because some clients open a stream for each watch. */
-const streamsPerConnectionMax = 16_384;
+export const streamsPerConnectionMax = 16_384;
 /**
  * A connection that has not made any request after this long is closed, so that unused connections cannot exhaust the
  * connection limit. gRPC clients reconnect by themselves when they have a call to make.
@@ -50,18 +52,21 @@ const KEEPALIVE_MS = { interval: 30_000, timeout: 20_000 } as const;
 
 /** Creates the server that `--grpc-server` selects. Default: the built-in server. */
 export function createGrpcServer(kind: GrpcServerKind | undefined, options: GrpcServerOptions): GrpcServer {
-  const streamsMax = streamsPerConnectionMax;
   if (kind === 'grpc-js') {
     const connectionLimits = { windowBytes: options.windowBytes, keepaliveMs: KEEPALIVE_MS, unusedMs };
-    return new GrpcJsServer({ ...options, streamsMax, connectionLimits });
+    return new GrpcJsServer({ ...options, streamsMax: streamsMaxOf(options), connectionLimits });
   }
-  const fallback = new GrpcJsServer({ ...options, streamsMax });
+  const fallback = new GrpcJsServer({ ...options, streamsMax: streamsPerConnectionMax });
   const connections = new GrpcConnections(options, (connection, client) => fallback.acceptRelayed(connection, client));
   return {
     accept: (socket) => connections.accept(socket),
     drain: () => connections.drain(),
     close: () => fallback.close(),
   };
+}
+
+function streamsMaxOf({ streamsMax }: GrpcServerOptions): number {
+  return Math.min(streamsMax || Infinity, streamsPerConnectionMax);
 }
 
 export class GrpcConnections {
@@ -87,7 +92,7 @@ export class GrpcConnections {
     const relayed = new Relay((connection) => this.#relay(connection, socket));
     const connection: Http2Connection = new Http2Connection(socket, {
       clock,
-      streamsMax: streamsPerConnectionMax,
+      streamsMax: streamsMaxOf(this.#options),
       windowBytes,
       throttle,
       keepaliveMs: KEEPALIVE_MS,

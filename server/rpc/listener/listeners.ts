@@ -6,7 +6,14 @@ import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createDeferred } from '../../lib/deferred.js';
-import { type EndpointUrl, endpointUrl, isSecure, schemeOf } from '../../lib/endpoint-url.js';
+import {
+  type EndpointUrl,
+  endpointUrl,
+  ipv6AddressOf,
+  isSecure,
+  type ListenAddress,
+  schemeOf,
+} from '../../lib/endpoint-url.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
@@ -37,6 +44,8 @@ export class Listeners {
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
   readonly #counts = new ConnectionCounts();
+  /** Open connections by listen address. The two sockets of `0.0.0.0` share one count, and so one limit. */
+  readonly #open = new Map<string, number>();
   #allClosed = createDeferred<void>();
 
   constructor(ports: ListenersPorts) {
@@ -56,6 +65,7 @@ export class Listeners {
         throw new ListenError(`${endpoint.host} port ${endpoint.port}`, error);
       }
     }
+    for (const endpoint of taken) await this.#addIpv6(endpoint);
     return taken;
   }
 
@@ -81,7 +91,7 @@ export class Listeners {
     let port: number | undefined;
     for (const { address } of await lookup(host, { all: true })) {
       try {
-        port = await this.#bind(address, port ?? endpoint.port, isSecure(endpoint));
+        port = await this.#bind({ host: address, port: port ?? endpoint.port }, isSecure(endpoint));
       } catch (error) {
         failures.push(error);
       }
@@ -92,18 +102,36 @@ export class Listeners {
     return endpointUrl(host, port, schemeOf(endpoint));
   }
 
-  /** Binds one IP address and resolves with the bound port. */
-  async #bind(host: string, port: number, isTls: boolean): Promise<number> {
-    const server = createServer((socket) => this.#accept(socket, isTls));
-    const { connectionsMax: most = connectionsMax() } = this.#ports;
-    // Node.js closes connections over this limit at once.
-    server.maxConnections = most;
-    server.on('drop', () => this.#logDrop({ host, port, connectionsMax: most }));
-    await once(server.listen({ host, port }), 'listening');
+  async #addIpv6(endpoint: EndpointUrl): Promise<void> {
+    const address = ipv6AddressOf(endpoint);
+    if (address === undefined) return;
+    await this.#bind(address, isSecure(endpoint), endpoint.host).catch((error: unknown) =>
+      this.#ports.logger.info('listening on IPv4 only', { url: endpoint.url, reason: messageOf(error) }),
+    );
+  }
+
+  /** Binds one IP address and resolves with the bound port. Its connections count against the limit of `host`. */
+  async #bind(address: ListenAddress, isTls: boolean, host = address.host): Promise<number> {
+    const server = createServer();
+    await once(server.listen(address), 'listening');
     // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
     server.on('error', (error) => this.#ports.logger.error('accepting a connection failed', { error }));
     this.#servers.push(server);
-    return (server.address() as AddressInfo).port;
+    const { port } = server.address() as AddressInfo;
+    const { connectionsMax: most = connectionsMax() } = this.#ports;
+    const key = `${host} ${port}`;
+    const open = (): number => this.#open.get(key) ?? 0;
+    server.on('connection', (socket) => {
+      if (open() >= most) {
+        this.#logDrop({ host, port, connectionsMax: most });
+        socket.destroy();
+        return;
+      }
+      this.#open.set(key, open() + 1);
+      socket.once('close', () => this.#open.set(key, open() - 1));
+      this.#accept(socket, isTls);
+    });
+    return port;
   }
 
   #accept(socket: Socket, isTls: boolean): void {

@@ -68,7 +68,7 @@ describe('the file of etcd', () => {
       clientTls: { requiresCallerCert: true, allowedHostnames: ['a', 'b'] },
     });
     expect(config.initialCluster.map(({ name }) => name).toSorted()).toEqual(['infra1', 'infra2']);
-    const ignored = ['16: proxy', '17: max-wals', '25: log-outputs'];
+    const ignored = ['16: proxy', '17: max-wals'];
     expect(warnings).toEqual([
       ...ignored.map((option) => `${path}:${option} is an etcd option that quorate does not support: ignored`),
       expect.stringContaining('certificates are not checked on client connections'),

@@ -185,6 +185,13 @@ const goodValues: readonly GoodValue[] = [
   { flag: 'storage-engine', value: 'classic-level', expected: { storageEngine: 'classic-level' } },
   { flag: 'grpc-server', value: 'grpc-js', expected: { grpcServer: 'grpc-js' } },
   { flag: 'log-level', value: 'debug', expected: { logLevel: 'debug' } },
+  { flag: 'log-format', value: 'console', expected: { logFormat: 'console' } },
+  { flag: 'log-outputs', value: 'default,/a.log', expected: { logOutputs: ['stderr', '/a.log'] } },
+  { flag: 'max-learners', value: '2', expected: { maxLearners: 2 } },
+  { flag: 'max-concurrent-streams', value: '4294967295', expected: { maxConcurrentStreams: 2 ** 32 - 1 } },
+  { flag: 'listen-client-http-urls', value: 'http://127.0.0.1:7', expected: { listenClientHttpUrls: [{ port: 7 }] } },
+  { flag: 'peer-client-cert-file', value: '', expected: { peerTls: { certFile: '' } } },
+  { flag: 'peer-client-key-file', value: '', expected: { peerTls: { keyFile: '' } } },
   { flag: 'enable-reflection', value: 'true', expected: { enableReflection: true } },
   { flag: 'check-invariants', value: 'false', expected: { checkInvariants: false } },
 ];
@@ -240,7 +247,7 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['listen-client-urls', 'http://[1.2]:1', 'is not an IPv6 address'],
   ['listen-client-urls', 'http://127.0.0.1:2379/path', 'is not of the form http://host:port'],
   ['listen-client-urls', 'http://a:1,', 'is not of the form http://host:port'],
-  ['advertise-client-urls', 'http://0.0.0.0:2379', 'cannot be dialed'],
+  ['advertise-client-urls', 'http://[::]:2379', 'cannot be dialed'],
   ['advertise-client-urls', 'http://127.0.0.1:0', 'cannot be dialed'],
   ['cors', 'a.example', 'is not an origin such as https://example.com'],
   ['host-whitelist', 'a.example:2379', 'is not a host name: omit the scheme and the port'],
@@ -313,7 +320,15 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['grpc-server', 'node', 'must be builtin or grpc-js'],
   ['log-level', 'trace', 'must be debug, info, warn or error'],
   ['enable-reflection', 'yes', 'must be true or false'],
-  ['check-invariants', '1', 'must be true or false'],
+  ['check-invariants', '10', 'must be true or false'],
+  ['log-format', 'xml', 'must be auto, json or console'],
+  ['log-outputs', 'stderr,', 'must list stderr, stdout or file paths'],
+  ['max-learners', '-1', 'must be an integer from 0 to 1000000'],
+  ['max-concurrent-streams', '4294967296', 'must be an integer from 0 to 4294967295'],
+  ['listen-client-http-urls', 'http://127.0.0.1:2379', 'http://127.0.0.1:2379 is listed twice'],
+  ['listen-client-http-urls', 'https://127.0.0.1:7', 'https://127.0.0.1:7 needs a certificate'],
+  ['peer-client-cert-file', 'a.pem', 'peer-client-key-file: is needed with peer-client-cert-file'],
+  ['peer-client-key-file', 'a.key', 'peer-client-cert-file: is needed with peer-client-key-file'],
 ];
 
 describe('bad values', () => {
@@ -367,6 +382,16 @@ describe('flags and variables as people write them', () => {
     ).toMatchObject({ name: 'm1', heartbeatMs: 200, electionTimeoutMs: 30_000, logLevel: 'error' });
   });
 
+  it("may be etcd's short booleans, and its empty and zero values for a default", () => {
+    const switches = ['1', 't', 'T', '0', 'f', 'F'].map((value) => configOf([`--check-invariants=${value}`]));
+    expect(switches.map(({ checkInvariants }) => checkInvariants)).toEqual([true, true, true, false, false, false]);
+    const defaults = ['--auto-compaction-retention=', '--auto-compaction-mode=', '--watch-progress-notify-interval=0'];
+    expect(configOf(defaults)).toEqual(configOf([]));
+    expect(problemsOf(['--data-dir='])).toEqual(['--data-dir: "": must be a path']);
+    const file = fileWith('{"experimental-snapshot-catch-up-entries": 7}');
+    expect(configOf(['--config-file', file]).snapshotCatchupEntries).toBe(7);
+  });
+
   it('are ignored with a warning each where only etcd has them, and refused where they would found another cluster', () => {
     const switches = ['--enable-pprof', '--experimental-memory-mlock', '--experimental-set-member-localaddr'];
     const others = ['--max-wals', '--experimental-wait-cluster-ready-timeout'];
@@ -382,6 +407,16 @@ describe('flags and variables as people write them', () => {
       '--log-levle is unknown (did you mean "log-level"?): see --help',
     ]);
   });
+});
+
+it('only a lone member may advertise 0.0.0.0', () => {
+  const peer = 'http://0.0.0.0:2380';
+  const args = ['--advertise-client-urls=http://0.0.0.0:2379', `--initial-advertise-peer-urls=${peer}`];
+  expect(loadConfig([...args, `--initial-cluster=default=${peer}`], {})).toMatchObject({
+    warnings: [expect.stringContaining('cannot dial http://0.0.0.0:2379'), expect.stringContaining(peer)],
+  });
+  expect(problemsOf([...args, `--initial-cluster=default=${peer},b=http://b:2380`])).toHaveLength(3);
+  expect(problemsOf([...args, '--initial-cluster-state=existing'])).toHaveLength(2);
 });
 
 it('the initial members can be defined in one way only', () => {

@@ -1,5 +1,8 @@
-import { describe, expect, it } from 'vitest';
-import { createLogger, type LogLevel } from '../../../server/host/pino-logger.js';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { createLogger, type LogLevel, openLogger } from '../../../server/host/pino-logger.js';
 
 function linesOf(isTerminal: boolean, level: LogLevel, log: (logger: ReturnType<typeof createLogger>) => void): string {
   let text = '';
@@ -54,4 +57,18 @@ describe('for a terminal', () => {
     expect(text).toContain('Error: cannot save\n        at ');
     expect(text).toContain('caused by: RangeError: EIO\n        at ');
   });
+});
+
+it.each([
+  ['auto', /^earlier\n\{"level":"info".*"msg":"hello"\}\n$/],
+  ['console', /^earlier\n[\d:.]+ INFO +hello\n$/],
+] as const)('openLogger appends to every file of --log-outputs in the format %s', async (logFormat, expected) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-log-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const logOutputs = [join(folder, 'a.log'), join(folder, 'b.log')];
+  for (const file of logOutputs) writeFileSync(file, 'earlier\n');
+  const logger = openLogger({ logLevel: 'info', logFormat, logOutputs });
+  logger.info('hello');
+  await logger.close();
+  for (const file of logOutputs) await expect.poll(() => readFileSync(file, 'utf8')).toMatch(expected);
 });
