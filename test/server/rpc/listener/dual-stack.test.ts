@@ -1,0 +1,32 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { expect, it, onTestFinished } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { Listeners } from '../../../../server/rpc/listener/listeners.js';
+import { freePort } from '../../../harness/ports.js';
+
+const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
+
+it('0.0.0.0 reports plain IPv4 addresses, and has one connection limit for both IP versions', async () => {
+  const callers: unknown[] = [];
+  const listeners = new Listeners({
+    clock: systemClock,
+    logger: silentLogger,
+    connectionsMax: 1,
+    onConnection: (socket) => void callers.push(socket.resume().remoteAddress),
+  });
+  onTestFinished(() => {
+    listeners.stopListening();
+    listeners.destroyConnections();
+  });
+  const port = await freePort();
+  await listeners.listen([endpointUrl('0.0.0.0', port)]);
+  const first = connect(port, '127.0.0.1').on('error', () => undefined);
+  first.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+  await expect.poll(() => callers, { timeout: 5000 }).toEqual(['127.0.0.1']);
+  await once(connect(port, hasIpv6 ? '::1' : '127.0.0.1').resume(), 'close', { signal: AbortSignal.timeout(5000) });
+  first.destroy();
+});
