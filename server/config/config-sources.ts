@@ -60,15 +60,12 @@ class Collection implements Settings {
       return;
     }
     const verdict = classifyEtcdOption(name, value);
-    if (verdict === 'ignored') this.warnings.push(`${source} is an etcd option that quorate does not support: ignored`);
-    if (verdict === 'refused') {
-      this.refusals.push(`${source} is not supported: list the members of the cluster in initial-cluster`);
-    }
     if (verdict === undefined) this.problems.push(`${source} is unknown${suggestion(name, optionNames)}: see --help`);
+    else (verdict.isRefused ? this.refusals : this.warnings).push(`${source} ${verdict.text}`);
   }
 }
 
-/** Options for which etcd accepts an empty value, as templates produce it. An empty path, name or URL stays an error. */
+/** Options for which etcd accepts an empty value, as from a template. An empty path, name or URL stays an error. */
 const MAY_BE_EMPTY: readonly OptionName[] = [
   'auth-token',
   'auto-compaction-mode',

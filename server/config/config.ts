@@ -336,7 +336,7 @@ function sharedListeners(values: OptionValues): Problem[] {
   ];
 }
 
-/** A lone member may advertise `0.0.0.0`, as etcd's quick-start command does: on its own machine, that address works. */
+/** A lone member may advertise `0.0.0.0`, as in etcd's quick start: the address works on the member's machine. */
 function undialable(
   name: 'advertise-client-urls' | 'initial-advertise-peer-urls' | 'initial-cluster',
   values: OptionValues,

@@ -1,8 +1,9 @@
 /**
- * Options of etcd 3.4 to 3.6 that Quorate names differently or lacks, so that it starts with an existing etcd
+ * Options of etcd 3.4 to 3.7 that Quorate names differently or lacks, so that it starts with an existing etcd
  * configuration. Most are ignored with a warning. Those that decide which cluster is bootstrapped are rejected.
  */
 import type { OptionName } from './config-options.js';
+import { consequentialOptions, harmlessOptions, type IgnoredOptions } from './ignored-options.js';
 
 interface Renamed {
   readonly name: OptionName;
@@ -46,64 +47,58 @@ function securityOptions(section: string, options: Readonly<Record<string, Optio
 }
 
 /** These options are rejected, because ignoring one would bootstrap an unintended cluster. */
-const discoveryOptions = words(`discovery discovery-config discovery-endpoints discovery-token proxy`);
+export const discoveryOptions = words(`discovery discovery-config discovery-endpoints discovery-token proxy`);
 
-const switches = words(`compact-hash-check-enabled debug disable-log-sampling
-  discovery-insecure-skip-tls-verify discovery-insecure-transport enable-distributed-tracing enable-grpc-gateway
-  enable-lease-checkpoint enable-lease-checkpoint-persist enable-log-rotation enable-pprof enable-v2
-  initial-corrupt-check initial-election-tick-advance memory-mlock
-  peer-skip-client-san-verification pre-vote set-member-localaddr socket-reuse-address socket-reuse-port
-  stop-grpc-service-on-defrag strict-reconfig-check txn-mode-write-with-shared-buffer unsafe-no-fsync`);
-
-const others = words(`backend-batch-interval
-  backend-batch-limit backend-bbolt-freelist-type bcrypt-cost bootstrap-defrag-threshold-megabytes
-  client-cert-file client-key-file
-  compact-hash-check-time compaction-batch-limit compaction-sleep-interval corrupt-check-time discovery-cacert
-  discovery-cert discovery-dial-timeout discovery-fallback discovery-keepalive-time discovery-keepalive-timeout
-  discovery-key discovery-password discovery-proxy discovery-request-timeout discovery-user
-  distributed-tracing-address distributed-tracing-instance-id distributed-tracing-sampling-rate
-  distributed-tracing-service-name downgrade-check-time enable-v2v3 feature-gates grpc-keepalive-interval
-  grpc-keepalive-min-time grpc-keepalive-timeout
-  local-address log-package-levels log-rotation-config-json logger
-  max-snapshots max-wals metrics
-  proxy-dial-timeout proxy-failure-wait proxy-read-timeout proxy-refresh-interval proxy-write-timeout raft-read-timeout
-  raft-write-timeout
-  v2-deprecation wait-cluster-ready-timeout wal-dir warning-apply-duration warning-unary-request-duration`);
-
-const security = words('client-cert-file client-key-file skip-client-san-verification');
-
-/** Ignored keys that exist only in etcd's config file, by section. */
-const sections: Readonly<Record<string, readonly string[]>> = {
-  'client-transport-security': security,
-  // Older sample files of etcd have `peer-client-cert-auth` here, a key that etcd itself ignores.
-  'peer-transport-security': words('skip-client-san-verification peer-client-cert-auth'),
-  'socket-options': words('reuse-address reuse-port'),
-};
-
-function words(text: string): readonly string[] {
-  return text.split(/\s+/);
+function words(text = ''): readonly string[] {
+  return text.match(/\S+/g) ?? [];
 }
 
-const EXPERIMENTAL = 'experimental-';
+type Flag = readonly [name: string, isSwitch: boolean];
+
+export function flagsOf({ switches, flags }: Pick<IgnoredOptions, 'switches' | 'flags'>): readonly Flag[] {
+  return [...words(switches).map((name): Flag => [name, true]), ...words(flags).map((name): Flag => [name, false])];
+}
+
+/** Adds each flag's name with the prefix that etcd used until the feature was stable. */
+function withExperimental(flags: readonly Flag[]): readonly Flag[] {
+  return flags.flatMap(([name, isSwitch]): Flag[] => [
+    [name, isSwitch],
+    [`experimental-${name}`, isSwitch],
+  ]);
+}
 
 /** Every etcd flag that Quorate recognizes, and whether it is a boolean that needs no value. */
-export const etcdFlags: readonly (readonly [name: string, isSwitch: boolean])[] = [
-  ...Object.keys(renamedOptions).flatMap((name) => (name.includes('.') ? [] : [[name, false] as const])),
-  ...[...discoveryOptions, ...others].flatMap((name) => [
-    [name, false] as const,
-    [EXPERIMENTAL + name, false] as const,
-  ]),
-  ...switches.flatMap((name) => [[name, true] as const, [EXPERIMENTAL + name, true] as const]),
+export const etcdFlags: readonly Flag[] = [
+  ...Object.keys(renamedOptions).flatMap((name): Flag[] => (name.includes('.') ? [] : [[name, false]])),
+  ...withExperimental(discoveryOptions.map((name) => [name, false])),
+  ...withExperimental([...harmlessOptions, ...consequentialOptions].flatMap(flagsOf)),
 ];
 
-const names: ReadonlySet<string> = new Set([
-  ...etcdFlags.map(([name]) => name),
-  ...Object.entries(sections).flatMap(([section, below]) => [section, ...below.map((name) => `${section}.${name}`)]),
+function namesOf(group: IgnoredOptions): readonly string[] {
+  return [...withExperimental(flagsOf(group)).map(([name]) => name), ...words(group.keys)];
+}
+
+const IGNORED = 'is an etcd option that quorate does not support: ignored';
+
+const warnings: ReadonlyMap<string, string> = new Map([
+  ...harmlessOptions.flatMap(namesOf).map((name) => [name, IGNORED] as const),
+  ...discoveryOptions.map((name) => [`experimental-${name}`, IGNORED] as const),
+  ...consequentialOptions.flatMap((group) =>
+    namesOf(group).map((name) => [name, `${IGNORED}. ${group.behavior}`] as const),
+  ),
 ]);
 
+export interface Verdict {
+  readonly isRefused: boolean;
+  /** The message, without the option's name at its start. */
+  readonly text: string;
+}
+
 /** Returns whether an unsupported etcd option is ignored or refused, or undefined if `name` is not an etcd option. */
-export function classifyEtcdOption(name: string, value: string | readonly string[]): 'ignored' | 'refused' | undefined {
-  if (discoveryOptions.includes(name.split('.')[0] ?? ''))
-    return value === 'off' || value === '' ? 'ignored' : 'refused';
-  return names.has(name) ? 'ignored' : undefined;
+export function classifyEtcdOption(name: string, value: string | readonly string[]): Verdict | undefined {
+  const isDiscovery = discoveryOptions.includes(name.split('.')[0] ?? '');
+  if (isDiscovery && value !== 'off' && value !== '')
+    return { isRefused: true, text: 'is not supported: list the members of the cluster in initial-cluster' };
+  const text = isDiscovery ? IGNORED : warnings.get(name);
+  return text === undefined ? undefined : { isRefused: false, text };
 }

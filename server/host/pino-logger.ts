@@ -23,7 +23,7 @@ export interface LogOutput {
   close(): Promise<void>;
 }
 
-/** When an output is blocked, lines beyond this buffer are dropped: logging must not exhaust memory or block a member. */
+/** A blocked output drops the lines beyond this buffer: logging must not exhaust memory or block a member. */
 const bufferedBytesMax = 8 * 1024 * 1024;
 const flushTimeoutMs = 500;
 const stderrDescriptor = 2;

@@ -393,7 +393,7 @@ describe('flags and variables as people write them', () => {
   });
 
   it('are ignored with a warning each where only etcd has them, and refused where they would found another cluster', () => {
-    const switches = ['--enable-pprof', '--experimental-memory-mlock', '--experimental-set-member-localaddr'];
+    const switches = ['--enable-pprof', '--experimental-memory-mlock', '--unsafe-no-fsync'];
     const others = ['--max-wals', '--experimental-wait-cluster-ready-timeout'];
     const args = [...switches, ...others.flatMap((flag) => [flag, '5']), '--name=m1'];
     expect(loadConfig(args, {})).toMatchObject({
@@ -406,6 +406,12 @@ describe('flags and variables as people write them', () => {
       '--discovery is not supported: list the members of the cluster in initial-cluster',
       '--log-levle is unknown (did you mean "log-level"?): see --help',
     ]);
+  });
+});
+
+it('the warning for an ignored option that matters states the consequence', () => {
+  expect(loadConfig(['--experimental-set-member-localaddr'], { ETCD_WAL_DIR: '/wal' })).toMatchObject({
+    warnings: [expect.stringContaining('chooses the source address'), expect.stringContaining('log is in --data-dir')],
   });
 });
 

@@ -1,6 +1,7 @@
 /** `quorate --help` and the generated reference page. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { etcdFlagReference } from '../../../scripts/etcd-flag-reference.js';
 import { flagReference } from '../../../scripts/flag-reference.js';
 import { optionNames } from '../../../server/config/config-options.js';
 import { usage } from '../../../server/config/usage.js';
@@ -17,4 +18,11 @@ it('--help fits into 120 columns', () => {
 it('docs/reference/server-flags.md is up to date (npm run docs:flags)', () => {
   const page = new URL('../../../docs/reference/server-flags.md', import.meta.url);
   expect(readFileSync(page, 'utf8')).toBe(flagReference());
+});
+
+it('docs/reference/etcd-flags.md is up to date (npm run docs:flags), and has one class for each flag', () => {
+  const page = readFileSync(new URL('../../../docs/reference/etcd-flags.md', import.meta.url), 'utf8');
+  expect(page).toBe(etcdFlagReference());
+  const listed = page.match(/(?<=^\| `--)[a-z0-9-]+/gm) ?? [];
+  expect(listed).toEqual([...new Set(listed)]);
 });
