@@ -112,7 +112,6 @@ export const consequentialOptions: readonly IgnoredOptions[] = [
   },
   {
     flags: 'feature-gates',
-    behavior:
-      'Hash checks and lease checkpoints are always on. Other gates, such as InitialCorruptCheck, do not exist',
+    behavior: 'Hash checks and lease checkpoints are always on. Other gates, such as InitialCorruptCheck, do not exist',
   },
 ];
