@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** Connects `run` and `restore` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
+/** Connects `run`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { type ExitReason, exitCodes } from './host/exit-codes.js';
@@ -38,7 +38,9 @@ const host: HostProcess = {
 };
 
 const [command, ...rest] = host.args;
-void (command === 'restore' ? restore() : serve()).then((reason) => process.exit(exitCodes[reason]));
+void (command === 'restore' || command === 'import-etcd' ? restore() : serve()).then((reason) =>
+  process.exit(exitCodes[reason]),
+);
 
 // `serve` and `restore` import lazily, so that --help and flag errors work where the storage engine cannot load.
 
@@ -58,5 +60,6 @@ async function serve(): Promise<ExitReason> {
 async function restore(): Promise<ExitReason> {
   // The first process of a container ignores signals that it does not handle. A restore is safe to interrupt.
   if (process.pid === 1) process.on('SIGTERM', () => process.exit(143)).on('SIGINT', () => process.exit(130));
+  if (command === 'import-etcd') return (await import('./import-etcd.js')).importEtcd({ ...host, args: rest });
   return (await import('./restore.js')).restore({ ...host, args: rest });
 }

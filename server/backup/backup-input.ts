@@ -36,6 +36,13 @@ export async function openBackupInput(path: string, dataDir: string): Promise<Fi
   }
 }
 
+/** Stores a backup that arrives in chunks in a temporary file. Rejects with BackupError. */
+export async function openBackupStream(chunks: AsyncIterable<Buffer>, dataDir: string): Promise<FileHandle> {
+  return copyOf(chunks, dataDir).catch((error: unknown) => {
+    throw error instanceof BackupError ? error : unreadable(error);
+  });
+}
+
 function isStdin(path: string): boolean {
   return path === '-' || (path === '/dev/stdin' && !fstatSync(0).isFile());
 }

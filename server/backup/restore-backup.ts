@@ -49,6 +49,8 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     const verify = await job.inspect?.(backup);
     const first = firstMemberOf(config);
     const shared = first && { name: first.name, peerUrls: first.peerUrls, restoreId: idOf(backup, bumpRevision) };
+    const idLine =
+      shared === undefined ? [] : [`this ID must be equal on all members that restore: ${shared.restoreId}`];
     const directory = await openDataDirectory(path);
     const made = await readIdentity(directory.identityFile);
     const { engine: name } = chooseEngine(config.storageEngine, made?.engine, thisHost());
@@ -62,7 +64,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     };
     if (shared !== undefined && shared.name !== config.name) {
       await restoreJoiningMember(target, shared);
-      return joiningSummary(config, shared.name);
+      return [...joiningSummary(config, shared.name), ...idLine];
     }
     const leased = new LeasedKeys();
     const restored = await restoreMember({
@@ -77,7 +79,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       lastReservedId: LAST_RESERVED,
       ...(bumpRevision !== undefined && { bumpRevision }),
     });
-    return summaryOf(restored, config, identity);
+    return [...summaryOf(restored, config, identity), ...idLine];
   } finally {
     await opened.close();
   }

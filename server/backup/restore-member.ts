@@ -39,7 +39,7 @@ export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'>
   /** Lets members that have restored the same backup recognize this member. */
   readonly restoreId?: string | undefined;
   /** Checks the restored data in the reopened engine. If it rejects, the restore fails. */
-  readonly verify?: ((engine: Engine, restored: RestoredState) => Promise<void>) | undefined;
+  readonly verify?: ((engine: Engine) => Promise<void>) | undefined;
 }
 
 type Target = Pick<RestoreMemberOptions, 'newEngine' | 'identityFile' | 'identity' | 'clear'>;
@@ -54,7 +54,7 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
   let restored: RestoredState;
   try {
     restored = await withEngine(newEngine(), (engine) => restoreInto(engine, options));
-    if (verify !== undefined) await withEngine(newEngine(), (engine) => verify(engine, restored));
+    if (verify !== undefined) await withEngine(newEngine(), verify);
   } catch (error: unknown) {
     if (!isLocked(error)) await clear();
     throw error;

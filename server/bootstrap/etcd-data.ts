@@ -53,6 +53,7 @@ export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]):
     restore('etcd-snapshot.db', '--bump-revision=0'),
     ...(found.isDatabase ? fromDatabase : []),
     'Then stop etcd and start this member again. Restore one member only: the others join it with an empty --data-dir.',
+    'To migrate a whole cluster with its flags, see `quorate import-etcd --help`.',
   ].join('\n');
 }
 

@@ -62,7 +62,14 @@ export class SnapshotError extends CodedError<SnapshotErrorCode> {
   override readonly name = 'SnapshotError';
 }
 
-export type BackupErrorCode = 'UNREADABLE' | 'NO_CHECKSUM' | 'BAD_CHECKSUM' | 'DAMAGED' | 'NEWER_RELEASE' | 'TOO_LARGE';
+export type BackupErrorCode =
+  | 'UNREADABLE'
+  | 'NO_CHECKSUM'
+  | 'BAD_CHECKSUM'
+  | 'DAMAGED'
+  | 'NEWER_RELEASE'
+  | 'TOO_LARGE'
+  | 'OUTDATED';
 
 /** A backup file cannot be restored. */
 export class BackupError extends CodedError<BackupErrorCode> {

@@ -22,9 +22,13 @@ export interface RestoreResult {
   readonly error: string;
 }
 
-export async function runRestore(...args: readonly string[]): Promise<RestoreResult> {
+export function runRestore(...args: readonly string[]): Promise<RestoreResult> {
+  return runCommand(restore, args);
+}
+
+export async function runCommand(command: typeof restore, args: readonly string[]): Promise<RestoreResult> {
   let [out, error] = ['', ''];
-  const reason = await restore({
+  const reason = await command({
     args,
     environment: {},
     clock: systemClock,

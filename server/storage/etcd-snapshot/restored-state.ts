@@ -104,6 +104,16 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   return { revision, compactedRevision, found: counts, warnings: history.warnings };
 }
 
+/** Returns the revision at which the backup was taken. Throws BackupError. */
+export function backupRevision(backup: BoltReader): number {
+  let revision = Math.max(metaOf(backup).compacted, FIRST_REVISION);
+  for (const elements of backup.entries('key')) {
+    const last = elements.at(-1);
+    if (last !== undefined) revision = Math.max(revision, readAs('key', last, () => revisionFrom(last)).revision.main);
+  }
+  return revision;
+}
+
 function checkRecordCount(backup: BoltReader, bucket: string): void {
   let count = 0;
   for (const elements of backup.entries(bucket)) count += elements.length;

@@ -1,0 +1,77 @@
+/** The flags of `quorate import-etcd` that select a running etcd. They have the names and variables of etcdctl's. */
+import { readFileSync } from 'node:fs';
+import { createSecureContext, type SecureContext } from 'node:tls';
+import { ConfigError } from '../config/config.js';
+import type { Environment } from '../config/config-sources.js';
+import { type EndpointUrl, isSecure, parseEndpointUrl } from '../lib/endpoint-url.js';
+import { messageOf } from '../lib/quorate-error.js';
+import type { SourceSettings } from './etcd-source.js';
+
+export interface ImportArgs {
+  /** Undefined without `--endpoints`. */
+  readonly source: SourceSettings | undefined;
+  /** The remaining arguments, which are those of `quorate restore`. */
+  readonly others: readonly string[];
+}
+
+/** Parses the flags and reads the certificate files. Throws ConfigError. */
+export function parseImportArgs(args: readonly string[], environment: Environment): ImportArgs {
+  const given = new Map<string, string>();
+  const others: string[] = [];
+  const rest = args.values();
+  for (const arg of rest) {
+    const [, name, inline] = /^--?(endpoints|cacert|cert|key|user|password)(?:=(.*))?$/s.exec(arg) ?? [];
+    if (name === undefined) {
+      others.push(arg);
+      continue;
+    }
+    const value: string = inline ?? rest.next().value ?? '';
+    if (value === '') throw new ConfigError([`--${name} needs a value`]);
+    given.set(name, name === 'endpoints' && given.has(name) ? `${given.get(name)},${value}` : value);
+  }
+  const listed = given.get('endpoints');
+  if (listed === undefined) {
+    if (given.size > 0) throw new ConfigError([...given.keys()].map((name) => `--${name} needs --endpoints`));
+    return { source: undefined, others };
+  }
+  const setting = (name: string): string => given.get(name) ?? environment[`ETCDCTL_${name.toUpperCase()}`] ?? '';
+  const hasFiles = ['cacert', 'cert', 'key'].some((name) => setting(name) !== '');
+  const endpoints = listed.split(',').map((text) => endpointOf(text, hasFiles));
+  const secureContext = endpoints.some(isSecure) ? contextOf(setting) : undefined;
+  return { source: { endpoints, secureContext, login: loginOf(setting('user'), setting('password')) }, others };
+}
+
+function endpointOf(text: string, hasFiles: boolean): EndpointUrl {
+  const endpoint = orConfigError('--endpoints', () =>
+    parseEndpointUrl(text.includes('://') ? text : `${hasFiles ? 'https' : 'http'}://${text}`),
+  );
+  if (isSecure(endpoint) || !hasFiles) return endpoint;
+  throw new ConfigError([`--endpoints: ${endpoint.url} does not use TLS, but --cacert, --cert or --key is set`]);
+}
+
+function contextOf(setting: (name: string) => string): SecureContext {
+  const [ca, cert, key] = ['cacert', 'cert', 'key'].map((name) =>
+    setting(name) === '' ? undefined : orConfigError(`--${name}`, () => readFileSync(setting(name))),
+  );
+  if ((cert === undefined) !== (key === undefined)) throw new ConfigError(['--cert and --key must be set together']);
+  return orConfigError('--cacert, --cert and --key', () =>
+    createSecureContext({ ca, cert, key, allowPartialTrustChain: ca !== undefined }),
+  );
+}
+
+function loginOf(user: string, password: string): SourceSettings['login'] {
+  if (user === '' && password === '') return undefined;
+  if (user === '') throw new ConfigError(['--password needs --user']);
+  if (password !== '') return { name: user, password };
+  const colon = user.indexOf(':');
+  if (colon === -1) throw new ConfigError(['--user needs a password: use NAME:PASSWORD or ETCDCTL_PASSWORD']);
+  return { name: user.slice(0, colon), password: user.slice(colon + 1) };
+}
+
+function orConfigError<T>(flag: string, read: () => T): T {
+  try {
+    return read();
+  } catch (error: unknown) {
+    throw new ConfigError([`${flag}: ${messageOf(error)}`]);
+  }
+}

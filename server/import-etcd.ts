@@ -1,0 +1,110 @@
+/** `quorate import-etcd` restores the data of a running etcd or of its snapshot file, and verifies the result. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { openBackupInput, openBackupStream } from './backup/backup-input.js';
+import { compareRestored } from './backup/compare-restored.js';
+import { type SourceSettings, sourceSnapshot, sourceStatus } from './backup/etcd-source.js';
+import { parseImportArgs } from './backup/import-args.js';
+import { parseRestoreArgs, type RestoreArgs, restoreConfig } from './backup/restore-args.js';
+import { restoreBackup } from './backup/restore-backup.js';
+import { failureOf } from './backup/restore-failure.js';
+import { ConfigError, type ServerConfig } from './config/config.js';
+import type { ExitReason } from './host/exit-codes.js';
+import { messageOf } from './lib/quorate-error.js';
+import type { RestoreHost } from './restore.js';
+import { backupRevision } from './storage/etcd-snapshot/restored-state.js';
+import { BackupError } from './storage/storage-errors.js';
+
+const USAGE = `Usage: quorate import-etcd [FILE] [--endpoints URLS] [flags]
+
+Creates a data directory from a running etcd or from its snapshot file, and compares the result with the snapshot. etcd is only read.
+Stop etcd's clients first. With both FILE and --endpoints, it imports the file and checks whether etcd has newer writes.
+For a cluster, import the same file on every member, with the same --initial-cluster.
+
+  --endpoints URLS    client URLs of etcd, separated by commas
+  --cacert FILE       CA certificate that verifies etcd (PEM). Default: ETCDCTL_CACERT
+  --cert FILE         client certificate (PEM). Default: ETCDCTL_CERT
+  --key FILE          key of the client certificate (PEM). Default: ETCDCTL_KEY
+  --user NAME[:PASS]  a user with the role root. Default: ETCDCTL_USER
+  --password PASS     the user's password. Default: ETCDCTL_PASSWORD
+
+All other flags are those of a restore, such as --bump-revision, --data-dir and --name. See quorate restore --help.
+`;
+
+const NEXT_STEPS = [
+  'next steps:',
+  '  1. import the same snapshot on the other members of --initial-cluster, if there are any',
+  '  2. stop all etcd members, and keep their data directories',
+  "  3. start quorate on every member, with etcd's flags and the --data-dir of the import",
+  '  4. check `etcdctl member list` and `etcdctl endpoint health --cluster`, then start the clients',
+];
+
+/** Runs the command. `host.args` holds the arguments after the word `import-etcd`. */
+export async function importEtcd(host: RestoreHost): Promise<ExitReason> {
+  if (host.args.includes('--help') || host.args.includes('-h')) {
+    host.printOut(USAGE);
+    return 'stopped';
+  }
+  let origin = 'etcd';
+  try {
+    const { source, others } = parseImportArgs(host.args, host.environment);
+    const args = parseRestoreArgs(others);
+    if (args.file !== '') origin = args.file;
+    else if (source === undefined)
+      throw new ConfigError(['pass a snapshot file as the first argument, or --endpoints']);
+    const config = restoreConfig(args, host.environment);
+    if (args.replaces && existsSync(join(config.dataDir, 'member'))) {
+      throw new ConfigError([`--replace would move etcd's files out of ${config.dataDir}: use another --data-dir`]);
+    }
+    host.printOut(`${[...(await runImport(config, args, source, host)), ...NEXT_STEPS].join('\n')}\n`);
+    return 'stopped';
+  } catch (error: unknown) {
+    const [reason, message] = failureOf(error, origin);
+    host.printError(`quorate: ${message}\n`);
+    return reason;
+  }
+}
+
+async function runImport(
+  config: ServerConfig,
+  args: RestoreArgs,
+  source: SourceSettings | undefined,
+  { clock }: RestoreHost,
+): Promise<readonly string[]> {
+  const comparison: string[] = [];
+  let revision = 0;
+  const summary = await restoreBackup({
+    ...args,
+    config,
+    clock,
+    openInput: (directory) =>
+      args.file === '' && source !== undefined
+        ? openBackupStream(sourceSnapshot(source), directory)
+        : openBackupInput(args.file, directory),
+    inspect: async (backup) => {
+      revision = backupRevision(backup);
+      if (source !== undefined) refuseReuse(revision, (await sourceStatus(source)).revision, args);
+      return async (engine) => void comparison.push(await compareRestored(backup, engine));
+    },
+  });
+  return [...summary, ...comparison, await laterWrites(revision, source)];
+}
+
+/** Throws BackupError if `--bump-revision` would let the new cluster issue revisions that etcd has already issued. */
+function refuseReuse(saved: number, current: number, { bumpRevision = Infinity }: RestoreArgs): void {
+  if (saved + bumpRevision >= current) return;
+  const problem = `etcd was written to after the snapshot, so --bump-revision=${bumpRevision} would reuse revisions`;
+  throw new BackupError('OUTDATED', `${problem}: the snapshot has revision ${saved}, etcd has ${current}`);
+}
+
+/** Describes whether etcd has created revisions since the snapshot. The import has succeeded, so it never rejects. */
+async function laterWrites(saved: number, source: SourceSettings | undefined): Promise<string> {
+  const unknown = 'not checked whether etcd was written to after the snapshot';
+  if (source === undefined) return `${unknown}: that needs --endpoints`;
+  const current = await sourceStatus(source).then(({ revision }) => revision, messageOf);
+  if (typeof current === 'string') return `warning: ${unknown}: ${current}`;
+  if (current === saved) return `etcd is still at revision ${saved}: no key was written after the snapshot`;
+  const revisions = `the snapshot has revision ${saved}, etcd has ${current}`;
+  if (current < saved) return `warning: the snapshot is not from this etcd: ${revisions}`;
+  return `warning: etcd was written to after the snapshot: ${revisions}. The import lacks those writes: stop all clients, and import again into an empty data directory`;
+}

@@ -1,0 +1,123 @@
+/** `quorate import-etcd` against one real etcd 3.5 member with TLS, a user and a lease. */
+import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { createConfig } from '../../server/config/config.js';
+import { importEtcd } from '../../server/import-etcd.js';
+import { startServer } from '../../server/server.js';
+import { Authority } from '../harness/certificates.js';
+import { until } from '../harness/cluster.js';
+import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
+import { freePort } from '../harness/ports.js';
+import { type RunningProcess, startProcess } from '../harness/process.js';
+import { runCommand } from './restoring.js';
+
+describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
+  let [folder, endpoint, lease] = ['', '', ''];
+  let etcd: RunningProcess | undefined;
+  let serverTls: Record<string, string> = {};
+  let tls: readonly string[] = [];
+  const root = '--user=root:secret';
+
+  async function etcdctl(url: string, ...args: readonly string[]): Promise<string> {
+    const command = join(newerEtcdFolder, 'etcdctl');
+    return (await promisify(execFile)(command, [`--endpoints=${url}`, '--command-timeout=30s', ...tls, ...args]))
+      .stdout;
+  }
+  const keysOf = async (url: string, ...args: readonly string[]): Promise<unknown> =>
+    JSON.parse(await etcdctl(url, root, 'get', '', '--prefix', '-w', 'json', ...args)).kvs;
+  const runImport = (dataDir: string, ...args: readonly string[]) =>
+    runCommand(importEtcd, [...args, `--data-dir=${join(folder, dataDir)}`]);
+  const live = (): readonly string[] => [`--endpoints=${endpoint}`, ...tls, root];
+
+  beforeAll(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'quorate-import-'));
+    const authority = new Authority();
+    const [server, client] = [authority.issue('server'), authority.issue('client')];
+    serverTls = { 'cert-file': server.certFile, 'key-file': server.keyFile, 'trusted-ca-file': authority.certFile };
+    tls = [`--cacert=${authority.certFile}`, `--cert=${client.certFile}`, `--key=${client.keyFile}`];
+    endpoint = `https://127.0.0.1:${await freePort()}`;
+    const peerUrl = `http://127.0.0.1:${await freePort()}`;
+    const args = Object.entries({
+      ...serverTls,
+      'data-dir': join(folder, 'etcd'),
+      'listen-client-urls': endpoint,
+      'advertise-client-urls': endpoint,
+      'listen-peer-urls': peerUrl,
+      'initial-advertise-peer-urls': peerUrl,
+      'initial-cluster': `default=${peerUrl}`,
+      'bcrypt-cost': '4',
+    }).map(([flag, value]) => `--${flag}=${value}`);
+    etcd = await startProcess({ command: join(newerEtcdFolder, 'etcd'), args, logFile: join(folder, 'etcd.log') });
+    await until('etcd to serve', 60_000, () => etcdctl(endpoint, 'get', 'k').catch(() => undefined));
+    lease = (await etcdctl(endpoint, 'lease', 'grant', '3600')).split(' ')[1] ?? '';
+    const commands = [
+      'put k one',
+      'put k two',
+      'put gone x',
+      'del gone',
+      `put leased x --lease=${lease}`,
+      'role add reader',
+      'role grant-permission reader read k',
+      'user add root:secret',
+      'user grant-role root root',
+      'auth enable',
+      `${root} snapshot save ${join(folder, 'snapshot.db')}`,
+    ];
+    for (const command of commands) await etcdctl(endpoint, ...command.split(' '));
+  });
+  afterAll(async () => {
+    await etcd?.stop();
+    await rm(folder, { recursive: true, force: true });
+  });
+
+  it('copies keys, history, leases and users from a running etcd', async () => {
+    const unreachable = `--endpoints=127.0.0.1:${await freePort()}`;
+    const result = await runImport('live', unreachable, ...live(), '--bump-revision=0');
+    expect(result).toMatchObject({ reason: 'stopped', error: '' });
+    expect(result.out).toContain('all equal: 5 key revisions, 1 leases, 1 users, 1 roles');
+    expect(result.out).toContain('etcd is still at revision 6');
+    expect(result.out).toContain('next steps');
+    const urls = { 'listen-client-urls': 'https://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+    const server = await startServer(createConfig({ ...serverTls, ...urls, 'data-dir': join(folder, 'live') }));
+    try {
+      const [url = ''] = server.clientUrls;
+      expect(await keysOf(url)).toEqual(await keysOf(endpoint));
+      expect(await keysOf(url, '--rev=4')).toEqual(await keysOf(endpoint, '--rev=4'));
+      expect(await etcdctl(url, root, 'lease', 'timetolive', lease, '--keys')).toContain('[leased]');
+      await expect(etcdctl(url, 'get', 'k')).rejects.toThrow('user name is empty');
+    } finally {
+      await server.stop();
+    }
+  });
+
+  it('reports writes after the snapshot, and refuses to reuse their revisions', async () => {
+    const file = join(folder, 'snapshot.db');
+    await etcdctl(endpoint, root, 'put', 'later', 'x');
+    expect((await runImport('file', file)).out).toContain('not checked whether etcd was written to');
+    expect((await runImport('stale', file, ...live())).out).toContain(
+      'warning: etcd was written to after the snapshot: the snapshot has revision 6, etcd has 7',
+    );
+    expect(await runImport('reused', file, ...live(), '--bump-revision=0')).toMatchObject({
+      reason: 'badBackup',
+      error: expect.stringContaining('would reuse revisions'),
+    });
+    expect(existsSync(join(folder, 'reused'))).toBe(false);
+  });
+
+  it('rejects bad input before it writes anything', async () => {
+    const errorOf = async (...args: readonly string[]): Promise<string> => (await runImport('none', ...args)).error;
+    expect(await errorOf()).toContain('pass a snapshot file');
+    expect(await errorOf('file.db', root)).toContain('--user needs --endpoints');
+    expect(await errorOf(...live(), '--user=root')).toContain('--user needs a password');
+    expect(await errorOf(...live(), '--cacert=absent.pem')).toContain('--cacert: ENOENT');
+    expect(await errorOf(...live(), '--user=root:wrong')).toContain('authentication failed');
+    expect(await errorOf(`--endpoints=${endpoint}`, root)).toContain('no endpoint served a read');
+    expect(existsSync(join(folder, 'none'))).toBe(false);
+    expect((await runImport('etcd', ...live(), '--replace')).error).toContain("would move etcd's files");
+  });
+});
