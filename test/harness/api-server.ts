@@ -47,7 +47,7 @@ export class ApiServer {
   }
 
   /**
-   * Starts kube-apiserver on the members at `endpoints` (host:port). `folder` must exist, and receives keys and the
+   * Starts kube-apiserver on the members at `endpoints` (URLs or host:port). `folder` must exist, and receives keys and the
    * log.
    */
   static async start(
@@ -64,7 +64,9 @@ export class ApiServer {
     };
     const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
     const flags = {
-      'etcd-servers': endpoints.map((endpoint) => `http://${endpoint}`).join(','),
+      'etcd-servers': endpoints
+        .map((endpoint) => (endpoint.includes('://') ? endpoint : `http://${endpoint}`))
+        .join(','),
       'bind-address': '127.0.0.1',
       'advertise-address': '127.0.0.1',
       'secure-port': String(port),
