@@ -3,7 +3,8 @@ import { Client, credentials } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { Permission_Type } from '@quorate/proto/etcd/permission.js';
 import { callOn } from '../server/rpc/call-on.js';
-import { type Contender, startCluster } from './contenders.js';
+import type { Contender } from './contender.js';
+import { startCluster } from './lineup.js';
 
 /** Number of roles of the benchmark user, like an employee in several teams with one key prefix each. */
 const ROLES = 20;

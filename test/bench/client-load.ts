@@ -6,9 +6,9 @@
  */
 import { fileURLToPath } from 'node:url';
 import { percentile } from '../e2e/figures.js';
-import { type BenchClient, type KeyValues, openClient } from './clients.js';
+import { openClient } from './clients.js';
 import type { Measurement, Run } from './compare.js';
-import type { Target } from './contenders.js';
+import type { BenchClient, KeyValues, Target } from './contender.js';
 import { RemoteProcess, serve } from './remote-process.js';
 
 export interface Work {

@@ -6,29 +6,9 @@ import { pathToFileURL } from 'node:url';
 import type * as Quorate from '@quorate/client';
 import { Etcd3, EtcdLockFailedError } from 'etcd3';
 import { Redis } from 'ioredis';
-import { type Target, THIS_CHECKOUT } from './contenders.js';
+import type { BenchClient, Target } from './contender.js';
+import { THIS_CHECKOUT } from './lineup.js';
 import { openZooKeeper } from './zookeeper-client.js';
-
-export interface LockSettings {
-  readonly ttlSeconds: number;
-  /** Whether Quorate's client keeps an uncontended lock between uses (`keepFor`). The others have no equivalent. */
-  readonly isCached: boolean;
-}
-
-export interface KeyValues {
-  put(key: string, value: Buffer): Promise<unknown>;
-  get(key: string): Promise<Uint8Array | null | undefined>;
-  /** Returns a number that every put of the key increments. */
-  version(key: string): Promise<number>;
-}
-
-export interface BenchClient {
-  /** Absent for Redis, which takes part only in the lock benchmark. */
-  readonly kv?: KeyValues;
-  /** Waits for a lock, and resolves with its release function. */
-  lock(name: string, settings: LockSettings): Promise<() => Promise<unknown>>;
-  close(): Promise<unknown> | void;
-}
 
 /** The clients of etcd and Redis cannot wait for a held lock, so they retry after this delay. */
 const RETRY_MS = 5;

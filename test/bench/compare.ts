@@ -3,7 +3,8 @@
  * contenders, so that background load affects all alike. Results are compared round by round.
  */
 import { type Spread, spreadOf } from '../e2e/figures.js';
-import { type Contender, cpuMicrosOf } from './contenders.js';
+import type { Contender } from './contender.js';
+import { cpuMicrosOf } from './lineup.js';
 import { aligned } from './report.js';
 
 export interface Measurement {

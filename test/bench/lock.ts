@@ -3,7 +3,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { percentile } from '../e2e/figures.js';
 import { ClientLoad, machineMs, type Work } from './client-load.js';
 import type { Load } from './compare.js';
-import { type Contender, invalidResult } from './contenders.js';
+import type { Contender } from './contender.js';
+import { invalidResult } from './lineup.js';
 
 const CRASHES = 5;
 const CRASH_TTL_SECONDS = 2;

@@ -3,7 +3,8 @@ import { Authority } from '../harness/certificates.js';
 import type { MemberSpec } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
 import { secureArgs } from '../harness/secure-members.js';
-import { type Contender, startCluster } from './contenders.js';
+import type { Contender } from './contender.js';
+import { startCluster } from './lineup.js';
 
 export async function startWithTls(nodeArgs: readonly string[]): Promise<Contender> {
   const authority = new Authority();

@@ -8,7 +8,8 @@ import { join } from 'node:path';
 import { PutRequest, RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { RawClient } from '../harness/raw-client.js';
 import type { Load, Run } from './compare.js';
-import { type Contender, invalidResult } from './contenders.js';
+import type { Contender } from './contender.js';
+import { invalidResult } from './lineup.js';
 import { runLoad } from './h2load.js';
 import type { KeyLoads } from './sdk.js';
 

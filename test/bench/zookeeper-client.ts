@@ -1,8 +1,7 @@
 /** The benchmark's operations on ZooKeeper, through `node-zookeeper-client`. */
 import { once } from 'node:events';
 import zookeeper, { type Stat } from 'node-zookeeper-client';
-import type { BenchClient } from './clients.js';
-import type { Target } from './contenders.js';
+import type { BenchClient, Target } from './contender.js';
 
 export async function openZooKeeper({ endpoint }: Target): Promise<BenchClient> {
   const client = zookeeper.createClient(endpoint, { sessionTimeout: 30_000 });

@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 import { until } from '../harness/cluster.js';
 import { freePort } from '../harness/ports.js';
 import { startProcess } from '../harness/process.js';
-import type { Contender } from './contenders.js';
+import type { Contender } from './contender.js';
 
 const JAR = '/usr/share/java/zookeeper.jar';
 const START_MS_MAX = 120_000;

@@ -2,37 +2,15 @@
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import type { ConnectOptions } from '@quorate/client';
 import { Redis } from 'ioredis';
 import { Cluster, type ClusterOptions, until } from '../harness/cluster.js';
 import { freePort } from '../harness/ports.js';
 import { startProcess } from '../harness/process.js';
+import type { Contender } from './contender.js';
 import { startZooKeeper } from './zookeeper.js';
 
 export const ENGINES = ['rocksdb', 'classic-level'] as const;
 export type System = (typeof ENGINES)[number] | 'etcd' | 'zookeeper' | 'redis';
-
-/** What a client process needs to connect to a contender. */
-export interface Target extends Pick<ConnectOptions, 'tls' | 'auth'> {
-  /** Selects the client library. */
-  readonly program: 'quorate' | 'etcd' | 'zookeeper' | 'redis';
-  /** host:port of the leader. */
-  readonly endpoint: string;
-  /** The built checkout that provides Quorate's client. Default: this one. */
-  readonly checkout?: string;
-}
-
-export interface Contender {
-  readonly name: string;
-  /** Whether this is a system under test. Its results are divided by those of every other contender. */
-  readonly isSubject: boolean;
-  readonly target: Target;
-  /** The server processes, the leader first. */
-  readonly pids: readonly number[];
-  /** Rejects if the leader has changed since the start, which would invalidate the results. */
-  assertSameLeader(): Promise<void>;
-  end(): Promise<void>;
-}
 
 export interface Lineup {
   readonly systems: readonly System[];
