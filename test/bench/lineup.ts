@@ -70,7 +70,7 @@ export async function startCluster(name: string, isSubject: boolean, options: Cl
   return {
     name,
     isSubject,
-    target: { program: options.program, endpoint: leader.spec.endpoint },
+    target: { program: options.program === 'quorate' ? 'quorate' : 'etcd', endpoint: leader.spec.endpoint },
     pids: [leader, ...followers].map((member) => member.process.pid),
     async assertSameLeader() {
       if ((await cluster.untilLeadership()).term !== term) throw invalidResult(name, 'the leader changed');

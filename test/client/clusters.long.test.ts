@@ -12,7 +12,7 @@ import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, startMember, useMembers } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';
 
-describe.each(['etcd', 'quorate'] as const)('a cluster of %s', (program) => {
+describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => {
   if (!requirePeer(program)) return;
   const cluster = useMembers(program, 3);
   let client: Client;
@@ -223,8 +223,8 @@ describe.each(['etcd', 'quorate'] as const)('a cluster of %s', (program) => {
   });
 });
 
-describe.skipIf(!requirePeer('etcd'))('a lost reply of plain etcd', () => {
-  const cluster = useMembers('etcd', 1);
+describe.skipIf(!requirePeer('etcd 3.4'))('a lost reply of plain etcd', () => {
+  const cluster = useMembers('etcd 3.4', 1);
   let proxy: FaultProxy;
   let client: Client;
   let direct: Client;
@@ -286,8 +286,8 @@ describe.skipIf(!requirePeer('etcd'))('a lost reply of plain etcd', () => {
   });
 });
 
-describe.skipIf(!requirePeer('etcd'))('users of plain etcd', () => {
-  const cluster = useMembers('etcd', 1);
+describe.skipIf(!requirePeer('etcd 3.4'))('users of plain etcd', () => {
+  const cluster = useMembers('etcd 3.4', 1);
   const root = { user: 'root', password: 'secret' };
 
   beforeAll(async () => {
@@ -331,7 +331,7 @@ describe.skipIf(!requirePeer('etcd'))('users of plain etcd', () => {
     if (member === undefined) throw new Error('there is a member');
     member.process.signal('SIGKILL');
     await member.process.exited;
-    const again = await startMember('etcd', member.spec);
+    const again = await startMember('etcd 3.4', member.spec);
     expect((await client.kv.get('k', { timeout: 20_000 }))?.text()).toBe('v');
     await client.close();
     await again.stop();

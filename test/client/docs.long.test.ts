@@ -55,7 +55,7 @@ async function writeExample({ name, code }: DocBlock, endpoint: string): Promise
   return file;
 }
 
-describe.each(['quorate', 'etcd'] as const)('the documentation examples, against %s', (program) => {
+describe.each(['quorate', 'etcd 3.4'] as const)('the documentation examples, against %s', (program) => {
   if (!requirePeer(program, 'quorate')) return;
   const cluster = useMembers(program, 1);
 

@@ -30,8 +30,8 @@ const program = `
   await client.close();
 `;
 
-describe.skipIf(!requirePeer('etcd', 'quorate')).concurrent('a blocked main loop', () => {
-  const cluster = useMembers('etcd', 1);
+describe.skipIf(!requirePeer('etcd 3.4', 'quorate')).concurrent('a blocked main loop', () => {
+  const cluster = useMembers('etcd 3.4', 1);
 
   const afterBlock = async (renewer: 'loop' | 'worker', blockMs: number): Promise<unknown> => {
     const args = ['--input-type=module', '-e', program, cluster().endpoints[0] ?? '', renewer, String(blockMs)];

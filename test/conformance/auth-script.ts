@@ -253,20 +253,12 @@ export interface Difference {
 
 const REFUSED = /^code (3|7|16): etcdserver: (user name is empty|permission denied|invalid auth token)$/;
 
-/** The known differences, where Quorate is stricter or newer than etcd 3.4. */
+/** The known differences from etcd 3.5. The suite fails for an entry that no step needs. */
 export const DIFFERENCES: readonly Difference[] = [
-  { step: / AuthStatus /, ours: /authRevision: /, reason: 'etcd 3.4 does not have it' },
-  { step: /^liar (UserList|Range) /, ours: /^\{/, reason: 'newer releases ignore tokens while users do not count' },
-  {
-    step: / RoleGrantPermission \{name: "odd"/,
-    ours: /invalid auth management$/,
-    reason: 'newer releases refuse a permission for no key at all',
-  },
-  { step: /^(?!root).* (Compact|MoveLeader) /, ours: REFUSED, reason: 'etcd 3.4 forgets to ask who calls' },
-  { step: /^(nobody|liar) Lease/, ours: REFUSED, reason: 'etcd 3.4 forgets to ask who calls' },
-  { step: / LeaseTimeToLive .*keys: true/, ours: REFUSED, reason: 'etcd 3.4 tells the names of keys to everybody' },
-  { step: /^(nobody|liar) Alarm /, ours: REFUSED, reason: 'etcd 3.4 forgets to ask who calls' },
-  { step: / Alarm /, ours: /^\{revision: \d+\}$/, reason: 'etcd 3.4 answers without a header' },
+  { step: /^(?!root).* AuthStatus /, ours: /authRevision: /, reason: 'etcd requires root; Quorate requires no login' },
+  { step: /^(?!root).* (Compact|MoveLeader) /, ours: REFUSED, reason: 'etcd does not require root' },
+  { step: /^(nobody|liar) Lease/, ours: REFUSED, reason: 'etcd does not require a login' },
+  { step: /^nobody Alarm /, ours: REFUSED, reason: 'etcd lists alarms without a login' },
   {
     step: /^liar (Lock|Unlock|Leader) /,
     ours: /^code 16: /,

@@ -1,5 +1,5 @@
 /**
- * Runs one script of auth calls against Quorate and etcd 3.4. Status codes, error texts and responses must be equal.
+ * Runs one script of auth calls against Quorate and etcd. Status codes, error texts and responses must be equal.
  */
 import { describe, expect, it } from 'vitest';
 import { requirePeer, targetProgram, useMembers } from '../harness/etcd.js';

@@ -78,12 +78,12 @@ async function seen(endpoint: string, revision: number): Promise<unknown> {
   };
 }
 
-describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('a backup', () => {
+describe.skipIf(!requirePeer('etcd 3.4', 'etcdctl', 'quorate'))('a backup', () => {
   it('is a cluster of etcd after `snapshot restore`, with all keys, revisions, leases, users and roles', async () => {
     const cluster = await Cluster.start({ program: 'quorate', size: 1 });
     const endpoint = cluster.members[0]?.spec.endpoint ?? '';
     const spec = await planMember('restored');
-    const restored = new ClusterMember(spec, { program: 'etcd' });
+    const restored = new ClusterMember(spec, { program: 'etcd 3.4' });
     const file = join(folder, 'backup.db');
     try {
       await fill(endpoint);
@@ -110,7 +110,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('a backup', () => {
   }, 240_000);
 
   it('goes from etcd to Quorate, back, and to Quorate again, with passwords, but without locks that etcd does not know', async () => {
-    const cluster = await Cluster.start({ program: 'etcd', size: 1 });
+    const cluster = await Cluster.start({ program: 'etcd 3.4', size: 1 });
     const endpoint = cluster.members[0]?.spec.endpoint ?? '';
     const moved = await Promise.all(['etcd', 'quorate', 'again'].map(planMember));
     const [etcd, quorate, again] = moved;
@@ -149,7 +149,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl', 'quorate'))('a backup', () => {
 
       expect(await restore(`${file}.back`, await planMember('copy'))).toContain(' 2 users, 1 locks');
       await run(endpoint, 'snapshot', 'restore', `${file}.back`, ...placesOf(etcd), ...asRoot);
-      await start(etcd, 'etcd');
+      await start(etcd, 'etcd 3.4');
       await run(etcd.endpoint, 'put', 'after', 'x', ...asRoot);
       await run(etcd.endpoint, 'snapshot', 'save', `${file}.again`, ...asRoot);
 

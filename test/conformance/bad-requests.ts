@@ -1,5 +1,5 @@
 /**
- * Requests that must be rejected, with the expected status code and text. Where etcd 3.4 behaves differently, the row
+ * Requests that must be rejected, with the expected status code and text. Where etcd behaves differently, the row
  * records how and why. A request that crashes etcd is not sent to it.
  */
 import { bytesField, nested, repeated, tag, varint, varintField } from './wire.js';
@@ -223,7 +223,7 @@ const sortRows: readonly BadRequest[] = [99, -1].flatMap((number) => [
     method: kv('Range'),
     bytes: () => Buffer.concat([key, varintField(5, number)]),
     outcome: invalidSort,
-    onEtcd: { outcome: served, why: 'etcd 3.4 ignores it, 3.6 refuses it' },
+    onEtcd: { outcome: served, why: 'etcd 3.5 ignores it, 3.6 refuses it' },
   },
 ]);
 
@@ -231,7 +231,7 @@ const sortRows: readonly BadRequest[] = [99, -1].flatMap((number) => [
 const unknownRows: readonly BadRequest[] = [
   ['an unknown method', kv('Nope'), refused(12, 'unknown method Nope for service etcdserverpb.KV')] as const,
   ['an unknown service', '/nope.Service/Put', refused(12, 'unknown service nope.Service')] as const,
-  ['a method without a service', '/Put', refused(8, 'malformed method name: "/Put"')] as const,
+  ['a method without a service', '/Put', refused(12, 'malformed method name: "/Put"')] as const,
 ].map(([title, method, onEtcd]) => ({
   title,
   method,

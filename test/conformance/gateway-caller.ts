@@ -68,6 +68,11 @@ function bytesOf(type: DescMessage, json: JsonValue): Buffer {
 
 function refusal(httpStatus: number, json: JsonValue): RawAnswer {
   const { code, message } = json as { readonly code: number; readonly message: string };
-  if (!isDeepStrictEqual(json, { error: message, message, code })) throw new Error('this is no refusal of etcd');
-  return { ok: false, code, text: message, httpStatus };
+  // Quorate keeps two traits of etcd 3.4's gateway: the field `error`, and status 412 instead of 400 for code 9.
+  const forms = [
+    { message, code },
+    { error: message, message, code },
+  ];
+  if (!forms.some((form) => isDeepStrictEqual(json, form))) throw new Error('this is no refusal of etcd');
+  return { ok: false, code, text: message, httpStatus: code === 9 && httpStatus === 412 ? 400 : httpStatus };
 }

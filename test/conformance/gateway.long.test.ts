@@ -1,6 +1,7 @@
 /**
  * Sends the same requests to the JSON gateways of Quorate and etcd. Status, content type and JSON must be equal, except
- * for IDs, terms and the JSON parsers' own error texts.
+ * for IDs, terms and the JSON parsers' own error texts. Quorate differs where it keeps the released behavior, which is
+ * that of etcd 3.4: in the form of errors, for unknown routes, and for unknown enum names.
  */
 import { request } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -119,10 +120,22 @@ const requests: readonly Asked[] = [
   post('/v3/auth/user/get', { name: 'u' }),
   post('/v3/auth/user/list'),
   post('/v3/auth/enable'),
-  post('/v3/kv/nothing'),
-  { path: '/v3/kv/put', body: '', method: 'PUT' },
-  { path: '/v3/kv/put', body: '', method: 'GET' },
 ];
+
+/** Requests that match no route. etcd responds in JSON, and Quorate in plain text. */
+const unrouted: readonly (readonly [asked: Asked, etcdStatus: number, quorateStatus: number, message: string])[] = [
+  [post('/v3/kv/nothing'), 404, 404, 'Not Found'],
+  [{ path: '/v3/kv/put', body: '', method: 'PUT' }, 501, 405, 'Method Not Allowed'],
+  [{ path: '/v3/kv/put', body: '', method: 'GET' }, 501, 405, 'Method Not Allowed'],
+];
+
+/** Converts an error of etcd to Quorate's form, which repeats the text in `error` and has status 412 for code 9. */
+function withQuorateError(heard: Heard): Heard {
+  if (heard.status === 200) return heard;
+  const [failure] = heard.body as { readonly code: number; readonly message: string }[];
+  const status = failure?.code === 9 ? 412 : heard.status;
+  return { ...heard, status, body: [{ ...failure, error: failure?.message }] };
+}
 
 const senseless: readonly Asked[] = [
   post('/v3/kv/range', '{"key":"!"}'),
@@ -130,7 +143,6 @@ const senseless: readonly Asked[] = [
   post('/v3/kv/range', '{"key":"YQ==","limit":"x"}'),
   post('/v3/kv/range', '{"key":"YQ==","limit":1.5}'),
   post('/v3/kv/range', '{"key":"YQ==","limit":99999999999999999999}'),
-  post('/v3/kv/range', '{"key":"YQ==","sort_order":"UP"}'),
   post('/v3/kv/range', '{"key":"YQ=="'),
   post('/v3/kv/range', 'hello'),
   post('/v3/kv/range', '[]'),
@@ -147,7 +159,7 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
     for (const asked of requests) {
       const [theirs, ours] = await both(asked);
       heard.push([
-        { asked, ...theirs },
+        { asked, ...(theirs && withQuorateError(theirs)) },
         { asked, ...ours },
       ]);
     }
@@ -158,7 +170,19 @@ describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
     const numbers = ({ status, body }: Heard): unknown => [status, (body as { code: number }[])[0]?.code];
     for (const asked of senseless) {
       const [theirs, ours] = (await both(asked)).map(numbers);
-      expect([asked.body, ours]).toEqual([asked.body, theirs]);
+      expect.soft([asked.body, ours]).toEqual([asked.body, theirs]);
     }
+  });
+
+  it('rejects an unknown enum name, which etcd ignores', async () => {
+    const responses = await both(post('/v3/kv/range', { key: a, sort_order: 'UP' }));
+    expect(responses.map(({ status }) => status)).toEqual([200, 400]);
+  });
+
+  it.each(unrouted)('rejects %j in plain text', async (asked, etcdStatus, quorateStatus, message) => {
+    expect(await both(asked)).toMatchObject([
+      { status: etcdStatus, type: 'application/json', body: [{ message }] },
+      { status: quorateStatus, type: 'text/plain; charset=utf-8', body: [message] },
+    ]);
   });
 });

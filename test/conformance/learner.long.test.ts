@@ -1,6 +1,6 @@
 /**
  * Sends an empty request for every method that both serve to a Quorate learner and an etcd learner. Both must serve it,
- * or reject it with the same text. Quorate uses the status code of etcd 3.5 (9), where 3.4 uses 14.
+ * or reject it with the same text. The two known differences are listed in `withKnownDifferences`.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -58,11 +58,19 @@ async function ask(endpoint: string): Promise<readonly string[]> {
   const told: string[] = [];
   for (const { path, kind, request } of calls) {
     const { code, text } = await OpenStream.ofKind(kind, client, path, request).ended;
-    const outcome = code === 0 ? 'served' : `${text === refusal ? 9 : code} ${text}`;
+    const outcome = code === 0 ? 'served' : `${code} ${text}`;
     told.push(`${path} ${request.toString('hex')}: ${outcome}`);
   }
   client.close();
   return told;
+}
+
+/**
+ * Converts an outcome of etcd to the one expected of Quorate. Quorate rejects with code 9 (FAILED_PRECONDITION) instead
+ * of 14 (UNAVAILABLE), because a retry at the same learner cannot succeed. It also rejects Snapshot, which etcd serves.
+ */
+function withKnownDifferences(line: string): string {
+  return line.replace(`: 14 ${refusal}`, `: 9 ${refusal}`).replace('/Snapshot : served', `/Snapshot : 9 ${refusal}`);
 }
 
 async function startEtcdLearner(root: string): Promise<string> {
@@ -91,7 +99,7 @@ describe.skipIf(!requirePeer('etcd', 'etcdctl'))('a learner of Quorate and one o
       await ours.close();
       await rm(root, { recursive: true, force: true });
     });
-    const expected = await ask(await startEtcdLearner(root));
+    const expected = (await ask(await startEtcdLearner(root))).map(withKnownDifferences);
     const actual = await ask(`127.0.0.1:${ours.port}`);
     const isServed = (line = ''): boolean => !/: 12 unknown method/.test(line);
     const compared = actual

@@ -321,8 +321,8 @@ const differences: Readonly<
       await side.say(waiting);
       await side.showStore();
     },
-    // It holds a lock with a key that is not there.
-    ['waits', 'locked lk/2 @5'],
+    // etcd reports the lost lease only when the lock is released.
+    ['waits', 'code 2: mutex: session is expired'],
     ['code 2: mutex: session is expired', 'code 2: mutex: session is expired'],
   ],
   'a candidate whose place is deleted': [

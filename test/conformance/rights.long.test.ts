@@ -1,5 +1,5 @@
 /**
- * Sends random key requests from random users. Quorate must allow the same ones as etcd, except where 3.4 omits a
+ * Sends random key requests from random users. Quorate must allow the same ones as etcd, except where etcd omits a
  * check.
  */
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
@@ -49,7 +49,7 @@ function requestOf<Message>(method: Method<Message>, message: Message): Request 
 
 /** Fences and comparisons of grants are Quorate's own. */
 const OWN_WORDS = /requestFence|target: 1000/;
-/** Of a transaction etcd 3.4 looks at the outermost operations alone, and of a put there at its key. */
+/** In a transaction, etcd checks only the outermost operations, and only the key of a put. */
 const FORGOTTEN = /requestTxn|requestPut.*(prevKv: true|lease: )/;
 
 class Member {

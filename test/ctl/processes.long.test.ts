@@ -121,8 +121,8 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
   });
 });
 
-describe.skipIf(!requirePeer('quorate', 'etcd', 'etcdctl'))('quoratectl with members of etcd', () => {
-  const cluster = useMembers('etcd', 3);
+describe.skipIf(!requirePeer('quorate', 'etcd 3.4', 'etcdctl'))('quoratectl with members of etcd', () => {
+  const cluster = useMembers('etcd 3.4', 3);
   const ctl = async (...args: readonly string[]): Promise<string> => {
     const command = new RunningCommand(args, { QUORATE_ENDPOINTS: cluster().endpoints[0] ?? '' });
     const { code } = await command.ended;

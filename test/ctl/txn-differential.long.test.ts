@@ -6,7 +6,7 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { etcdctl } from '../conformance/etcdctl.js';
-import { requirePeer } from '../harness/etcd.js';
+import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';
 import { runCtl } from './fake-host.js';
@@ -27,7 +27,7 @@ interface Effect {
 
 const TIMEOUT_MS = 1_800_000;
 
-describe.skipIf(!requirePeer('etcdctl'))('quoratectl txn against etcdctl txn', { timeout: TIMEOUT_MS }, () => {
+describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn against etcdctl txn', { timeout: TIMEOUT_MS }, () => {
   let server: RunningServer;
   let endpoint: string;
   let client: Client;
@@ -41,7 +41,9 @@ describe.skipIf(!requirePeer('etcdctl'))('quoratectl txn against etcdctl txn', {
     server = await startServer(createConfig({ 'data-dir': ':memory:', ...urls }));
     endpoint = server.clientUrls[0] ?? '';
     client = await connect(endpoint);
-    lease = (await etcdctl([endpoint], ['lease', 'grant', '86400'])).stdout.split(' ')[1] as LeaseId;
+    lease = (await etcdctl([endpoint], ['lease', 'grant', '86400'], '', newerEtcdFolder)).stdout.split(
+      ' ',
+    )[1] as LeaseId;
   });
   afterAll(async () => {
     await client.close();
@@ -103,7 +105,8 @@ describe.skipIf(!requirePeer('etcdctl'))('quoratectl txn against etcdctl txn', {
 
   async function runEtcdctl(script: string): Promise<Effect> {
     const { input, base } = await prepare(script);
-    const { exitCode, stdout } = await etcdctl([endpoint], ['txn', '-w', 'json', '--dial-timeout=20s'], input);
+    const args = ['txn', '-w', 'json', '--dial-timeout=20s'];
+    const { exitCode, stdout } = await etcdctl([endpoint], args, input, newerEtcdFolder);
     const keys = await listKeys(base);
     if (exitCode !== 0) return { response: undefined, keys };
     const { succeeded = false, responses = [] } = JSON.parse(stdout) as Json;

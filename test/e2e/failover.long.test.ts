@@ -37,7 +37,7 @@ const excessMax = 3;
 /** With fewer acknowledged writes, the run would prove nothing. */
 const acknowledgedMin = isExploring ? 500 : 100;
 
-for (const program of new Set([subject, ...(isExploring ? (['etcd'] as const) : [])])) {
+for (const program of new Set([subject, ...(isExploring ? (['etcd 3.4'] as const) : [])])) {
   describe.runIf(requirePeer(program))(`${program}: members die`, () => {
     it('has no lost, phantom or reordered writes', { timeout: testTimeoutMs }, async () => {
       const folder = await mkdtemp(join(tmpdir(), 'quorate-history-'));
@@ -112,11 +112,11 @@ function reportChecks(program: Program, { operations, appends }: History, violat
   );
 }
 
-describe.runIf(isExploring && hasSubject() && requirePeer('etcd'))(`${subject}: the leader dies`, () => {
+describe.runIf(isExploring && hasSubject() && requirePeer('etcd 3.4'))(`${subject}: the leader dies`, () => {
   it('accepts writes again no later than etcd', { timeout: testTimeoutMs }, async () => {
     const random = seededRandom(seed);
     const outages = await withCluster({ program: subject }, (ours) =>
-      withCluster({ program: 'etcd' }, (theirs) => alternate(ours, theirs, random)),
+      withCluster({ program: 'etcd 3.4' }, (theirs) => alternate(ours, theirs, random)),
     );
     const excess = mannWhitneyZ(outages.ours, outages.theirs);
     console.log(

@@ -24,7 +24,7 @@ const LOAD_MS = 10_000;
 const RATIO_MAX = 2;
 
 /** Returns the p99.9 latency of small reads under each load, in ms: the worse of two runs. */
-async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]> {
+async function delaysOf(program: 'etcd 3.4' | 'quorate'): Promise<readonly number[]> {
   const delays: number[] = [];
   await withCluster({ program }, async (cluster) => {
     const { leader, term } = await cluster.untilSettled();
@@ -53,7 +53,7 @@ async function delaysOf(program: 'etcd' | 'quorate'): Promise<readonly number[]>
 it.runIf(isExploring)(
   `under any load, the p99.9 of small reads is at most ${RATIO_MAX} times that of etcd, and no election starts`,
   async () => {
-    const etcd = await delaysOf('etcd');
+    const etcd = await delaysOf('etcd 3.4');
     const quorate = await delaysOf('quorate');
     const ratios = LOADS.map((load, index) => ({ load, ratio: (quorate[index] ?? Infinity) / (etcd[index] ?? 0) }));
     console.table(ratios);

@@ -9,6 +9,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { MemberClient, type StatusAnswer } from './cluster-client.js';
 import {
   type Detours,
+  etcdCommands,
   type MemberSpec,
   memberArguments,
   planMembers,
@@ -88,8 +89,8 @@ export class ClusterMember {
     const flags = [...memberArguments(this.spec), ...extraArgs, ...(argsOf?.(this.spec) ?? [])];
     const { logFile } = this.spec;
     this.#process =
-      program === 'etcd'
-        ? await startProcess({ command: 'etcd', args: flags, logFile })
+      program !== 'quorate'
+        ? await startProcess({ command: etcdCommands[program], args: flags, logFile })
         : await startProcess({
             command: process.execPath,
             args: [...nodeArgs, main, ...flags],

@@ -8,14 +8,14 @@ describe('requirePeer', () => {
   it('says no where the program is missing', () => {
     vi.stubEnv('PATH', '/nowhere');
     vi.stubEnv('QUORATE_CI', '');
-    expect(requirePeer('etcd')).toBe(false);
-    expect(requirePeer('etcd', 'etcdctl')).toBe(false);
+    expect(requirePeer('etcd 3.4')).toBe(false);
+    expect(requirePeer('etcd 3.4', 'etcdctl')).toBe(false);
   });
 
   it('fails in CI, naming what is missing', () => {
     vi.stubEnv('PATH', '/nowhere');
     vi.stubEnv('QUORATE_CI', '1');
-    expect(() => requirePeer('etcd', 'etcdctl')).toThrow('missing in CI: etcd, etcdctl');
+    expect(() => requirePeer('etcd 3.4', 'etcdctl')).toThrow('missing in CI: etcd 3.4, etcdctl');
   });
 
   it('says yes where nothing is missing', () => {

@@ -13,12 +13,13 @@ import { type RunningProcess, startProcess } from './process.js';
 import { RawClient } from './raw-client.js';
 import { isExploring } from './seed.js';
 
-export type Program = 'etcd' | 'quorate';
+/** `etcd` is the reference release, 3.5. `etcd 3.4` is the program on the PATH. */
+export type Program = 'etcd' | 'etcd 3.4' | 'quorate';
 
 /**
  * The program that the conformance suites test. QUORATE_TARGET=etcd selects etcd, to validate the suites themselves.
  */
-export const targetProgram: Program = process.env['QUORATE_TARGET'] === 'etcd' ? 'etcd' : 'quorate';
+export const targetProgram: 'etcd' | 'quorate' = process.env['QUORATE_TARGET'] === 'etcd' ? 'etcd' : 'quorate';
 
 /** The bundled server entry point of the current build, as it is published. */
 export const quorateMain: string = resolve(import.meta.dirname, '../../dist/server/quorate.cjs');
@@ -42,7 +43,10 @@ export const kubernetesFolder = join(cacheFolder, 'kubernetes-1.34');
 /** The program that `scripts/actionlint.sh` installs. */
 export const actionlint = join(cacheFolder, 'actionlint-1.7/actionlint');
 
-/** An external program, or the built Quorate, that a suite requires. */
+/** The command that starts each release of etcd. */
+export const etcdCommands = { etcd: join(newerEtcdFolder, 'etcd'), 'etcd 3.4': 'etcd' } as const;
+
+/** An external program, or the built Quorate, that a suite requires. `etcd 3.5` stands for all of `newerEtcdFolder`. */
 export type Needed = Program | 'actionlint' | 'etcdctl' | 'etcd 3.5' | 'kube-apiserver' | 'promtool' | 'strace';
 
 /**
@@ -53,7 +57,7 @@ export function requirePeer(...names: readonly Needed[]): boolean {
   const missing = names.filter((name) => !isInstalled(name));
   if (missing.length > 0 && process.env['QUORATE_CI'] === '1') {
     const sources = [
-      'Debian: etcd-server, etcd-client, prometheus, strace',
+      'Debian: etcd-server (3.4), etcd-client, prometheus, strace',
       'etcd 3.5: scripts/newer-etcd.sh',
       'kube-apiserver: scripts/kubernetes-server.sh',
       'actionlint: scripts/actionlint.sh',
@@ -66,10 +70,11 @@ export function requirePeer(...names: readonly Needed[]): boolean {
 
 function isInstalled(name: Needed): boolean {
   if (name === 'quorate') return existsSync(quorateMain);
-  if (name === 'etcd 3.5') return isExecutable(join(newerEtcdFolder, 'etcd'));
+  if (name === 'etcd' || name === 'etcd 3.5') return isExecutable(etcdCommands.etcd);
   if (name === 'actionlint') return isExecutable(actionlint);
   if (name === 'kube-apiserver') return isExecutable(join(kubernetesFolder, name));
-  return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, name)));
+  const command = name === 'etcd 3.4' ? etcdCommands[name] : name;
+  return (process.env['PATH'] ?? '').split(delimiter).some((folder) => isExecutable(join(folder, command)));
 }
 
 function isExecutable(file: string): boolean {
@@ -155,7 +160,7 @@ export function startMember(
 ): Promise<RunningProcess> {
   const flags = [...memberArguments(spec), ...extraArgs];
   const { logFile } = spec;
-  if (program === 'etcd') return startProcess({ command: 'etcd', args: flags, logFile });
+  if (program !== 'quorate') return startProcess({ command: etcdCommands[program], args: flags, logFile });
   // The project `grpc-js` selects the gRPC server with this variable.
   const env = { QUORATE_GRPC_SERVER: process.env['QUORATE_GRPC_SERVER'] };
   return startProcess({ command: process.execPath, args: [...quickStartArgs, quorateMain, ...flags], logFile, env });

@@ -1,5 +1,5 @@
 /**
- * Translates a range query into a filter, an order and a limit, matching etcd 3.4 exactly. Without a sort order and
+ * Translates a range query into a filter, an order and a limit, matching etcd 3.5 exactly. Without a sort order and
  * filters, the first limit + 1 keys are taken in key order; the extra key determines `more`. A sort target other than
  * the key then still sorts those keys, including the extra one, in ascending order.
  */
