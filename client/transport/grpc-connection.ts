@@ -140,6 +140,7 @@ class GrpcStream implements Stream {
   readonly #calls: OpenCalls;
   readonly #handler: StreamHandler;
   #hasEnded = false;
+  #isCanceled = false;
 
   constructor(
     call: ClientDuplexStream<Uint8Array, Uint8Array>,
@@ -156,7 +157,12 @@ class GrpcStream implements Stream {
     });
     // The 'status' event reports the same failure, but an 'error' event without a listener would crash the process.
     call.on('error', ignore);
-    call.on('status', (status: StatusObject) => this.#end(channel.statusOf(status, true)));
+    call.on('status', (status: StatusObject) => {
+      const end = channel.statusOf(status, true);
+      // grpc-js reports the status while a paused call still buffers up to 16 messages. Each `read` emits one as 'data'.
+      while (end.name === 'OK' && call.readableLength > 0) call.read();
+      this.#end(end);
+    });
   }
 
   send(bytes: Uint8Array, done?: () => void): void {
@@ -178,12 +184,19 @@ class GrpcStream implements Stream {
     this.#call.resume();
   }
 
-  /** Half-closes the stream so that the member ends it without a stream reset. Remaining messages are discarded. */
+  /**
+   * Half-closes the stream so that the member ends it without a stream reset, and discards the remaining messages. A
+   * stream that is already half-closed is reset, because nothing else stops the member from sending.
+   */
   cancel(): void {
-    if (this.#hasEnded) return;
-    this.#call.end();
-    this.#call.resume();
-    this.#calls.leave(this.#call);
+    if (this.#hasEnded || this.#isCanceled) return;
+    this.#isCanceled = true;
+    if (this.#call.writableEnded) this.#calls.reset(this.#call);
+    else {
+      this.#call.end();
+      this.#call.resume();
+      this.#calls.leave(this.#call);
+    }
     queueMicrotask(() => this.#end(GIVEN_UP));
   }
 
@@ -231,10 +244,10 @@ class OpenCalls {
     this.#calls.set(call, setTimeout(() => call.cancel(), ENDING_MS).unref());
   }
 
-  /** Cancels all calls in a later tick: grpc-js never ends a call that is canceled in the tick that started it. */
-  reset(): void {
+  /** Cancels one call, or all, in a later tick: grpc-js never ends a call that is canceled in the tick that started it. */
+  reset(only?: GrpcCall): void {
     setImmediate(() => {
-      for (const call of [...this.#calls.keys()]) call.cancel();
+      for (const call of only === undefined ? [...this.#calls.keys()] : [only]) call.cancel();
     });
   }
 }
