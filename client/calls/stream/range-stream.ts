@@ -23,8 +23,10 @@ export interface RangeChunk {
 const METHOD = '/etcdserverpb.KV/RangeStream';
 /** The stream is paused while this many chunks are unread. */
 const BUFFERED_MAX = 2;
-/** The stream is canceled if no chunk arrives for this long, because the member or the consumer has stalled. */
+/** The stream is canceled if the consumer waits this long for a chunk, because the member has stalled. */
 const IDLE_MS_MAX = 2_000;
+/** The stream is canceled if the consumer spends this long on one chunk, so that an abandoned scan frees its stream. */
+const CONSUMER_MS_MAX = 60_000;
 
 /** Yields the chunks for an encoded RangeRequest. Ends before the last chunk if the stream fails or stalls. */
 export async function* streamRange(
@@ -36,22 +38,20 @@ export async function* streamRange(
   if (isStopped()) return;
   const buffered: Uint8Array[] = [];
   let isEnded = false;
+  let chunk: RangeChunk | undefined;
   let wake = (): void => undefined;
-  const startTimer = () => parts.clock.setTimer(() => stream.cancel(), Math.min(timeout, IDLE_MS_MAX));
+  let stall: ReturnType<typeof parts.clock.setTimer> | undefined;
   const stream = parts.connectionTo(parts.rotation.current).stream(METHOD, parts.tokens.metadata(), {
     onMessage(bytes) {
-      idle.cancel();
-      idle = startTimer();
       if (buffered.push(bytes) >= BUFFERED_MAX) stream.pause();
       wake();
     },
     onEnd() {
-      idle.cancel();
+      stall?.cancel();
       isEnded = true;
       wake();
     },
   });
-  let idle = startTimer();
   const forget = onAbort(signal, () => stream.cancel());
   try {
     stream.send(request);
@@ -60,15 +60,23 @@ export async function* streamRange(
       const woken = new Promise<void>((resolve) => (wake = resolve));
       const bytes = buffered.shift();
       if (buffered.length === 0) stream.resume();
+      const limitMs = bytes === undefined ? Math.min(timeout, IDLE_MS_MAX) : CONSUMER_MS_MAX;
+      if (!isEnded) stall = parts.clock.setTimer(() => stream.cancel(), limitMs);
       if (bytes === undefined) await woken;
-      else yield decode(bytes, parts.namespaceLength);
+      else {
+        chunk = decode(bytes, parts.namespaceLength);
+        yield chunk;
+      }
+      stall?.cancel();
     }
   } catch {
     // A chunk could not be decoded. The caller reads its keys again.
   } finally {
     forget();
-    idle.cancel();
-    stream.cancel();
+    stall?.cancel();
+    // The status follows the last chunk. Waiting for it avoids a stream reset, which servers limit.
+    if (chunk?.isLast === true && !isEnded) stall = parts.clock.setTimer(() => stream.cancel(), IDLE_MS_MAX);
+    else stream.cancel();
   }
 }
 
