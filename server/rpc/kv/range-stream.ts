@@ -4,8 +4,8 @@
  * installation. If its revision is compacted meanwhile, the stream fails with COMPACTED.
  */
 import { status } from '@grpc/grpc-js';
-import { KVDefinition, RangeRequest, type RangeResponse, RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
-import type { Member } from '../../member/member.js';
+import { KVDefinition, RangeRequest, RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
+import type { Member, RangeReply } from '../../member/member.js';
 import type { RangeQuery } from '../../state/model/command.js';
 import { withRequest } from '../call/message-stream.js';
 import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
@@ -19,6 +19,12 @@ export interface RangeStreamPorts extends StreamPorts {
   readonly member: Pick<Member, 'rangeChunk'>;
   readonly limiter: RequestLimiter;
 }
+
+/** The content of one response. Only the last chunk has more than keys. */
+type Chunk = RangeReply | Pick<RangeReply, 'kvs'>;
+
+/** An estimate of the encoded size of a key's revisions, version, lease and field tags. */
+const KEY_OVERHEAD_BYTES = 48;
 
 export function serveRangeStream(ports: RangeStreamPorts): void {
   const { streams, member, limiter } = ports;
@@ -54,19 +60,18 @@ function unsupportedIn(query: RangeQuery): string | undefined {
   return filters.some((bound) => bound !== 0) ? 'revision filters' : undefined;
 }
 
-/** Yields the encoded responses of a stream. The last has the header of the first read, and the count of the whole range. */
+/** Yields the chunks of a stream. The last has the header of the first read, and the count of the whole range. */
 async function* chunksOf(
   member: RangeStreamPorts['member'],
   query: RangeQuery,
   options: StreamOptions,
-): AsyncGenerator<Buffer> {
+): AsyncGenerator<Chunk> {
   let chunk = await member.rangeChunk(query, options);
   const { header } = chunk;
   const revision = query.revision > 0 ? query.revision : header.revision;
   let sent = 0;
   while (chunk.nextKey !== undefined) {
-    if (chunk.kvs.length > 0)
-      yield encoded({ header: undefined, kvs: chunk.kvs.map(keyValueToWire), more: false, count: 0n });
+    if (chunk.kvs.length > 0) yield { kvs: chunk.kvs };
     sent += chunk.kvs.length;
     await nextSlice();
     options.signal.throwIfAborted();
@@ -74,19 +79,29 @@ async function* chunksOf(
     // This member has already applied `revision`, so the later reads need no confirmation from the leader.
     chunk = await member.rangeChunk({ ...query, key: chunk.nextKey, limit, revision, serializable: true }, options);
   }
-  yield encoded(rangeToWire({ ...chunk, header, count: sent + chunk.count }));
+  yield { ...chunk, header, count: sent + chunk.count };
 }
 
-function encoded(rangeResponse: RangeResponse): Buffer {
-  return encodeMessage(RangeStreamResponse, { rangeResponse });
-}
-
-/** Sends a chunk, and counts it against the memory limit of all clients until the stream accepts the next one. */
-async function send(writer: ResponseWriter, limiter: RequestLimiter, message: Buffer): Promise<void> {
-  limiter.reserve(message.length);
+/**
+ * Encodes a chunk in a time slice of its own, because the reads of many streams can resolve together, and sends it. The
+ * chunk counts against the memory limit of all clients from before the encoding until the stream accepts the next one.
+ */
+async function send(writer: ResponseWriter, limiter: RequestLimiter, chunk: Chunk): Promise<void> {
+  const bytes = chunk.kvs.reduce((sum, { key, value }) => sum + key.length + value.length + KEY_OVERHEAD_BYTES, 0);
+  limiter.reserve(bytes);
   try {
-    await writer.send(message);
+    await nextSlice();
+    writer.signal.throwIfAborted();
+    await writer.send(encoded(chunk));
   } finally {
-    limiter.release(message.length);
+    limiter.release(bytes);
   }
+}
+
+function encoded(chunk: Chunk): Buffer {
+  const rangeResponse =
+    'header' in chunk
+      ? rangeToWire(chunk)
+      : { header: undefined, kvs: chunk.kvs.map(keyValueToWire), more: false, count: 0n };
+  return encodeMessage(RangeStreamResponse, { rangeResponse });
 }

@@ -63,7 +63,7 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', (
   }
 
   const lines = ({ kvs }: Pick<RangeResponse, 'kvs'>): string =>
-    kvs.map(({ key, value, modRevision }) => `${key}=${value}@${modRevision}`).join('\n');
+    kvs.map(({ key, value, modRevision }) => `${key.toString()}=${value.toString()}@${modRevision}`).join('\n');
 
   it.each<[string, () => Fields]>([
     ['a range with a chunk of deleted keys', () => ({})],
