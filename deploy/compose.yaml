@@ -13,7 +13,13 @@ x-member: &member
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck:
-    test: [CMD, node, -e, "fetch('http://127.0.0.1:2381/readyz').then((answer) => process.exit(answer.ok ? 0 : 1))"]
+    test:
+      [
+        CMD,
+        node,
+        -e,
+        "fetch('http://127.0.0.1:2381/readyz?exclude=data_corruption').then((answer) => process.exit(answer.ok ? 0 : 1))",
+      ]
     interval: 30s
     start_period: 60s
     start_interval: 1s
