@@ -72,8 +72,8 @@ export interface InProcessServer {
 /**
  * Connects to a Quorate or etcd cluster, and resolves when a member has responded.
  *
- * @param target Endpoints such as `a:2379,b:2379` or `https://a:2379`, an array of them, or an in-process member. If
- * omitted, the endpoints, TLS files and login come from `QUORATE_ENDPOINTS` and related variables, or else from
+ * @param target Endpoints such as `a:2379,b:2379`, `https://a:2379` or `unix:///run/quorate.sock`, an array of them, or
+ * an in-process member. If omitted, the endpoints, TLS files and login come from `QUORATE_ENDPOINTS` and related variables, or else from
  * etcdctl's.
  * @throws UNAVAILABLE, with the error of each endpoint, if no member responds within `connectTimeout`; INVALID_ARGUMENT
  * for an invalid target or option; AUTHENTICATION_FAILED for a wrong login; CANCELED if `signal` is aborted.

@@ -41,7 +41,7 @@ const DIFFERENCES: Readonly<Record<string, string>> = {
   'data-dir': "The default is ./data. etcd's own files cannot be opened",
   'force-new-cluster': "Not read from etcd's variables",
   'listen-client-http-urls': '--listen-client-urls keeps serving HTTP too',
-  'listen-client-urls': 'unix:// and unixs:// URLs are refused, in every URL flag',
+  'listen-client-urls': 'unix:// and unixs:// URLs work for clients and metrics, but are refused as peer URLs',
   'max-concurrent-streams': 'A value above 16,384 means 16,384',
   'max-request-bytes': 'A value above 32 MiB is refused',
   'max-txn-ops': 'A value above 65,536 is refused',

@@ -2,7 +2,7 @@
 import { callError, failoverCodes } from '../calls/call-faults.js';
 import type { CallerOptions, CallOptions } from '../calls/caller.js';
 import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
-import { addressOf } from '../core/endpoints.js';
+import { givenAddressOf } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
 import { checkOptions } from '../core/option-names.js';
@@ -129,7 +129,7 @@ export class AdminRpc {
     if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw invalid('signal must be an AbortSignal', signal);
     }
-    const endpoint = typeof given === 'string' ? addressOf(given) : undefined;
+    const endpoint = typeof given === 'string' ? givenAddressOf(given) : undefined;
     if (given !== undefined && endpoint === undefined) throw invalid('endpoint must be one host:port or URL', given);
     return { signal, endpoint, deadlineAt: deadlineAfter(this.#parts.clock.now(), timeout) };
   }

@@ -1,19 +1,23 @@
-/** Parses endpoint lists such as `a:2379,b:2379`, `https://a:2379` and `[::1]:2379`. */
+/** Parses endpoint lists such as `a:2379,b:2379`, `https://a:2379`, `[::1]:2379` and `unix:///run/quorate.sock`. */
 import { invalidArgument } from './quorate-error.js';
 
 const DEFAULT_PORT = 2379;
 const PORT_MAX = 65_535;
+/** The size of `sun_path` on Linux, without its terminator. Node.js would truncate a longer path. */
+const SOCKET_PATH_BYTES_MAX = 107;
+const UNIX_PREFIX = 'unix://';
 const EXPECTED = "expected 'host:port', 'https://host:port' or a list of these";
 
 /** A list of member endpoints, as returned by {@link parseEndpoints}. */
 export interface Endpoints {
-  /** The distinct `host:port` addresses in their original order. Never empty. */
+  /** The distinct `host:port` and `unix://path` addresses in their original order. Never empty. */
   readonly addresses: readonly string[];
-  /** True for `https://`, false for `http://`, and undefined if no endpoint has a scheme. */
+  /** True for `https://` and `unixs://`, false for `http://`, and undefined if no endpoint has one of these. */
   readonly isSecure: boolean | undefined;
 }
 
 const HOST_AND_PORT = /^(?:(https?):\/\/)?(\[[0-9a-fA-F:.]+\]|[^:/[\]\s]+)(?::(\d+))?\/?$/i;
+const UNIX_SOCKET = /^unix(s?):(?:\/\/)?([^\0@][^\0]*)(?<!\/)$/i;
 
 /**
  * Parses an endpoint, a comma-separated list of endpoints, or an array of either. The default port is 2379.
@@ -37,13 +41,49 @@ export function parseEndpoints(given: unknown): Endpoints {
   return { addresses: [...new Set(parsed.map(({ address }) => address))], isSecure: [...schemes][0] };
 }
 
-/** Returns the `host:port` of an endpoint, or undefined if it is malformed, as a URL from a server may be. */
+/**
+ * Returns the `host:port` of an advertised URL, or undefined if it is malformed or names a Unix socket. On the client's
+ * machine, the path of that socket may belong to another member or another program.
+ */
 export function addressOf(text: string): string | undefined {
   const [, , host, port = DEFAULT_PORT] = HOST_AND_PORT.exec(text) ?? [];
   return host === undefined || !isPort(port) ? undefined : `${host.toLowerCase()}:${Number(port)}`;
 }
 
-function parseEndpoint(text: string): { readonly address: string; readonly isSecure: boolean | undefined } {
+/** Returns the address of an endpoint that the application gave, or undefined if it is malformed. */
+export function givenAddressOf(text: string): string | undefined {
+  return parseSocket(text)?.address ?? addressOf(text);
+}
+
+/** Returns the socket file of a parsed address, or undefined for `host:port`. */
+export function socketPathOf(address: string): string | undefined {
+  return address.startsWith(UNIX_PREFIX) ? address.slice(UNIX_PREFIX.length) : undefined;
+}
+
+/** Returns the HTTP/2 authority and TLS name of a parsed address. As in etcd, a socket has that of its file name. */
+export function authorityOf(address: string): string {
+  if (socketPathOf(address) === undefined) return address;
+  return /\/([\w.-]+)(?::\d+)?$/.exec(address)?.[1] ?? 'localhost';
+}
+
+interface Endpoint {
+  readonly address: string;
+  readonly isSecure: boolean | undefined;
+}
+
+/** As in etcdctl, `unixs` requires TLS and `unix` leaves it to the options. `unix:2379` is a host and a port. */
+function parseSocket(text: string): Endpoint | undefined {
+  const [, secure, path] = UNIX_SOCKET.exec(text) ?? [];
+  if (path === undefined || path.startsWith('//') || HOST_AND_PORT.test(text)) return undefined;
+  const bytes = new TextEncoder().encode(path).length;
+  if (bytes > SOCKET_PATH_BYTES_MAX)
+    throw invalidArgument(`the socket path ${shown(path)} has ${bytes} bytes: the limit is ${SOCKET_PATH_BYTES_MAX}`);
+  return { address: `${UNIX_PREFIX}${path}`, isSecure: secure === '' ? undefined : true };
+}
+
+function parseEndpoint(text: string): Endpoint {
+  const socket = parseSocket(text);
+  if (socket !== undefined) return socket;
   const [, scheme, , port = DEFAULT_PORT] = HOST_AND_PORT.exec(text) ?? [];
   if (!isPort(port)) throw invalidArgument(`port ${port} of ${shown(text)} is out of range: 1 to ${PORT_MAX}`);
   const address = addressOf(text);

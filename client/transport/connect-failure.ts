@@ -5,6 +5,7 @@ const NO_GRPC = /^Received HTTP status code 200|Call ended without gRPC status/;
 
 const reasons: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [/ECONNREFUSED/, 'connection refused, no server listens there'],
+  [/^connect ENOENT/, 'the socket file does not exist'],
   [/wrong version number|packet length too long/, 'the server does not use TLS: use http://'],
   [/^Protocol error/, 'the server does not speak HTTP/2: another service listens there'],
   [/^Failed to connect/, 'the server closed the connection immediately: if it expects TLS, use https://'],

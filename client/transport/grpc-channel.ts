@@ -4,6 +4,7 @@
  * and fails its calls, and the owner creates a new channel.
  */
 import type { Socket } from 'node:net';
+import { addAbortSignal } from 'node:stream';
 import {
   type ChannelCredentials,
   type ChannelOptions,
@@ -12,6 +13,7 @@ import {
   status,
   type StatusObject,
 } from '@grpc/grpc-js';
+import { socketPathOf } from '../core/endpoints.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import { abortableTarget } from './abortable-target.js';
 import { isDialFailure } from './connect-failure.js';
@@ -38,7 +40,7 @@ export const DIALS_MAX = 16;
 const PROXY_FAILED = 'the proxy did not connect to it';
 
 export interface ChannelSettings {
-  /** host:port of the member. */
+  /** `host:port` or `unix://path` of the member. */
   readonly address: string;
   /** An HTTP proxy that connects to the member. */
   readonly proxy: URL | undefined;
@@ -69,7 +71,9 @@ export class GrpcChannel {
     this.#settings = settings;
     this.#handshakeTimeoutMs = previous === undefined ? HANDSHAKE_TIMEOUT_MS : previous.#handshakeTimeoutMs;
     const dialed = proxy === undefined ? address : `${proxy.hostname}:${proxy.port || 80}`;
-    const { target, options } = abortableTarget(dialed, this.#sockets.signal);
+    const path = socketPathOf(address);
+    const { target, options } =
+      path === undefined ? abortableTarget(dialed, this.#sockets.signal) : { target: `unix:${path}`, options: {} };
     const credentials = new ObservedCredentials(settings.credentials, {
       onDial: () => this.#onDial(),
       onSocket: (socket) => this.#onSocket(socket),
@@ -140,6 +144,8 @@ export class GrpcChannel {
     const { address, proxy } = this.#settings;
     // Before the TLS or HTTP/2 handshake the socket has no error listener, and aborting it emits an error.
     socket.on('error', () => undefined);
+    // A Unix socket connects or fails at once, so it needs the signal only from here on.
+    if (socketPathOf(address) !== undefined) addAbortSignal(this.#sockets.signal, socket);
     if (proxy !== undefined) {
       await openTunnel(socket, proxy, address).catch((error: Error) => {
         throw new Error(`${PROXY_FAILED}: ${error.message}`, { cause: error });

@@ -1,4 +1,5 @@
 import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
+import { authorityOf, socketPathOf } from '../core/endpoints.js';
 import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
 import { GrpcConnection } from './grpc-connection.js';
@@ -49,9 +50,11 @@ export class GrpcTransport implements Transport {
   }
 
   connect(address: string): Connection {
+    const authority = authorityOf(address);
+    const proxy = socketPathOf(address) === undefined ? this.#proxy : undefined;
     const credentials =
-      this.#tls === undefined ? ChannelCredentials.createInsecure() : new TlsCredentials(this.#tls, address);
-    const options = { ...CHANNEL_OPTIONS, 'grpc.default_authority': this.#tls?.tls.serverName ?? address };
-    return new GrpcConnection({ address, proxy: this.#proxy, credentials, options, clock: systemClock });
+      this.#tls === undefined ? ChannelCredentials.createInsecure() : new TlsCredentials(this.#tls, authority);
+    const options = { ...CHANNEL_OPTIONS, 'grpc.default_authority': this.#tls?.tls.serverName ?? authority };
+    return new GrpcConnection({ address, proxy, credentials, options, clock: systemClock });
   }
 }

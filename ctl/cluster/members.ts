@@ -13,11 +13,11 @@ export function nonVoterIds(report: MemberReport | undefined): ReadonlySet<strin
   return new Set(report.role === 'learner' ? [...peers, report.header.memberId] : peers);
 }
 
-/** Returns the `host:port` of each valid URL. */
+/** Returns the `host:port` of each valid URL. Skips Unix sockets: on this machine, the path may be another server's. */
 export function addressesOf(urls: readonly string[]): readonly string[] {
   return urls.flatMap((url) => {
     try {
-      return parseEndpoints(url).addresses;
+      return parseEndpoints(url).addresses.filter((address) => !address.startsWith('unix://'));
     } catch {
       // Skip a URL that does not parse: a member can be configured to advertise an invalid one.
       return [];

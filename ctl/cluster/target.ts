@@ -18,7 +18,8 @@ const MEMBER_TIMEOUT_MS = 2_000;
 
 export async function targetOf(settings: Settings, host: Host): Promise<Target> {
   // Checked first, because the errors of parseEndpoints quote the endpoint with its password.
-  if (settings.get('endpoints')?.value.includes('@') === true) {
+  const endpoints = settings.get('endpoints')?.value.split(',') ?? [];
+  if (endpoints.some((text) => text.includes('@') && !/^\s*unixs?:\//i.test(text))) {
     throw usageError('--endpoints must not contain a user or password', 'use --user and --password-file');
   }
   const { addresses, isSecure } = parseEndpoints(settings.get('endpoints')?.value);

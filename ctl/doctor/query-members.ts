@@ -115,9 +115,10 @@ function viewOf(facts: Member, results: readonly QueryResult[], allReplies: read
     return { ...identity, address: reply.address, report, status, events, clock, problem: undefined };
   }
   const isTaken = allReplies.some((one) => addresses.includes(one.address));
-  const fallback = isTaken
-    ? 'another member responds at its client URL'
+  const undialed = clientUrls.some((url) => url.startsWith('unix'))
+    ? 'advertises only Unix sockets: list one in --endpoints'
     : 'not started yet, or no client URL advertised';
+  const fallback = isTaken ? 'another member responds at its client URL' : undialed;
   const problem = tried !== undefined && 'problem' in tried ? tried.problem : fallback;
   return { ...identity, address, report: undefined, status: undefined, events: [], clock: undefined, problem };
 }

@@ -3,7 +3,7 @@ import { isIP } from 'node:net';
 import { z } from 'zod';
 import { messageOf } from '../lib/quorate-error.js';
 import { parseTokenKind } from './auth-token.js';
-import { parseEndpointUrl } from '../lib/endpoint-url.js';
+import { parseClientUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
 import { cipherSuite } from '../tls/cipher-suites.js';
 
 const mebibyte = 1024 * 1024;
@@ -23,13 +23,13 @@ const memberOptions = {
   'data-dir': matching(/^[^\0]+$/, 'a path')
     .prefault('./data')
     .describe('Data directory. Each member needs its own'),
-  'listen-client-urls': endpoints(1)
+  'listen-client-urls': endpoints(1, parseClientUrl)
     .prefault('http://127.0.0.1:2379')
     .describe('URLs to listen on for clients. Port 0 picks a free port'),
-  'listen-client-http-urls': endpoints(0)
+  'listen-client-http-urls': endpoints(0, parseClientUrl)
     .prefault('')
     .describe('Additional URLs that serve the HTTP API, but not gRPC'),
-  'advertise-client-urls': endpoints(0)
+  'advertise-client-urls': endpoints(0, parseClientUrl)
     .prefault('')
     .describe('URLs at which clients reach this member. If empty, --listen-client-urls'),
   'listen-peer-urls': endpoints(1).prefault('http://127.0.0.1:2380').describe('URLs to listen on for other members'),
@@ -188,7 +188,9 @@ const authOptions = {
 };
 
 const monitoringOptions = {
-  'listen-metrics-urls': endpoints(0).prefault('').describe('Additional URLs that serve metrics and health probes'),
+  'listen-metrics-urls': endpoints(0, parseClientUrl)
+    .prefault('')
+    .describe('Additional URLs that serve metrics and health probes'),
   'log-level': word(['debug', 'info', 'warn', 'error'], 'must be debug, info, warn or error', etcdLevels)
     .prefault('info')
     .describe('Minimum level logged: debug, info, warn or error'),
@@ -355,8 +357,8 @@ function names() {
   return listOf(name, 0, 'names').prefault('');
 }
 
-function endpoints(countMin: 0 | 1) {
-  return listOf(endpoint, countMin);
+function endpoints(countMin: 0 | 1, parse = parseEndpointUrl) {
+  return listOf((text, context) => endpoint(text, context, parse), countMin);
 }
 
 /** A comma-separated string or an array of strings. The empty string is an empty list. */
@@ -366,9 +368,9 @@ function listOf<T>(parse: (text: string, context: z.RefinementCtx<string>) => T,
   return texts.pipe(z.array(z.string().trim().transform(parse)).min(countMin, 'must contain at least one URL'));
 }
 
-function endpoint(text: string, context: z.RefinementCtx<string>) {
+function endpoint(text: string, context: z.RefinementCtx<string>, parse = parseEndpointUrl) {
   try {
-    return parseEndpointUrl(text);
+    return parse(text);
   } catch (error) {
     return reject(context, messageOf(error));
   }

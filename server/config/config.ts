@@ -17,7 +17,7 @@ import {
 import { collectGiven, type Environment, type GivenValue } from './config-sources.js';
 import { withEtcdEnvironment } from './etcd-environment.js';
 import type { Retention } from '../member/maintenance/auto-compaction.js';
-import { isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
+import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
 import { compareBigints } from '../lib/bytes.js';
 import { laterPeerUrls, parsePodName, shortClientUrls, withPeerService } from './peer-service.js';
@@ -319,7 +319,7 @@ function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
 }
 
 function sharedListeners(values: OptionValues): Problem[] {
-  const fixed = (endpoints: readonly EndpointUrl[]) => urlsOf(endpoints.filter(({ port }) => port !== 0));
+  const fixed = (endpoints: readonly EndpointUrl[]) => urlsOf(endpoints.filter((endpoint) => !isAnyPort(endpoint)));
   const serving = fixed([...values['listen-client-urls'], ...values['listen-peer-urls']]);
   const withMetrics = [...new Set(serving), ...fixed(values['listen-metrics-urls'])];
   const withHttp = [...new Set(withMetrics), ...fixed(values['listen-client-http-urls'])];
@@ -347,7 +347,7 @@ function undialable(
     values['discovery-srv'] + values['peer-service'] === '';
   const endpoints = name === 'initial-cluster' ? values[name].map(({ endpoint }) => endpoint) : values[name];
   return endpoints
-    .filter((endpoint) => endpoint.port === 0 || (isWildcard(endpoint) && !(isAlone && endpoint.host === '0.0.0.0')))
+    .filter((endpoint) => isAnyPort(endpoint) || (isWildcard(endpoint) && !(isAlone && endpoint.host === '0.0.0.0')))
     .map(({ url }) => [name, `${url} cannot be dialed: use a specific host and a non-zero port`]);
 }
 

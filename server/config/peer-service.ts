@@ -65,6 +65,7 @@ function qualifiedClientUrl(values: OptionValues): EndpointUrl {
 }
 
 /** Returns the URL of pod `name`, assuming that all pods listen with this member's scheme and port. */
-function urlOf(name: string, values: OptionValues, [first]: readonly EndpointUrl[]): EndpointUrl {
+function urlOf(name: string, values: OptionValues, listening: readonly EndpointUrl[]): EndpointUrl {
+  const first = listening.find(({ path }) => path === undefined);
   return endpointUrl(`${name}.${values['peer-service']}`, first?.port ?? 0, schemeOf(first ?? { url: '' }));
 }

@@ -2,6 +2,7 @@
  * The HTTP server for probes and metrics on their own addresses. It runs from before the member opens its data
  * directory until after shutdown. Each connection serves one request, so shutdown has no idle connections to wait for.
  */
+import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
@@ -17,6 +18,7 @@ import {
 import type { Health } from '../member/health.js';
 import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.js';
 import { ListenError } from '../rpc/listener/listeners.js';
+import { listenOnSocket, nameUnixClient, UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
 import { type Certificates, useCertificates } from '../tls/certificates.js';
 import { logLimitCloses } from './limit-closes.js';
 import { addProbes } from './probes.js';
@@ -83,26 +85,32 @@ export class ProbeServer {
     await Promise.all(closed);
   }
 
-  #listenOn(endpoint: EndpointUrl, { host, port, ipv6Only = false }: ListenAddress): Promise<EndpointUrl> {
+  async #listenOn(endpoint: EndpointUrl, { host, port, ipv6Only = false }: ListenAddress): Promise<EndpointUrl> {
     const server = isSecure(endpoint) ? this.#createSecureServer() : createServer(serverOptions);
     server.on('request', (request, response) => void this.#answer(request, response));
     server.maxConnections = CONNECTIONS_MAX;
+    const { path } = endpoint;
+    const event = isSecure(endpoint) ? 'secureConnection' : 'connection';
+    if (path !== undefined) server.on(event, (socket: Socket) => nameUnixClient(socket));
     const log = this.#closeLog;
     if (log !== undefined) {
-      const event = isSecure(endpoint) ? 'secureConnection' : 'connection';
       server.on(event, (socket: Socket) => logLimitCloses(socket, serverOptions, log));
-      server.on('drop', (remote: RemoteAddress) =>
+      // For a Unix socket, the event has no argument.
+      server.on('drop', (remote: RemoteAddress = { remoteAddress: UNIX_CLIENT, remotePort: 0 }) =>
         log.warn(remote, 'drop', `more than ${CONNECTIONS_MAX} connections`),
       );
     }
-    return new Promise((resolve, reject) => {
-      // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
-      server.on('error', (error) => reject(new ListenError(`${host} port ${port}`, error)));
-      server.listen({ host, port, ipv6Only }, () => {
-        this.#servers.push(server);
-        resolve(endpointUrl(host, (server.address() as AddressInfo).port, schemeOf(endpoint)));
-      });
-    });
+    // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
+    server.on('error', () => undefined);
+    try {
+      if (path === undefined) await once(server.listen({ host, port, ipv6Only }), 'listening');
+      else await listenOnSocket(server, path);
+    } catch (error) {
+      throw new ListenError(path ?? `${host} port ${port}`, error);
+    }
+    this.#servers.push(server);
+    if (path !== undefined) return endpoint;
+    return endpointUrl(host, (server.address() as AddressInfo).port, schemeOf(endpoint));
   }
 
   #createSecureServer(): Server {

@@ -12,6 +12,7 @@ import { type Certificates, useCertificates } from '../../tls/certificates.js';
 import { handshakeProblem } from '../../tls/handshake-problems.js';
 import { addressOn } from '../call/credentials.js';
 import { rejectConnection } from './reject.js';
+import { inheritUnixName } from './unix-socket.js';
 
 /** The time allowed from accepting a connection to its first HTTP bytes, including the TLS handshake. */
 export const arrivalMs = 10_000;
@@ -134,6 +135,7 @@ export class Acceptor {
     });
     useCertificates(tls, certificates);
     tls.on('tlsClientError', (error, socket) => {
+      inheritUnixName(socket);
       const pending = this.#pending.get(keyOf(socket));
       if (pending !== undefined) pending.refusal ??= handshakeProblem(error);
       socket.destroy();
@@ -143,6 +145,7 @@ export class Acceptor {
   }
 
   #onSecureConnection(socket: TLSSocket, certificates: Certificates): void {
+    inheritUnixName(socket);
     const pending = this.#pending.get(keyOf(socket));
     if (pending === undefined) {
       socket.destroy();

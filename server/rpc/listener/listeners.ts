@@ -1,5 +1,5 @@
 /**
- * The TCP listeners of one port. They bind every address, limit the number of connections, hand each connection over
+ * The listeners of one port. They bind every address, limit the number of connections, hand each connection over
  * after its handshake, and can close them all. They do not interpret HTTP or gRPC.
  */
 import { lookup } from 'node:dns/promises';
@@ -19,6 +19,7 @@ import { messageOf } from '../../lib/quorate-error.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax } from './connection-limits.js';
 import { Acceptor, type AcceptorParts } from './accept.js';
+import { listenOnSocket, nameUnixClient } from './unix-socket.js';
 
 /** A listen address could not be bound. `cause` is the system error. */
 export class ListenError extends Error {
@@ -62,7 +63,7 @@ export class Listeners {
         taken.push(await this.#listenOn(endpoint));
       } catch (error) {
         this.stopListening();
-        throw new ListenError(`${endpoint.host} port ${endpoint.port}`, error);
+        throw new ListenError(endpoint.path ?? `${endpoint.host} port ${endpoint.port}`, error);
       }
     }
     for (const endpoint of taken) await this.#addIpv6(endpoint);
@@ -86,7 +87,13 @@ export class Listeners {
 
   /** Binds every address that the host name resolves to. One is enough: a machine may lack IPv6 for `localhost`. */
   async #listenOn(endpoint: EndpointUrl): Promise<EndpointUrl> {
-    const { host } = endpoint;
+    const { host, path } = endpoint;
+    if (path !== undefined) {
+      const server = createServer((socket) => nameUnixClient(socket));
+      await listenOnSocket(server, path);
+      this.#serve(server, isSecure(endpoint), { path });
+      return endpoint;
+    }
     const failures: unknown[] = [];
     let port: number | undefined;
     for (const { address } of await lookup(host, { all: true })) {
@@ -114,16 +121,22 @@ export class Listeners {
   async #bind(address: ListenAddress, isTls: boolean, host = address.host): Promise<number> {
     const server = createServer();
     await once(server.listen(address), 'listening');
+    const { port } = server.address() as AddressInfo;
+    this.#serve(server, isTls, { host, port });
+    return port;
+  }
+
+  /** Accepts the connections of a bound server. Servers with an equal `address` share one connection limit. */
+  #serve(server: Server, isTls: boolean, address: { host: string; port: number } | { path: string }): void {
     // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
     server.on('error', (error) => this.#ports.logger.error('accepting a connection failed', { error }));
     this.#servers.push(server);
-    const { port } = server.address() as AddressInfo;
     const { connectionsMax: most = connectionsMax() } = this.#ports;
-    const key = `${host} ${port}`;
+    const key = Object.values(address).join(' ');
     const open = (): number => this.#open.get(key) ?? 0;
     server.on('connection', (socket) => {
       if (open() >= most) {
-        this.#logDrop({ host, port, connectionsMax: most });
+        this.#logDrop({ ...address, connectionsMax: most });
         socket.destroy();
         return;
       }
@@ -131,7 +144,6 @@ export class Listeners {
       socket.once('close', () => this.#open.set(key, open() - 1));
       this.#accept(socket, isTls);
     });
-    return port;
   }
 
   #accept(socket: Socket, isTls: boolean): void {
@@ -159,7 +171,7 @@ export class Listeners {
   }
 
   #logDrop(fields: Readonly<Record<string, string | number>>): void {
-    if (this.#drops.isDue(String(fields['host'] ?? fields['caller'])))
+    if (this.#drops.isDue(String(fields['host'] ?? fields['path'] ?? fields['caller'])))
       this.#ports.logger.warn('too many connections: refusing more', fields);
   }
 }

@@ -12,6 +12,9 @@ describe('endpoints', () => {
     ['Http://a:1', ['a:1'], false],
     ['[::1]:2379', ['[::1]:2379'], undefined],
     ['a:1,a:1,', ['a:1'], undefined],
+    ['unix:///run/A.sock,unix:/run/A.sock', ['unix:///run/A.sock'], undefined],
+    ['unixs://localhost:2379,unix:a/b', ['unix://localhost:2379', 'unix://a/b'], true],
+    ['unix:2379', ['unix:2379'], undefined],
   ])('%s', (text, addresses, isSecure) => {
     expect(parseEndpoints(text)).toEqual({ addresses, isSecure });
   });
@@ -26,6 +29,9 @@ describe('endpoints', () => {
     'a:0',
     'a:70000',
     'a:b',
+    'unix://',
+    'unix://@a',
+    `unix://${'é'.repeat(54)}`,
     'ftp://a:1',
     'http://a:1/path',
     '::1:2379',
