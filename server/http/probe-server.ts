@@ -61,8 +61,11 @@ export class ProbeServer {
   /** Binds every URL. Rejects with ListenError if one cannot be bound; `close` then releases the others. */
   async listen(urls: readonly EndpointUrl[]): Promise<void> {
     const bound: EndpointUrl[] = [];
-    for (const endpoint of urls) bound.push(await this.#listenOn(endpoint, endpoint));
-    this.#urls.push(...bound.map(({ url }) => url));
+    for (const endpoint of urls) {
+      const taken = await this.#listenOn(endpoint, endpoint);
+      bound.push(taken);
+      this.#urls.push(taken.url);
+    }
     for (const endpoint of bound) {
       const address = ipv6AddressOf(endpoint);
       if (address !== undefined) await this.#listenOn(endpoint, address).catch(() => undefined);
