@@ -52,7 +52,7 @@ export async function importEtcd(host: RestoreHost): Promise<ExitReason> {
     if (args.file !== '') origin = args.file;
     else if (source === undefined)
       throw new ConfigError(['pass a snapshot file as the first argument, or --endpoints']);
-    const config = restoreConfig(args, host.environment);
+    const config = restoreConfig(args, host);
     if (args.replaces && existsSync(join(config.dataDir, 'member'))) {
       throw new ConfigError([`--replace would move etcd's files out of ${config.dataDir}: use another --data-dir`]);
     }

@@ -36,7 +36,7 @@ export async function restore(host: RestoreHost): Promise<ExitReason> {
   try {
     const parsed = parseRestoreArgs(host.args);
     if (parsed.file === '') throw new ConfigError(['the first argument must be the backup file: quorate restore FILE']);
-    const config = restoreConfig(parsed, host.environment);
+    const config = restoreConfig(parsed, host);
     const openInput = (directory: string) => openBackupInput(parsed.file, directory);
     const summary = await restoreBackup({ ...parsed, config, clock: host.clock, openInput });
     host.printOut(`${summary.join('\n')}\n`);

@@ -58,6 +58,8 @@ export async function run(host: HostProcess, start: StartServer): Promise<ExitRe
   }
   const logger = host.createLogger(loaded.config);
   for (const warning of loaded.warnings) logger.warn(warning);
+  // A leftover ETCD_LOG_* variable must not hide that other leftover variables open a port.
+  if (loaded.isLogSetByEtcd) for (const warning of loaded.warnings) host.printError(`quorate: warning: ${warning}\n`);
   adviseThreads(host.environment, logger);
   const reason = await runMember(host, logger, loaded.config, start);
   logger.info('exiting', { reason });

@@ -14,11 +14,17 @@ export interface RestoreArgs {
   readonly others: readonly string[];
 }
 
-/** Builds the member's configuration from the server flags among the arguments. Throws ConfigError. */
-export function restoreConfig({ others }: RestoreArgs, environment: Environment): ServerConfig {
-  const loaded = loadConfig(others, environment, 'restore');
+interface ConfigHost {
+  readonly environment: Environment;
+  printError(text: string): void;
+}
+
+/** Builds the member's configuration and prints the warnings about etcd's settings. Throws ConfigError. */
+export function restoreConfig({ others }: RestoreArgs, host: ConfigHost): ServerConfig {
+  const loaded = loadConfig(others, host.environment, 'restore');
   if (loaded.action !== 'run') throw new ConfigError([`--${loaded.action} cannot be combined with restore`]);
   if (loaded.config.dataDir === ':memory:') throw new ConfigError(['data-dir: cannot restore into ":memory:"']);
+  for (const warning of loaded.etcdWarnings) host.printError(`quorate: warning: ${warning}\n`);
   return loaded.config;
 }
 

@@ -1,25 +1,14 @@
 /**
- * Detects etcd's files in the data directory, without changing it. A member that ignored them would bootstrap an empty
+ * Refuses a data directory that holds only etcd's files. A member that ignored them would bootstrap an empty
  * cluster, without authentication, at the address where clients expect their data.
  */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import type { Logger } from '../lib/logger.js';
 import { IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
-import { codeOf } from '../storage/files.js';
-
-/** Paths of etcd's database file, relative to etcd's `--data-dir` or to its `member` folder. */
-const DATABASES = ['member/snap/db', 'snap/db'];
-/** Folders that can hold etcd's WAL segments and Raft snapshots. The directory itself may be etcd's `--wal-dir`. */
-const RAFT_FOLDERS = ['member/wal', 'member/snap', 'wal', 'snap', '.'];
-const RAFT_FILE = /^[0-9a-f]{16}-[0-9a-f]{16}\.(wal|snap)$/;
-
-interface EtcdData {
-  readonly path: string;
-  readonly isDatabase: boolean;
-}
+import { findEtcdData } from '../storage/data-dir/etcd-files.js';
 
 /**
  * Throws FatalError if the data directory holds etcd's data and no member. If it holds both, only a warning is logged:
@@ -55,23 +44,6 @@ export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]):
     'Then stop etcd and start this member again. Restore one member only: the others join it with an empty --data-dir.',
     'To migrate a whole cluster with its flags, see `quorate import-etcd --help`.',
   ].join('\n');
-}
-
-function findEtcdData(dataDir: string): EtcdData | undefined {
-  if (dataDir === ':memory:') return undefined;
-  const database = DATABASES.map((path) => resolve(dataDir, path)).find((path) => existsSync(path));
-  if (database !== undefined) return { path: database, isDatabase: true };
-  const folder = RAFT_FOLDERS.find((path) => holdsRaftFiles(dataDir, path));
-  return folder === undefined ? undefined : { path: resolve(dataDir, folder), isDatabase: false };
-}
-
-function holdsRaftFiles(dataDir: string, folder: string): boolean {
-  try {
-    return readdirSync(join(dataDir, folder)).some((name) => RAFT_FILE.test(name));
-  } catch (error: unknown) {
-    // etcd creates `member` with mode 0700, often as another user.
-    return codeOf(error) === 'EACCES' && existsSync(join(dataDir, 'member'));
-  }
 }
 
 function shellWord(word: string): string {

@@ -43,7 +43,7 @@ export async function startMember(config: ServerConfig, dependencies: ServerDepe
   const { certificates, probes, page, logger } = context;
   try {
     // Loading the data and waiting for peers can outlast a liveness probe's timeout, so the probe port opens first.
-    await probes.listen(config.listenMetricsUrls);
+    await probes.listen(config.listenMetricsUrls, logger);
     return await startOnDisk(config, context).catch(async (error: unknown) => {
       if (!(await replaceIfCorrupt(error, config, { certificates: certificates.peer, logger }))) throw error;
       return startOnDisk(config, context);

@@ -14,8 +14,8 @@ import {
   type OptionName,
   type OptionValues,
 } from './config-options.js';
-import { collectGiven, type Environment, type GivenValue } from './config-sources.js';
-import { withEtcdEnvironment } from './etcd-environment.js';
+import { collectGiven, type Environment, type GivenValue, type Settings } from './config-sources.js';
+import { type Purpose, withEtcdEnvironment } from './etcd-environment.js';
 import type { Retention } from '../member/maintenance/auto-compaction.js';
 import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
@@ -27,6 +27,7 @@ import type { TlsSettings } from '../tls/tls-settings.js';
 import {
   tlsProblems,
   clientTlsOptions,
+  unusedDialProblems,
   unusedTlsWarnings,
   peerTlsOptions,
   type Problem,
@@ -135,7 +136,15 @@ export class ConfigError extends Error {
 }
 
 export type LoadedConfig =
-  | { readonly action: 'run'; readonly config: ServerConfig; readonly warnings: readonly string[] }
+  | {
+      readonly action: 'run';
+      readonly config: ServerConfig;
+      readonly warnings: readonly string[];
+      /** The subset of `warnings` that concerns etcd's settings. */
+      readonly etcdWarnings: readonly string[];
+      /** Whether etcd's settings choose the log level or outputs. */
+      readonly isLogSetByEtcd: boolean;
+    }
   | { readonly action: 'help' | 'version' };
 
 /** The election timeout must span several heartbeats, or one delayed packet would depose a healthy leader. */
@@ -145,9 +154,6 @@ const HOUR_MS = 3_600_000;
 /** Error messages truncate a value after this many characters. */
 const SHOWN_LENGTH_MAX = 500;
 
-/** The command that uses a configuration. A restore creates a new member and reads no certificate or password files. */
-type Purpose = 'serve' | 'restore';
-
 /** Parses the command line (`args` excludes the program name). Throws a ConfigError that lists every problem. */
 export function loadConfig(
   args: readonly string[],
@@ -156,13 +162,32 @@ export function loadConfig(
 ): LoadedConfig {
   const given = collectGiven(args, environment);
   if (given.action !== 'run') return { action: given.action };
-  const { values, problems, refusals, warnings } = withEtcdEnvironment(given);
+  const merged = withEtcdEnvironment(given, purpose);
+  const { problems, refusals, etcdWarnings, isLogSetByEtcd } = merged;
+  const { values, warnings } = purpose === 'serve' ? withoutUnusedDialFiles(merged) : merged;
   const config = configFrom(values, [...refusals, ...problems], purpose);
   return {
     action: 'run',
     config,
     warnings: [...warnings, ...exposureWarnings(config), ...wildcardPeerWarnings(config, values)],
+    etcdWarnings,
+    isLogSetByEtcd,
   };
+}
+
+/** Drops an unusable peer client certificate that no peer URL needs, because earlier releases ignored its flags. */
+function withoutUnusedDialFiles(settings: Settings): Pick<Settings, 'values' | 'warnings'> {
+  const given = [...settings.values];
+  const others = given.filter(([name]) => name !== 'peer-client-cert-file' && name !== 'peer-client-key-file');
+  const parsed = others.length < given.length ? parseValues(settings.values).data : undefined;
+  const [problem] = parsed === undefined ? [] : unusedDialProblems(withPeerService(withAliases(parsed)));
+  if (problem === undefined) return settings;
+  const warning = `the peer client certificate is unusable, and ignored because no peer URL uses TLS: ${problem.join(': ')}`;
+  return { values: new Map(others), warnings: [...settings.warnings, warning] };
+}
+
+function parseValues(given: ReadonlyMap<OptionName, GivenValue>) {
+  return optionsSchema.safeParse(Object.fromEntries([...given].map(([name, { value }]) => [name, value])));
 }
 
 /**
@@ -192,7 +217,7 @@ function configFrom(
   earlier: readonly string[],
   purpose: Purpose,
 ): ServerConfig {
-  const parsed = optionsSchema.safeParse(Object.fromEntries([...given].map(([name, { value }]) => [name, value])));
+  const parsed = parseValues(given);
   // Constraints between options are checked only when every single value is valid.
   if (!parsed.success)
     throw new ConfigError([...earlier, ...parsed.error.issues.map((issue) => formatIssue(issue, given))]);
@@ -421,7 +446,10 @@ function exposureWarnings(config: ServerConfig): string[] {
   const open = [...config.listenClientUrls, ...(config.listenClientHttpUrls ?? []), ...config.listenPeerUrls].filter(
     (endpoint) => !isLoopback(endpoint) && !isSecure(endpoint),
   );
-  const warnings = open.map(({ url }) => `${url} is reachable from other machines without TLS or authentication`);
+  const warnings = open.map(({ url, host }) => {
+    const versions = host === '0.0.0.0' ? ' over IPv4 and IPv6' : '';
+    return `${url} is reachable from other machines${versions} without TLS or authentication`;
+  });
   const securePeerUrls = config.listenPeerUrls.filter((endpoint) => !isLoopback(endpoint) && isSecure(endpoint));
   if (!config.peerTls.requiresCallerCert)
     warnings.push(...securePeerUrls.map(({ url }) => `${url} accepts unauthenticated peers: set peer-trusted-ca-file`));

@@ -3,46 +3,165 @@
  * may have run for a long time with values that it never used. An upgrade must not move that member to another data
  * directory or cluster.
  */
-import { existsSync, realpathSync } from 'node:fs';
-import { resolve } from 'node:path';
-import { holdsMember } from '../storage/data-dir/data-directory.js';
-import { optionsSchema } from './config-options.js';
+import { accessSync, constants, existsSync, realpathSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { holdsMember, IDENTITY_FILE } from '../storage/data-dir/data-directory.js';
+import { findEtcdData } from '../storage/data-dir/etcd-files.js';
+import { codeOf } from '../storage/files.js';
+import { type OptionName, optionsSchema } from './config-options.js';
 import type { Given, GivenValue, Settings } from './config-sources.js';
 
+/** The command that uses a configuration. A restore creates a new member and reads no certificate or password files. */
+export type Purpose = 'serve' | 'restore';
+
+export interface MergedSettings extends Settings {
+  /** The subset of `warnings` that concerns etcd's settings. */
+  readonly etcdWarnings: readonly string[];
+  /** Whether etcd's settings choose the log level or outputs, and so may hide the warnings. */
+  readonly isLogSetByEtcd: boolean;
+}
+
+/**
+ * The options whose unusable values an existing member ignores. None of them affects TLS, authentication or a listen
+ * address. The options of one group depend on each other, so they are ignored together.
+ */
+const DISPENSABLE: readonly (readonly OptionName[])[] = [
+  ['heartbeat-interval', 'election-timeout'],
+  ['auto-compaction-mode', 'auto-compaction-retention'],
+  ['initial-cluster'],
+  ['initial-cluster-state'],
+  ['snapshot-count'],
+  ['snapshot-catchup-entries'],
+  ['quota-backend-bytes'],
+  ['max-learners'],
+  ['max-request-bytes'],
+  ['max-txn-ops'],
+  ['max-concurrent-streams'],
+  ['watch-progress-interval'],
+  ['log-level'],
+  ['log-format'],
+  ['log-outputs'],
+];
+
 /** Returns the member's own settings, completed by those of etcd's environment. */
-export function withEtcdEnvironment({ own, etcd }: Given, defaultDataDir = defaultDirectory()): Settings {
-  const offered = new Map([...etcd.values].filter(([name]) => !own.values.has(name)));
-  const moved = offered.get('data-dir');
-  if (moved !== undefined && !isSameDirectory(moved, defaultDataDir) && holdsMember(defaultDataDir))
-    return keepDefaultDirectory(own, moved, resolve(defaultDataDir));
-
-  const warnings = [...own.warnings, ...etcd.warnings];
-  const forced = offered.get('force-new-cluster');
-  offered.delete('force-new-cluster');
-  if (forced !== undefined && optionsSchema.shape['force-new-cluster'].safeParse(forced.value).data !== false)
-    warnings.push(`${forced.source} is ignored, because it would remove all other members: pass --force-new-cluster`);
-  if (offered.size > 0)
-    warnings.push(`using settings of etcd: ${[...offered.values()].map(({ source }) => source).join(', ')}`);
-
-  const values = new Map([...offered, ...own.values]);
-  // The refused options select a cluster to bootstrap, which has no effect on an existing member.
-  const isBootstrapped = etcd.refusals.length > 0 && holdsMember(pathOf(values.get('data-dir')) ?? defaultDataDir);
+export function withEtcdEnvironment(
+  given: Given,
+  purpose: Purpose,
+  defaultDataDir = defaultDirectory(),
+): MergedSettings {
+  const { own } = given;
+  const etcd = applicableSettings(given, purpose, defaultDataDir);
   return {
-    values,
+    values: new Map([...etcd.values, ...own.values]),
     problems: [...own.problems, ...etcd.problems],
-    refusals: isBootstrapped ? own.refusals : [...own.refusals, ...etcd.refusals],
-    warnings: isBootstrapped ? [...warnings, ...etcd.refusals] : warnings,
+    refusals: [...own.refusals, ...etcd.refusals],
+    warnings: [...own.warnings, ...etcd.warnings],
+    etcdWarnings: etcd.warnings,
+    isLogSetByEtcd: etcd.values.has('log-level') || etcd.values.has('log-outputs'),
   };
 }
 
+/** Returns those of etcd's settings that apply. */
+function applicableSettings({ own, etcd }: Given, purpose: Purpose, defaultDataDir: string): Settings {
+  const values = new Map([...etcd.values].filter(([name]) => !own.values.has(name)));
+  const moved = values.get('data-dir');
+  if (moved !== undefined && !isSameDirectory(moved, defaultDataDir) && holdsMember(defaultDataDir))
+    return keepDefaultDirectory(moved, resolve(defaultDataDir), purpose);
+
+  const chosen = own.values.get('data-dir');
+  const overridden = checkOverriddenDirectory(chosen, etcd.values.get('data-dir'), purpose);
+  const warnings = [...etcd.warnings, ...overridden.warnings];
+  const forced = values.get('force-new-cluster');
+  values.delete('force-new-cluster');
+  if (forced !== undefined && optionsSchema.shape['force-new-cluster'].safeParse(forced.value).data !== false)
+    warnings.push(`${forced.source} is ignored, because it would remove all other members: pass --force-new-cluster`);
+
+  const isExisting = purpose === 'serve' && holdsMember(pathOf(chosen ?? moved) ?? defaultDataDir);
+  if (isExisting) warnings.push(...removeUnusable(values));
+  const skipsFile = isExisting && etcd.isFileMissing === true && !mayDependOnFile(own.values, values);
+  if (skipsFile) warnings.push(...etcd.problems.map((problem) => `ETCD_CONFIG_FILE is ignored: ${problem}`));
+  if (values.size > 0)
+    warnings.push(`using settings of etcd: ${[...values.values()].map(({ source }) => source).join(', ')}`);
+  return {
+    values,
+    problems: [...(skipsFile ? [] : etcd.problems), ...overridden.problems],
+    // The refused options select a cluster to bootstrap, which has no effect on an existing member.
+    refusals: isExisting ? [] : etcd.refusals,
+    warnings: isExisting ? [...warnings, ...etcd.refusals] : warnings,
+  };
+}
+
+/** Deletes each dispensable group that has an unusable value, and returns a warning for each deleted value. */
+function removeUnusable(values: Map<OptionName, GivenValue>): string[] {
+  const warnings: string[] = [];
+  for (const group of DISPENSABLE) {
+    const given = [...values].filter(([name]) => group.includes(name));
+    const [reason] = given.flatMap(([name, { value, source }]) => {
+      const issues = optionsSchema.shape[name].safeParse(value).error?.issues ?? [];
+      return issues.map(({ message }) => `${source}: ${JSON.stringify(value)}: ${message}`);
+    });
+    if (reason === undefined) continue;
+    for (const [name, { source }] of given) {
+      values.delete(name);
+      warnings.push(`${source} is ignored, because of an unusable value: ${reason}`);
+    }
+  }
+  return warnings;
+}
+
+/**
+ * Returns whether a port's security may depend on etcd's config file. The file can require client certificates on a
+ * TLS port, and can override the listen URLs of the ETCD_* variables.
+ */
+function mayDependOnFile(own: Settings['values'], etcd: Settings['values']): boolean {
+  const hasCertificate = [...own.keys(), ...etcd.keys()].some((name) => /(cert-file|auto-tls)$/.test(name));
+  return hasCertificate || [...etcd.keys()].some((name) => name.startsWith('listen-'));
+}
+
 /** Ignores all of etcd's settings, which describe another member than the one in the default data directory. */
-function keepDefaultDirectory(own: Settings, moved: GivenValue, directory: string): Settings {
+function keepDefaultDirectory(moved: GivenValue, directory: string, purpose: Purpose): Settings {
+  const none: Settings = { values: new Map(), problems: [], refusals: [], warnings: [] };
   const other = pathOf(moved) ?? '';
   const conflict = `${moved.source} is ${JSON.stringify(moved.value)}, but the default data directory ${directory} holds a member`;
   const advice = 'Set --data-dir or QUORATE_DATA_DIR to the directory that this member must use';
-  if (other !== '' && holdsMember(other)) return { ...own, problems: [...own.problems, `${conflict} too. ${advice}`] };
-  const warning = `${conflict}: using that member and ignoring all ETCD_* variables. ${advice}`;
-  return { ...own, warnings: [...own.warnings, warning] };
+  if (other !== '' && holdsMember(other)) return { ...none, problems: [`${conflict} too. ${advice}`] };
+  if (purpose === 'restore') return { ...none, problems: [`${conflict}. ${advice}`] };
+  return { ...none, warnings: [`${conflict}: using that member and ignoring all ETCD_* variables. ${advice}`] };
+}
+
+/**
+ * The image and the systemd unit set QUORATE_DATA_DIR. If they replace etcd without an import, the member must not
+ * bootstrap an empty cluster, without users, at etcd's address.
+ */
+function checkOverriddenDirectory(
+  chosen: GivenValue | undefined,
+  overridden: GivenValue | undefined,
+  purpose: Purpose,
+): Pick<Settings, 'problems' | 'warnings'> {
+  const [used, unused] = [pathOf(chosen), pathOf(overridden)];
+  if (used === undefined || unused === undefined || realPath(used) === realPath(unused))
+    return { problems: [], warnings: [] };
+  const conflict = `${chosen?.source} (${used}) overrides ${overridden?.source} (${unused})`;
+  // An imported member that has yet to join its cluster has an identity file, but `holdsMember` is false for it.
+  const isNew = purpose === 'serve' && !existsSync(join(used, IDENTITY_FILE));
+  const content = isNew ? describeData(unused) : undefined;
+  if (content === undefined) return { problems: [], warnings: [conflict] };
+  const advice = `To keep the data, migrate it with \`quorate import-etcd\` or use the directory that holds the member. \
+To start without it, remove ${overridden?.source}`;
+  return { problems: [`${conflict}, which ${content}, but ${used} holds no member. ${advice}`], warnings: [] };
+}
+
+/** Describes the data in a directory, or returns undefined if it has none. */
+function describeData(directory: string): string | undefined {
+  if (holdsMember(directory)) return 'holds a member';
+  if (findEtcdData(directory) !== undefined) return 'holds the data of etcd';
+  try {
+    accessSync(directory, constants.X_OK);
+    return undefined;
+  } catch (error) {
+    // etcd creates its data directory with mode 0700, often as another user.
+    return codeOf(error) === 'EACCES' ? 'is not readable and may hold the data of etcd' : undefined;
+  }
 }
 
 function defaultDirectory(): string {

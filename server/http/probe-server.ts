@@ -15,9 +15,10 @@ import {
   type ListenAddress,
   schemeOf,
 } from '../lib/endpoint-url.js';
+import { silentLogger } from '../lib/logger.js';
 import type { Health } from '../member/health.js';
 import type { CloseLog, RemoteAddress } from '../rpc/listener/close-log.js';
-import { ListenError } from '../rpc/listener/listeners.js';
+import { ListenError, logIpv6Bind } from '../rpc/listener/listeners.js';
 import { listenOnSocket, nameUnixClient, UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
 import { type Certificates, useCertificates } from '../tls/certificates.js';
 import { logLimitCloses } from './limit-closes.js';
@@ -59,7 +60,7 @@ export class ProbeServer {
   }
 
   /** Binds every URL. Rejects with ListenError if one cannot be bound; `close` then releases the others. */
-  async listen(urls: readonly EndpointUrl[]): Promise<void> {
+  async listen(urls: readonly EndpointUrl[], logger = silentLogger): Promise<void> {
     const bound: EndpointUrl[] = [];
     for (const endpoint of urls) {
       const taken = await this.#listenOn(endpoint, endpoint);
@@ -68,7 +69,7 @@ export class ProbeServer {
     }
     for (const endpoint of bound) {
       const address = ipv6AddressOf(endpoint);
-      if (address !== undefined) await this.#listenOn(endpoint, address).catch(() => undefined);
+      if (address !== undefined) await logIpv6Bind(this.#listenOn(endpoint, address), endpoint, logger);
     }
   }
 

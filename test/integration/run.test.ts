@@ -8,7 +8,7 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { run, stopTimeoutMs, type HostProcess } from '../../server/run.js';
 
 class FakeProcess implements HostProcess {
-  readonly environment = {};
+  environment = {};
   hasTerminal = false;
   out = '';
   err = '';
@@ -78,6 +78,17 @@ describe('before anything starts', () => {
     const host = new FakeProcess(['--help']);
     expect(await run(host, neverStarts)).toBe('stopped');
     expect(host.out).toContain('--data-dir');
+  });
+
+  it.each([
+    [{ ETCD_LOG_LEVEL: 'error' }, true],
+    [{ ETCD_LOG_OUTPUTS: '/dev/null' }, true],
+    [{ ETCD_LOG_LEVEL: 'error', QUORATE_LOG_LEVEL: 'error' }, false],
+  ])('prints warnings to stderr if etcd configures the log: %j', async (variables, isPrinted) => {
+    const host = new FakeProcess(['--data-dir=:memory:']);
+    host.environment = { ...variables, ETCD_LISTEN_CLIENT_URLS: 'http://0.0.0.0:2379' };
+    await run(host, neverStarts);
+    expect(/using settings of etcd.*reachable from other machines/s.test(host.err)).toBe(isPrinted);
   });
 
   it('refuses a wrong configuration with all its problems', async () => {

@@ -15,6 +15,7 @@ import {
   schemeOf,
 } from '../../lib/endpoint-url.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
+import type { Logger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax } from './connection-limits.js';
@@ -28,6 +29,14 @@ export class ListenError extends Error {
   constructor(address: string, cause: unknown) {
     super(`cannot listen on ${address}: ${messageOf(cause)}`, { cause });
   }
+}
+
+/** Logs whether the IPv6 socket of a `0.0.0.0` URL was bound. A failure is not an error: the machine may lack IPv6. */
+export function logIpv6Bind(bound: Promise<unknown>, { url }: EndpointUrl, logger: Logger): Promise<void> {
+  return bound.then(
+    () => logger.info('listening on IPv4 and IPv6', { url }),
+    (error: unknown) => logger.info('listening on IPv4 only', { url, reason: messageOf(error) }),
+  );
 }
 
 /** Minimum time between two warnings about connections dropped for the same limit. */
@@ -112,9 +121,7 @@ export class Listeners {
   async #addIpv6(endpoint: EndpointUrl): Promise<void> {
     const address = ipv6AddressOf(endpoint);
     if (address === undefined) return;
-    await this.#bind(address, isSecure(endpoint), endpoint.host).catch((error: unknown) =>
-      this.#ports.logger.info('listening on IPv4 only', { url: endpoint.url, reason: messageOf(error) }),
-    );
+    await logIpv6Bind(this.#bind(address, isSecure(endpoint), endpoint.host), endpoint, this.#ports.logger);
   }
 
   /** Binds one IP address and resolves with the bound port. Its connections count against the limit of `host`. */

@@ -2,12 +2,12 @@
  * A member's data directory. It has mode 0700 and holds the identity file and one subdirectory per engine, so that an
  * engine never opens another engine's files. This module never deletes anything.
  */
-import { constants, readFileSync } from 'node:fs';
+import { constants, existsSync, readFileSync } from 'node:fs';
 import { access, chmod, mkdir, open, readFile, rename, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { EngineError, type EngineName } from '../engine/engine.js';
 import { holdsWrites } from '../engine/files/engine-files.js';
-import { codeOf, ifExists, isMissing, syncDirectoryEntries } from '../files.js';
+import { codeOf, ifExists, syncDirectoryEntries } from '../files.js';
 import { type IdentityFile, identityMissing, parseIdentity } from './identity.js';
 import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
@@ -115,8 +115,8 @@ async function refuseLostIdentity(directory: string): Promise<void> {
 export function holdsMember(directory: string): boolean {
   try {
     return parseIdentity(readFileSync(join(directory, IDENTITY_FILE), 'utf8')).phase === 'ready';
-  } catch (error: unknown) {
-    return !isMissing(error);
+  } catch {
+    return existsSync(join(directory, IDENTITY_FILE));
   }
 }
 

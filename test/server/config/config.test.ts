@@ -333,13 +333,13 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['max-concurrent-streams', '4294967296', 'must be an integer from 0 to 4294967295'],
   ['listen-client-http-urls', 'http://127.0.0.1:2379', 'http://127.0.0.1:2379 is listed twice'],
   ['listen-client-http-urls', 'https://127.0.0.1:7', 'https://127.0.0.1:7 needs a certificate'],
-  ['peer-client-cert-file', 'a.pem', 'peer-client-key-file: is needed with peer-client-cert-file'],
-  ['peer-client-key-file', 'a.key', 'peer-client-cert-file: is needed with peer-client-key-file'],
 ];
 
 describe('bad values', () => {
   it('cover every option', () => {
-    expect(new Set(badValues.map(([flag]) => flag))).toEqual(new Set(optionNames));
+    // These options are errors only together with an https peer URL. tls-options.test.ts covers them.
+    const withTlsOnly = ['peer-client-cert-file', 'peer-client-key-file'];
+    expect(new Set([...badValues.map(([flag]) => flag), ...withTlsOnly])).toEqual(new Set(optionNames));
   });
 
   it.each(badValues)('--%s %j', (flag, value, complaint) => {
@@ -513,7 +513,7 @@ describe('warnings', () => {
     expect(loaded).toMatchObject({
       warnings: [
         'QUORATE_NAMES is not a known environment variable (did you mean "QUORATE_NAME"?): ignored',
-        'http://0.0.0.0:2379 is reachable from other machines without TLS or authentication',
+        'http://0.0.0.0:2379 is reachable from other machines over IPv4 and IPv6 without TLS or authentication',
         'clients cannot dial a wildcard listen URL: set advertise-client-urls',
       ],
     });
@@ -529,7 +529,7 @@ describe('warnings', () => {
       ETCD_UNSUPPORTED_ARCH: 'arm64',
     };
     expect(loadConfig([], environment)).toMatchObject({
-      warnings: ['using settings of etcd: ETCD_NAME'],
+      warnings: [expect.stringContaining('overrides ETCD_DATA_DIR'), 'using settings of etcd: ETCD_NAME'],
     });
   });
 });

@@ -3,6 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
+import { restore } from '../../../server/restore.js';
+import { systemClock } from '../../../server/lib/clock.js';
 import { createConfig, loadConfig } from '../../../server/config/config.js';
 import { collectGiven, type Environment } from '../../../server/config/config-sources.js';
 import { withEtcdEnvironment } from '../../../server/config/etcd-environment.js';
@@ -79,7 +81,7 @@ it('createConfig does not read the variables', () => {
 
 describe('a member that ran while the variables were ignored', () => {
   const used = memberDirectory('used');
-  const settings = (environment: Environment) => withEtcdEnvironment(collectGiven([], environment), used);
+  const settings = (environment: Environment) => withEtcdEnvironment(collectGiven([], environment), 'serve', used);
 
   it('stays in the default data directory and ignores all of them', () => {
     const file = fileWith('moved.yml', `data-dir: ${empty}`);
@@ -102,11 +104,75 @@ describe('a member that ran while the variables were ignored', () => {
     expect(settings({ ETCD_DATA_DIR: empty, QUORATE_DATA_DIR: empty, ETCD_NAME: 'm2' }).values.has('name')).toBe(true);
   });
 
+  it('is not replaced by a restore if ETCD_DATA_DIR names another directory', () => {
+    const { problems } = withEtcdEnvironment(collectGiven([], { ETCD_DATA_DIR: empty }), 'restore', used);
+    expect(problems).toEqual([expect.stringContaining(`${used} holds a member. Set --data-dir`)]);
+  });
+
+  it('ignores an unusable tuning value, together with the value that depends on it', () => {
+    const environment = { ETCD_MAX_TXN_OPS: 'many', ETCD_HEARTBEAT_INTERVAL: '900', ETCD_ELECTION_TIMEOUT: 'long' };
+    const { maxTxnOps, heartbeatMs } = createConfig();
+    expect(loadConfig([`--data-dir=${used}`], environment)).toMatchObject({
+      config: { maxTxnOps, heartbeatMs },
+      warnings: expect.arrayContaining(
+        Object.keys(environment).map((name) => expect.stringContaining(`${name} is ignored`)),
+      ),
+    });
+  });
+
+  it.each(['ETCD_CLIENT_CERT_AUTH', 'ETCD_AUTH_TOKEN', 'ETCD_LISTEN_CLIENT_URLS'])('refuses an unusable %s', (name) => {
+    expect(() => loadConfig([`--data-dir=${used}`], { [name]: '?' })).toThrow(name);
+  });
+
+  it('ignores a missing ETCD_CONFIG_FILE, unless the file may have secured a port', () => {
+    const missing = { ETCD_CONFIG_FILE: join(folder, 'missing.yml') };
+    expect(settings(missing)).toMatchObject({ problems: [], warnings: [expect.stringContaining('missing.yml')] });
+    expect(settings({ ...missing, QUORATE_CERT_FILE: 'a.pem' }).problems).toHaveLength(1);
+    expect(settings({ ...missing, ETCD_LISTEN_CLIENT_URLS: 'http://127.0.0.1:1' }).problems).toHaveLength(1);
+  });
+
   it('is not forced into a new cluster, and starts in spite of a discovery variable', () => {
     const environment = { ETCD_FORCE_NEW_CLUSTER: 'true', ETCD_DISCOVERY_TOKEN: 'a' };
     expect(loadConfig([`--data-dir=${used}`], environment)).toMatchObject({
       config: { forceNewCluster: false },
       warnings: [expect.stringContaining('pass --force-new-cluster'), expect.stringContaining('ETCD_DISCOVERY_TOKEN')],
     });
+  });
+});
+
+it('a file in place of the default data directory is not a member', () => {
+  const given = collectGiven([], { ETCD_DATA_DIR: empty });
+  expect(withEtcdEnvironment(given, 'serve', fileWith('data', '')).values.has('data-dir')).toBe(true);
+});
+
+describe('an overridden ETCD_DATA_DIR', () => {
+  const ofEtcd = join(folder, 'etcd');
+  mkdirSync(join(ofEtcd, 'member/snap'), { recursive: true });
+  fileWith('etcd/member/snap/db', '');
+  const warned = { warnings: [expect.stringContaining('overrides ETCD_DATA_DIR')] };
+
+  it('stops a new member if it holds data', () => {
+    expect(() => load({ ETCD_DATA_DIR: ofEtcd })).toThrow(/holds the data of etcd.*import-etcd/);
+    expect(() => load({ ETCD_DATA_DIR: memberDirectory('overridden') })).toThrow('holds a member');
+  });
+
+  it('causes a warning if it is empty, or if the member exists', () => {
+    expect(load({ ETCD_DATA_DIR: join(folder, 'none') })).toMatchObject(warned);
+    expect(load({ ETCD_DATA_DIR: ofEtcd }, `--data-dir=${memberDirectory('imported')}`)).toMatchObject(warned);
+    expect(load({ ETCD_DATA_DIR: empty })).toMatchObject({ warnings: [] });
+  });
+
+  it('is reported by a restore', async () => {
+    const printed: string[] = [];
+    const print = (text: string): void => void printed.push(text);
+    const environment = { ETCD_DATA_DIR: ofEtcd, QUORATE_DATA_DIR: join(folder, 'restored') };
+    await restore({
+      args: [join(folder, 'missing.db')],
+      environment,
+      clock: systemClock,
+      printOut: print,
+      printError: print,
+    });
+    expect(printed).toEqual([...warned.warnings, expect.stringContaining('missing.db')]);
   });
 });

@@ -120,3 +120,15 @@ it('members that believe everybody give a warning, unless only this machine reac
   const trusting = `--peer-trusted-ca-file=${authority.certFile}`;
   expect(loadConfig([...listening, ...files, trusting], {})).toMatchObject({ warnings: [] });
 });
+
+it.each([['cert'], ['key'], ['cert', 'key']])(
+  'an unusable peer client %s file is an error only with TLS',
+  (...kinds) => {
+    const args = kinds.map((kind) => `--peer-client-${kind}-file=${inFolder('missing')}`);
+    const loaded = loadConfig(args, {});
+    expect(loaded).toMatchObject({ warnings: [expect.stringContaining('no peer URL uses TLS')] });
+    expect(loaded).not.toHaveProperty('config.peerTls.dialing');
+    const secure = '--initial-advertise-peer-urls=https://127.0.0.1:2';
+    expect(problemsOf(...args, secure)).toEqual([expect.stringContaining('peer-client-')]);
+  },
+);

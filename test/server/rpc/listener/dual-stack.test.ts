@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { expect, it, onTestFinished } from 'vitest';
+import { ProbeServer } from '../../../../server/http/probe-server.js';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
@@ -29,4 +30,22 @@ it('0.0.0.0 reports plain IPv4 addresses, and has one connection limit for both 
   await expect.poll(() => callers, { timeout: 5000 }).toEqual(['127.0.0.1']);
   await once(connect(port, hasIpv6 ? '::1' : '127.0.0.1').resume(), 'close', { signal: AbortSignal.timeout(5000) });
   first.destroy();
+});
+
+it('the client and metrics ports log whether 0.0.0.0 listens on IPv6', async () => {
+  const logged: string[] = [];
+  const logger = { ...silentLogger, info: (message: string) => void logged.push(message) };
+  const listeners = new Listeners({ clock: systemClock, logger, onConnection: () => undefined });
+  const probes = new ProbeServer(() => 0);
+  onTestFinished(() => {
+    listeners.stopListening();
+    return probes.close();
+  });
+  await listeners.listen([endpointUrl('0.0.0.0', await freePort())]);
+  await probes.listen([endpointUrl('0.0.0.0', await freePort())], logger);
+  expect(logged).toEqual(Array(2).fill(expect.stringMatching(/^listening on IPv4 (and IPv6|only)$/)));
+  if (!hasIpv6) return;
+  const port = await freePort();
+  await probes.listen([endpointUrl('::1', port), endpointUrl('0.0.0.0', port)], logger);
+  expect(logged.slice(1)).toEqual(['listening on IPv4 and IPv6', 'listening on IPv4 only']);
 });
