@@ -1,11 +1,11 @@
 /** Parses endpoint lists such as `a:2379,b:2379`, `https://a:2379`, `[::1]:2379` and `unix:///run/quorate.sock`. */
+import { UNIX_PREFIX } from '../lib/address.js';
 import { invalidArgument } from './quorate-error.js';
 
 const DEFAULT_PORT = 2379;
 const PORT_MAX = 65_535;
 /** The size of `sun_path` on Linux, without its terminator. Node.js would truncate a longer path. */
 const SOCKET_PATH_BYTES_MAX = 107;
-const UNIX_PREFIX = 'unix://';
 const EXPECTED = "expected 'host:port', 'https://host:port' or a list of these";
 
 /** A list of member endpoints, as returned by {@link parseEndpoints}. */
@@ -53,17 +53,6 @@ export function addressOf(text: string): string | undefined {
 /** Returns the address of an endpoint that the application gave, or undefined if it is malformed. */
 export function givenAddressOf(text: string): string | undefined {
   return parseSocket(text)?.address ?? addressOf(text);
-}
-
-/** Returns the socket file of a parsed address, or undefined for `host:port`. */
-export function socketPathOf(address: string): string | undefined {
-  return address.startsWith(UNIX_PREFIX) ? address.slice(UNIX_PREFIX.length) : undefined;
-}
-
-/** Returns the HTTP/2 authority and TLS name of a parsed address. As in etcd, a socket has that of its file name. */
-export function authorityOf(address: string): string {
-  if (socketPathOf(address) === undefined) return address;
-  return /\/([\w.-]+)(?::\d+)?$/.exec(address)?.[1] ?? 'localhost';
 }
 
 interface Endpoint {

@@ -13,7 +13,7 @@ import {
   status,
   type StatusObject,
 } from '@grpc/grpc-js';
-import { socketPathOf } from '../core/endpoints.js';
+import { socketPathOf } from '../lib/address.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import { abortableTarget } from './abortable-target.js';
 import { isDialFailure } from './connect-failure.js';

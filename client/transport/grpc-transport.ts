@@ -1,5 +1,5 @@
 import { ChannelCredentials, type ChannelOptions } from '@grpc/grpc-js';
-import { authorityOf, socketPathOf } from '../core/endpoints.js';
+import { authorityOf, socketPathOf } from '../lib/address.js';
 import { systemClock } from '../lib/clock.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
 import { GrpcConnection } from './grpc-connection.js';
