@@ -10,8 +10,8 @@ import type { HostProcess } from './run.js';
 const USAGE = `Usage: quorate restore FILE [flags]
 
 Creates a data directory of a new cluster from a backup that \`etcdctl snapshot save\` took from Quorate or from etcd 3.4 or newer.
-Restore the same file on every member with the same --initial-cluster. The member whose name sorts first gets the data, and the others
-join it when they start. Or restore only that member, and add the others with empty data directories.
+Restore the same file on every member with the same --initial-cluster: the restored member whose name sorts first founds the cluster,
+and the others join it. Or restore one member, start the others with empty data directories, and add them.
 FILE may be compressed with gzip, and may be a pipe, or - for stdin.
 
   --bump-revision N   continue N revisions after the backup's last revision. 0 keeps all history, and is safe only if nothing was written

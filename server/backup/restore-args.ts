@@ -39,8 +39,11 @@ export function parseRestoreArgs(args: readonly string[]): RestoreArgs {
   const rest = args.slice(file === '' ? 0 : 1);
   for (let place = 0; place < rest.length; place += 1) {
     const arg = rest[place] ?? '';
-    const [, name, value] = /^--?(replace|skip-hash-check|mark-compacted|bump-revision)(?:=(.*))?$/s.exec(arg) ?? [];
+    const [, name, value] =
+      /^--?(replace|skip-hash-check|mark-compacted|bump-revision|initial-memory-map-size)(?:=(.*))?$/s.exec(arg) ?? [];
     if (name === undefined) others.push(arg);
+    // etcdutl's `--initial-memory-map-size` only tunes bbolt, so it is ignored with its value.
+    else if (name === 'initial-memory-map-size') place += value === undefined ? 1 : 0;
     else if (name === 'bump-revision') {
       bump = value ?? rest[place + 1] ?? '';
       if (value === undefined) place += 1;

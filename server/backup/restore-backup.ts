@@ -1,28 +1,36 @@
 /**
- * Restores a backup into a member's data directory. If the restore runs on every member, only the first member stores
- * the state and chooses the IDs and counters. The others copy all of that from it, so their states cannot differ.
+ * Restores a backup into a member's data directory. If the restore runs on several members, only one copy is used: the
+ * others are discarded at the first start (bootstrap/restored-cluster.ts), so the members' states cannot differ.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { type FileHandle, rm } from 'node:fs/promises';
-import type { InitialMember, ServerConfig } from '../config/config.js';
+import { ConfigError, type ServerConfig } from '../config/config.js';
 import type { Clock } from '../lib/clock.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 import { LeasedKeys } from '../state/lease/leased-keys.js';
 import { LAST_RESERVED } from '../state/model/caller.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
-import { openDataDirectory } from '../storage/data-dir/data-directory.js';
-import { hexId, type MemberIdentity, readIdentity } from '../storage/data-dir/identity.js';
+import { IDENTITY_BYTES_MAX, openDataDirectory } from '../storage/data-dir/data-directory.js';
+import {
+  hexId,
+  type MemberIdentity,
+  type PendingRestore,
+  readIdentity,
+  RESTORE_ID_PREFIX,
+} from '../storage/data-dir/identity.js';
 import { openBackupFile } from '../storage/etcd-snapshot/backup-file.js';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import type { RestoredState } from '../storage/etcd-snapshot/restored-state.js';
 import { replaceData } from './replace-data.js';
 import type { RestoreArgs } from './restore-args.js';
-import { restoreJoiningMember, restoreMember, type RestoreMemberOptions } from './restore-member.js';
+import { restoreMember, type RestoreMemberOptions } from './restore-member.js';
 import { refuseRunningPeers } from './running-peers.js';
 
 /** The buckets that are equal on all members of a cluster at one revision. */
 const REPLICATED_BUCKETS = ['key', 'lease', 'auth', 'authUsers', 'authRoles', 'quorate'];
+/** The room for the member list in the identity file. The rest is for its other fields and the indentation. */
+const PENDING_BYTES_MAX = (IDENTITY_BYTES_MAX * 3) / 4;
 
 export interface RestoreJob extends Pick<RestoreArgs, 'isChecked' | 'replaces' | 'bumpRevision'> {
   readonly config: ServerConfig;
@@ -47,31 +55,21 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
   try {
     const { backup } = opened;
     const verify = await job.inspect?.(backup);
-    const first = firstMemberOf(config);
-    const shared = first && { name: first.name, peerUrls: first.peerUrls, restoreId: idOf(backup, bumpRevision) };
-    const idLine =
-      shared === undefined ? [] : [`this ID must be equal on all members that restore: ${shared.restoreId}`];
+    const pendingRestore = pendingRestoreOf(job, backup);
     const directory = await openDataDirectory(path);
     const made = await readIdentity(directory.identityFile);
     const { engine: name } = chooseEngine(config.storageEngine, made?.engine, thisHost());
     const location = directory.engineLocation(name);
     const identity = { clusterId: newId(), memberId: newId() };
-    const target = {
+    const leased = new LeasedKeys();
+    const restored = await restoreMember({
       newEngine: () => createEngine(name, location, { isBulkLoad: true }),
       identityFile: directory.identityFile,
       identity,
       clear: () => rm(location, { recursive: true, force: true }),
-    };
-    if (shared !== undefined && shared.name !== config.name) {
-      await restoreJoiningMember(target, shared);
-      return [...joiningSummary(config, shared.name), ...idLine];
-    }
-    const leased = new LeasedKeys();
-    const restored = await restoreMember({
-      ...target,
       backup,
       verify,
-      restoreId: shared?.restoreId,
+      pendingRestore,
       members: membersOf(config, identity),
       nowMs: clock.wallTime(),
       newKey: () => nodeSecrets.newKey(),
@@ -79,19 +77,28 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       lastReservedId: LAST_RESERVED,
       ...(bumpRevision !== undefined && { bumpRevision }),
     });
-    return [...summaryOf(restored, config, identity), ...idLine];
+    return [
+      ...summaryOf(restored, config, identity),
+      ...(pendingRestore === undefined ? [] : pendingSummary(pendingRestore)),
+    ];
   } finally {
     await opened.close();
   }
 }
 
-/**
- * Returns the initial member whose name sorts first, so the order of `--initial-cluster` does not matter. Returns
- * undefined for a single member, and for the pods of a StatefulSet, which join with empty volumes.
- */
-function firstMemberOf({ initialCluster, joinsByItself }: ServerConfig): InitialMember | undefined {
+/** Returns undefined for a single member, and for the pods of a StatefulSet, which join with empty volumes. */
+function pendingRestoreOf({ config, bumpRevision }: RestoreJob, backup: BoltReader): PendingRestore | undefined {
+  const { initialCluster, joinsByItself, initialAdvertisePeerUrls } = config;
   if (joinsByItself || initialCluster.length === 1) return undefined;
-  return initialCluster.reduce((first, member) => (member.name < first.name ? member : first));
+  const pending = {
+    name: config.name,
+    peerUrls: initialAdvertisePeerUrls.map(({ url }) => url),
+    restoreId: idOf(backup, bumpRevision),
+    others: initialCluster.filter(({ name }) => name !== config.name).map(({ name, peerUrls }) => ({ name, peerUrls })),
+  };
+  const bytes = Buffer.byteLength(JSON.stringify(pending, undefined, 2));
+  if (bytes <= PENDING_BYTES_MAX) return pending;
+  throw new ConfigError([`initial-cluster: needs ${bytes} bytes in identity.json, the limit is ${PENDING_BYTES_MAX}`]);
 }
 
 /** Hashes the backup's entries instead of its bytes, because the page layout of equal data differs between etcd members. */
@@ -103,7 +110,7 @@ function idOf(backup: BoltReader, bumpRevision: number | undefined): string {
       for (const { key, value } of elements) hash.update(` ${key.length} ${value.length} `).update(key).update(value);
     }
   }
-  return `restore-${hash.digest('hex')}`;
+  return `${RESTORE_ID_PREFIX}${hash.digest('hex')}`;
 }
 
 /** Returns a random cluster or member id. It is never 0, which means "none". */
@@ -138,10 +145,11 @@ function summaryOf(
   ];
 }
 
-function joiningSummary({ name, dataDir }: ServerConfig, first: string): readonly string[] {
-  return [
-    `${dataDir} holds no data yet: when "${name}" starts, it waits for "${first}" and copies the restored data from it`,
-    `restore the same backup on "${first}" too, and keep the backup until the cluster runs`,
-    `to start the cluster without "${first}", restore again with an --initial-cluster that omits it`,
+function pendingSummary({ name, others, restoreId }: PendingRestore): readonly string[] {
+  const before = others.filter((other) => other.name < name).map((other) => `"${other.name}"`);
+  const waiting = [
+    `"${name}" first waits for ${before.join(', ')} to start, restored or empty. If one of them was restored, "${name}" joins its cluster instead`,
+    'to start the cluster without them, restore again with an --initial-cluster that omits them',
   ];
+  return [...(before.length > 0 ? waiting : []), `this ID must be equal on all members that restore: ${restoreId}`];
 }

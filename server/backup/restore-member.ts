@@ -12,10 +12,10 @@ import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import { type RestoredState, type RestoreOptions, restoreState } from '../storage/etcd-snapshot/restored-state.js';
 import { SEEDED_LOG_START, FIRST_GENERATION, firstRecords, memberWrite } from '../storage/first-state.js';
 import {
-  type FirstMember,
   hexId,
   type IdentityFile,
   type MemberIdentity,
+  type PendingRestore,
   readIdentity,
   type StoredIdentity,
   writeIdentity,
@@ -36,20 +36,18 @@ export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'>
   readonly members: readonly MemberRecord[];
   /** Deletes the engine's files, including those left by a failed attempt. */
   readonly clear: () => Promise<void>;
-  /** Lets members that have restored the same backup recognize this member. */
-  readonly restoreId?: string | undefined;
+  /** Set if other members may have restored the backup too. */
+  readonly pendingRestore?: PendingRestore | undefined;
   /** Checks the restored data in the reopened engine. If it rejects, the restore fails. */
   readonly verify?: ((engine: Engine) => Promise<void>) | undefined;
 }
-
-type Target = Pick<RestoreMemberOptions, 'newEngine' | 'identityFile' | 'identity' | 'clear'>;
 
 /**
  * Runs the restore. Rejects with BackupError, DataDirectoryError or EngineError; after a partial write, no member can
  * start there until a restore succeeds.
  */
 export async function restoreMember(options: RestoreMemberOptions): Promise<RestoredState> {
-  const { newEngine, identity, clear, restoreId, verify } = options;
+  const { newEngine, identity, clear, pendingRestore, verify } = options;
   const begun = await beginRestore(options);
   let restored: RestoredState;
   try {
@@ -59,21 +57,24 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
     if (!isLocked(error)) await clear();
     throw error;
   }
-  const founders = new Map(restoreId === undefined ? [] : [[identity.memberId, restoreId]]);
-  await finishRestore(options, { ...begun, founders, phase: 'ready' });
+  const founders = new Map(pendingRestore === undefined ? [] : [[identity.memberId, pendingRestore.restoreId]]);
+  await finishRestore(options, { ...begun, founders, phase: 'ready', ...(pendingRestore && { pendingRestore }) });
   return restored;
 }
 
-/** Prepares the data directory of a member that gets the restored state from `firstMember` when it starts. */
-export async function restoreJoiningMember(target: Target, firstMember: FirstMember): Promise<void> {
-  await finishRestore(target, { ...(await beginRestore(target)), phase: 'joining', firstMember });
-}
-
-async function beginRestore({ newEngine, identityFile, identity, clear }: Target): Promise<StoredIdentity> {
+async function beginRestore({
+  newEngine,
+  identityFile,
+  identity,
+  clear,
+}: RestoreMemberOptions): Promise<StoredIdentity> {
   const stored = await readIdentity(identityFile);
   if (stored !== undefined && stored.phase !== 'restoring') {
-    const owner = stored.phase === 'joining' ? 'an earlier restore' : `member ${hexId(stored.memberId)}`;
-    const message = `the data directory belongs to ${owner}: use an empty directory, or --replace`;
+    // `--replace` is no remedy for a pending restore: it refuses to run while a peer runs or waits.
+    const message =
+      stored.pendingRestore === undefined
+        ? `the data directory belongs to member ${hexId(stored.memberId)}: use an empty directory, or --replace`
+        : 'the data directory holds an earlier restore that has never served: stop the member and empty the directory';
     throw new DataDirectoryError('IN_USE', message);
   }
   const engine = newEngine();
@@ -84,7 +85,7 @@ async function beginRestore({ newEngine, identityFile, identity, clear }: Target
   return begun;
 }
 
-async function finishRestore({ identityFile }: Target, finished: StoredIdentity): Promise<void> {
+async function finishRestore({ identityFile }: RestoreMemberOptions, finished: StoredIdentity): Promise<void> {
   if ((await readIdentity(identityFile))?.memberId !== finished.memberId) {
     const message = 'another restore ran in the data directory at the same time: run the restore again';
     throw new DataDirectoryError('IN_USE', message);

@@ -4,7 +4,7 @@ import type { PeerParts } from './cluster-info.js';
 import { type DiscoveryParts, withDiscovered } from './dns-discovery.js';
 import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster, type Joined } from './join.js';
-import { joinRestoredCluster } from './join-restored.js';
+import { type RestoredParts, settleRestore } from './restored-cluster.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
 import { firstNumberOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
@@ -27,12 +27,12 @@ export async function bootstrapOrJoin(
   config: ServerConfig,
   engine: EngineName,
   identityFile: IdentityFile,
-  parts: DiscoveryParts & PeerParts,
+  parts: DiscoveryParts & RestoredParts,
 ): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
   checkRestored(stored);
-  if (stored?.firstMember !== undefined)
-    return joinedState(await joinRestoredCluster(config, stored.firstMember, identityFile, parts));
+  const joined = await settleRestore(config, identityFile, parts);
+  if (joined !== undefined) return joinedState(joined);
   const exists = stored?.phase === 'ready';
   if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, parts);
   return withDiscovered(config, parts, (found, signal) => begin(found, engine, identityFile, { ...parts, signal }));

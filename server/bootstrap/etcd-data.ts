@@ -41,7 +41,9 @@ export function etcdDataRefusal(dataDir: string, startFlags: readonly string[]):
     '  etcdctl snapshot save etcd-snapshot.db',
     restore('etcd-snapshot.db', '--bump-revision=0'),
     ...(found.isDatabase ? fromDatabase : []),
-    'Then stop etcd and start this member again. Restore one member only: the others join it with an empty --data-dir.',
+    'Then stop etcd and start this member again.',
+    'For a cluster, restore the same snapshot on every member, each with the --initial-cluster and --initial-advertise-peer-urls of its etcd.',
+    'Without --initial-cluster, restore one member only: the others join it with an empty --data-dir.',
     'To migrate a whole cluster with its flags, see `quorate import-etcd --help`.',
   ].join('\n');
 }

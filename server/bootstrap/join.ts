@@ -27,10 +27,10 @@ export async function joinCluster(
   parts: PeerParts,
   extraPeerUrls: readonly string[] = [],
 ): Promise<Joined | undefined> {
-  const { clusterId, joinsByItself, initialClusterState, listenPeerUrls } = config;
-  // Peers that are about to bootstrap wait until every initial member has reported whether it has data. If this member
-  // may be one that they wait for, it must serve that query while it waits to be added.
-  const isPolled = joinsByItself && initialClusterState === 'existing';
+  const { clusterId, initialClusterState, listenPeerUrls } = config;
+  // Peers that are about to bootstrap, or to found a restored cluster, wait until this member has reported whether it
+  // has data. So it must serve that query while it waits to be added.
+  const isPolled = initialClusterState === 'existing';
   const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, parts, extraPeerUrls);
   if (!isPolled) return untilIn();
   const nothing = { clusterId, members: [], founders: new Map() };

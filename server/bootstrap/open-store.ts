@@ -1,4 +1,5 @@
 /** Startup step 1: opens the data directory. If it is empty, the member first bootstraps or joins a cluster. */
+import { rm } from 'node:fs/promises';
 import { openThreadedBackup } from '../backup/open-backup.js';
 import type { ServerConfig } from '../config/config.js';
 import { type Clock, systemClock } from '../lib/clock.js';
@@ -28,13 +29,14 @@ export interface OpenedStore {
 interface OpenedDisk {
   readonly engine: Engine;
   readonly identityFile: IdentityFile;
+  readonly discardData: () => Promise<void>;
 }
 
 export async function openStore(config: ServerConfig, context: StartContext): Promise<OpenedStore> {
   const { clock, logger, stats, diskCalls, diskSpace } = context;
   const isInMemory = config.dataDir === ':memory:';
-  const disk = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
-  const parts = { ...context, certificates: context.certificates.peer };
+  const { discardData, ...disk } = isInMemory ? memoryDisk(clock) : await openDisk(config, logger, diskCalls);
+  const parts = { ...context, certificates: context.certificates.peer, discardData };
   const { identity, bootstrap } = await bootstrapOrJoin(config, disk.engine.name, disk.identityFile, parts);
   const corruption = createDeferred<Error>();
   const host: StateHost = {
@@ -55,6 +57,7 @@ function memoryDisk(clock: Clock): OpenedDisk {
   return {
     engine: new MemoryEngine(new MemoryDisk({ beforeWrite: () => new Promise((resolve) => clock.defer(resolve)) })),
     identityFile: new MemoryIdentityFile(),
+    discardData: () => Promise.resolve(),
   };
 }
 
@@ -65,5 +68,7 @@ async function openDisk(config: ServerConfig, logger: Logger, calls: DiskCalls):
   logger.info('storage engine', { engine, reason });
   const { identityFile: file } = directory;
   const identityFile: IdentityFile = { read: () => file.read(), write: (text) => calls.watch(file.write(text)) };
-  return { engine: createEngine(engine, directory.engineLocation(engine), { calls }), identityFile };
+  const location = directory.engineLocation(engine);
+  const discardData = (): Promise<void> => rm(location, { recursive: true, force: true });
+  return { engine: createEngine(engine, location, { calls }), identityFile, discardData };
 }

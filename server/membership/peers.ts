@@ -114,6 +114,9 @@ export class Peers {
  * Returns the URLs to dial for a member: those in `--initial-cluster`, then those in the replicated member list. When a
  * member's address changes, either may be the one that works.
  */
-export function urlsOf({ name, peerUrls }: MemberInfo, listed: readonly InitialMember[]): readonly string[] {
+export function urlsOf(
+  { name, peerUrls }: Pick<MemberInfo, 'name' | 'peerUrls'>,
+  listed: readonly InitialMember[],
+): readonly string[] {
   return [...new Set([...(listed.find((member) => member.name === name)?.peerUrls ?? []), ...peerUrls])];
 }

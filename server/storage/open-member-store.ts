@@ -66,7 +66,7 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
   await engine.open();
   try {
     const founders: BootstrapDisks = stored?.founders ?? new Map();
-    if (await isFirstBoot(engine, stored)) await firstBoot(options, founders);
+    if (await isFirstBoot(engine, stored)) await firstBoot(options, founders, stored?.phase === 'joining');
     const opened = await nextBoot(options, stored);
     if (stored?.phase !== 'ready') {
       await writeIdentity(identityFile, { ...opened, engine: engine.name, phase: 'ready', founders, isAlone: false });
@@ -147,9 +147,17 @@ async function isEngineEmpty(engine: Engine): Promise<boolean> {
   }
 }
 
-async function firstBoot(options: OpenMemberStoreOptions, founders: BootstrapDisks): Promise<void> {
+async function firstBoot(options: OpenMemberStoreOptions, founders: BootstrapDisks, isJoining: boolean): Promise<void> {
   const { engine, identityFile, identity, bootstrap } = options;
-  await writeIdentity(identityFile, { ...identity, engine: engine.name, phase: 'creating', founders, isAlone: false });
+  // Only the identity `joining` names the cluster to join. Without it, a restart could bootstrap an empty cluster.
+  if (!isJoining)
+    await writeIdentity(identityFile, {
+      ...identity,
+      engine: engine.name,
+      phase: 'creating',
+      founders,
+      isAlone: false,
+    });
   const { conf, members, firstNumber = FIRST_NUMBER } = bootstrap;
   const isSeeded = firstNumber > FIRST_NUMBER;
   const start = isSeeded ? { ...SEEDED_LOG_START, conf } : { index: 0, term: 0, conf };

@@ -237,6 +237,7 @@ it('a member that crashed while joining tries to join again, and does not bootst
   const joined = { clusterId: CLUSTER, memberId: 7n, engine: 'memory', founders: new Map(), isAlone: false } as const;
   await writeIdentity(file, { ...joined, phase: 'creating' });
   const starting = bootstrapOrJoin(config, 'memory', file, {
+    discardData: () => Promise.resolve(),
     certificates: undefined,
     logger: silentLogger,
     signal: AbortSignal.abort(),

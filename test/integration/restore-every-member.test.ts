@@ -1,5 +1,5 @@
 /** etcd's restore procedure: the same file is restored on every member, with a common `--initial-cluster`. */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
@@ -9,8 +9,12 @@ import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { startServer } from '../../server/server.js';
+import { MemoryIdentityFile } from '../../server/storage/data-dir/identity.js';
+import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
+import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
+import { openMemberStore } from '../../server/storage/open-member-store.js';
 import { freePort } from '../harness/ports.js';
-import { callMember, memberList, untilVoting } from './members-client.js';
+import { callMember, memberAdd, memberList, untilVoting } from './members-client.js';
 import { backUp, runRestore } from './restoring.js';
 
 const folder = await mkdtemp(join(tmpdir(), 'quorate-restore-every-'));
@@ -22,7 +26,7 @@ const [backup, laterBackup] = [join(folder, 'backup.db'), join(folder, 'later.db
 const running: RunningServer[] = [];
 let last = { revision: 0, token: 0 };
 
-async function start(name: Name, run: string, dependencies?: ServerDependencies): Promise<RunningServer> {
+async function start(name: Name, run: string, dependencies?: ServerDependencies, flags = {}): Promise<RunningServer> {
   const config = createConfig({
     name,
     'data-dir': join(folder, run, name),
@@ -31,6 +35,7 @@ async function start(name: Name, run: string, dependencies?: ServerDependencies)
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[name],
     ...(run !== 'source' && { 'initial-cluster': initialCluster }),
+    ...flags,
   });
   const server = await startServer(config, dependencies);
   running.push(server);
@@ -51,7 +56,9 @@ async function reasonToWait(name: Name, run: string): Promise<string> {
     logged = JSON.stringify(facts);
     stopping.abort();
   };
-  const starting = start(name, run, { logger: { ...silentLogger, warn }, signal: stopping.signal });
+  const starting = start(name, run, { logger: { ...silentLogger, warn }, signal: stopping.signal }).then(
+    () => 'serves',
+  );
   await expect(starting).rejects.toMatchObject({ reason: 'stopped' });
   return logged;
 }
@@ -62,6 +69,10 @@ async function writeAndLock(server: RunningServer): Promise<typeof last> {
   const token = await client.mutex('m').run(async (held) => held.token);
   await client.close();
   return { revision, token };
+}
+
+async function namesAt(server: RunningServer): Promise<readonly string[]> {
+  return (await callMember(server, memberList, { linearizable: true })).members.map(({ name }) => name).sort();
 }
 
 const stopAll = (): Promise<unknown> => Promise.all(running.splice(0).map((server) => server.stop()));
@@ -85,8 +96,7 @@ it('the members form one cluster with higher revisions and tokens, also when the
     const [c, b, a] = await Promise.all([start('c', run), start('b', run), start('a', run)]);
     await untilVoting(b, a);
     await untilVoting(c, a);
-    const names = async () => (await callMember(c, memberList, { linearizable: true })).members.map(({ name }) => name);
-    await expect.poll(async () => (await names()).sort()).toEqual(['a', 'b', 'c']);
+    await expect.poll(() => namesAt(c)).toEqual(['a', 'b', 'c']);
     const client = await connect(b);
     expect(Buffer.from((await client.kv.get('k'))?.value ?? []).toString()).toBe('saved');
     expect(await client.kv.get('later')).toBeNull();
@@ -103,10 +113,10 @@ it('a member does not serve without the first member, or join one that restored 
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);
   await restore('c', 'mixed', backup, '--bump-revision=0');
-  expect(await reasonToWait('b', 'mixed')).toContain('"firstMember":"a"');
+  expect(await reasonToWait('b', 'mixed')).toContain('"reasons":["a: ');
   const a = await start('a', 'mixed');
-  expect(await reasonToWait('b', 'mixed')).toContain('was not restored from the same backup');
-  expect(await reasonToWait('c', 'mixed')).toContain('was not restored from the same backup');
+  expect(await reasonToWait('b', 'mixed')).toContain('from the same backup with the same --bump-revision');
+  expect(await reasonToWait('c', 'mixed')).toContain('from the same backup with the same --bump-revision');
   expect((await callMember(a, memberList, { linearizable: false })).members).toHaveLength(1);
 });
 
@@ -114,12 +124,66 @@ it('a member does not join an old cluster, even one from the same backup', async
   for (const name of ['a', 'b'] as const) await restore(name, 'old');
   await restore('b', 'new');
   await start('a', 'source');
-  expect(await reasonToWait('b', 'new')).toContain('was not restored from the same backup');
+  expect(await reasonToWait('b', 'new')).toContain('from the same backup with the same --bump-revision');
   await stopAll();
   const [a, b] = await Promise.all([start('a', 'old'), start('b', 'old')]);
   await untilVoting(b, a);
-  const names = async () => (await callMember(a, memberList, { linearizable: true })).members.map(({ name }) => name);
-  await expect.poll(names).toContain('b');
+  await expect.poll(() => namesAt(a)).toContain('b');
   await b.stop();
   expect(await reasonToWait('b', 'new')).toContain('from an earlier restore');
+});
+
+it('a member joins with the name and peer URLs of the restore, whatever its start flags advertise', async () => {
+  for (const name of ['a', 'b'] as const) await restore(name, 'bare');
+  const flags = { 'initial-cluster': undefined, 'initial-advertise-peer-urls': await url() };
+  const a = await start('a', 'bare');
+  await expect(start('b', 'bare', {}, { ...flags, name: 'x' })).rejects.toThrow('was restored for "b"');
+  await start('b', 'bare', {}, flags);
+  const { members } = await callMember(a, memberList, { linearizable: true });
+  expect(members.flatMap(({ peerURLs }) => peerURLs)).toContain(urls.b);
+});
+
+it('the first member does not serve while another initial member runs another cluster', async () => {
+  await restore('a', 'beside');
+  await start('b', 'source');
+  expect(await reasonToWait('a', 'beside')).toContain('b: belongs to another cluster');
+  await stopAll();
+  await restore('b', 'beside', backup, `--initial-cluster=b=${urls.b},c=${urls.c}`);
+  await start('b', 'beside');
+  expect(await reasonToWait('a', 'beside')).toContain('restored without this member');
+});
+
+it.each(['new', 'existing'])('the only restored member serves once the earlier ones are empty (%s)', async (state) => {
+  const run = `only-${state}`;
+  await restore('b', run);
+  const empty = start('a', run, {}, { 'initial-cluster-state': state });
+  const b = await start('b', run);
+  await callMember(b, memberAdd, { peerURLs: [urls.a], isLearner: false });
+  const client = await connect(await empty);
+  expect(Buffer.from((await client.kv.get('k'))?.value ?? []).toString()).toBe('saved');
+  await client.close();
+});
+
+it('a member that has begun to join keeps that identity if its first write fails, and founds no cluster', async () => {
+  await restore('a', 'crash');
+  const path = join(folder, 'crash', 'a', 'identity.json');
+  const joining = (await readFile(path, 'utf8')).replace('"ready"', '"joining"');
+  await writeFile(path, joining);
+  expect(await reasonToWait('a', 'crash')).toContain('the member that founded the cluster is not running');
+  const identityFile = new MemoryIdentityFile(joining.replace(/"engine": ".*"/, '"engine": "memory"'));
+  const opening = openMemberStore({
+    engine: new MemoryEngine(new MemoryDisk({ beforeWrite: () => Promise.reject(new Error('power loss')) })),
+    identityFile,
+    identity: { clusterId: 1n, memberId: 2n },
+    bootstrap: { conf: { voters: [], learners: [] }, members: [] },
+  });
+  await expect(opening).rejects.toThrow('power loss');
+  expect(await identityFile.read()).toContain('"joining"');
+});
+
+it('a second restore advises to empty the directory, because --replace refuses while peers run', async () => {
+  await restore('b', 'twice', backup, '--initial-memory-map-size', '1024');
+  const { error } = await runRestore(backup, `--data-dir=${join(folder, 'twice', 'b')}`);
+  expect(error).toContain('empty the directory');
+  expect(error).not.toContain('--replace');
 });

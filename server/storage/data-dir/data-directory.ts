@@ -17,7 +17,7 @@ const FILE_MODE = 0o600;
 const GROUP_AND_OTHER = 0o077;
 export const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
 /** A valid identity file is small, so a larger file is rejected without being read. */
-const IDENTITY_BYTES_MAX = 4096;
+export const IDENTITY_BYTES_MAX = 4096;
 
 export interface DataDirectory {
   readonly path: string;
@@ -114,7 +114,8 @@ async function refuseLostIdentity(directory: string): Promise<void> {
  */
 export function holdsMember(directory: string): boolean {
   try {
-    return parseIdentity(readFileSync(join(directory, IDENTITY_FILE), 'utf8')).phase === 'ready';
+    const { phase } = parseIdentity(readFileSync(join(directory, IDENTITY_FILE), 'utf8'));
+    return phase === 'ready' || phase === 'joining';
   } catch {
     return existsSync(join(directory, IDENTITY_FILE));
   }

@@ -16,12 +16,20 @@ export interface MemberIdentity {
   readonly memberId: NodeId;
 }
 
-/** The member that starts a cluster whose members have all restored the same backup. */
-export interface FirstMember {
+/** Distinguishes a restore ID from a disk ID. */
+export const RESTORE_ID_PREFIX = 'restore-';
+
+interface NamedPeer {
   readonly name: string;
   readonly peerUrls: readonly string[];
-  /** Identifies the backup's content and the restore's options. The first member must report the same ID. */
+}
+
+/** The member and its peers as the restore's flags named them. The first start may lack these flags. */
+export interface PendingRestore extends NamedPeer {
+  /** Identifies the backup's content and the restore's options. */
   readonly restoreId: string;
+  /** The other initial members, which may have restored the backup too. */
+  readonly others: readonly NamedPeer[];
 }
 
 export interface StoredIdentity extends MemberIdentity {
@@ -31,14 +39,14 @@ export interface StoredIdentity extends MemberIdentity {
    * - `founding`: peers know this disk's ID, and the directory holds nothing else.
    * - `creating`: the initial state may not be durable in the engine yet.
    * - `restoring`: the directory holds part of a backup, and no member may start from it.
-   * - `joining`: a restore ran here, and the member gets the restored state from the member in `firstMember`.
+   * - `joining`: a restore ran here, but another member founded the cluster. The engine's files are void.
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'joining' | 'ready';
-  /** Set only in the phase `joining`. */
-  readonly firstMember?: FirstMember;
+  /** Set from a restore with several initial members until this member has founded or joined the new cluster. */
+  readonly pendingRestore?: PendingRestore;
   /**
    * The random disk IDs of the members that bootstrapped the cluster together. Empty if this member bootstrapped alone,
-   * joined later, or was created by a release without disk IDs. The first member of a restored cluster has its restore ID
+   * joined later, or was created by a release without disk IDs. A restored member has its restore ID
    * here, if other members may join it.
    */
   readonly founders: BootstrapDisks;
@@ -76,14 +84,14 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
 }
 
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
-  const { clusterId, memberId, engine, phase, founders, isAlone, firstMember } = identity;
+  const { clusterId, memberId, engine, phase, founders, isAlone, pendingRestore } = identity;
   const content = {
     formatVersion: IDENTITY_FORMAT,
     clusterId: hexId(clusterId),
     memberId: hexId(memberId),
     engine,
     phase,
-    firstMember,
+    pendingRestore,
     ...(isAlone && { isAlone }),
     ...(founders.size > 0 && {
       [foundersField(founders)]: Object.fromEntries([...founders].map(([id, disk]) => [hexId(id), disk])),
@@ -117,12 +125,13 @@ export function parseIdentity(text: string): StoredIdentity {
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
   const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);
+  const pending = fields['pendingRestore'];
   return {
     clusterId: parseId(fields, 'clusterId'),
     memberId: parseId(fields, 'memberId'),
     engine: parseChoice(fields, 'engine', ['rocksdb', 'classic-level', 'memory']),
     phase,
-    ...(phase === 'joining' && { firstMember: parseFirstMember(fields['firstMember']) }),
+    ...((phase === 'joining' || pending !== undefined) && { pendingRestore: parsePendingRestore(pending) }),
     isAlone: fields['isAlone'] === true,
     founders: parseFounders(fields['datedFounders'] ?? fields['founders'] ?? {}),
   };
@@ -155,11 +164,16 @@ function parseFounders(value: unknown): BootstrapDisks {
   return new Map(disks);
 }
 
-function parseFirstMember(value: unknown): FirstMember {
-  const { name, peerUrls, restoreId }: Readonly<Record<string, unknown>> = Object(value);
-  const isValid = typeof name === 'string' && typeof restoreId === 'string' && Array.isArray(peerUrls);
-  if (!isValid) throw unreadable('firstMember lacks its name, peerUrls or restoreId');
-  return { name, peerUrls: peerUrls.map(String), restoreId };
+function parsePendingRestore(value: unknown): PendingRestore {
+  const { restoreId, others }: Readonly<Record<string, unknown>> = Object(value);
+  if (typeof restoreId !== 'string' || !Array.isArray(others)) throw unreadable('pendingRestore is incomplete');
+  return { ...parseNamedPeer(value), restoreId, others: others.map(parseNamedPeer) };
+}
+
+function parseNamedPeer(value: unknown): NamedPeer {
+  const { name, peerUrls }: Readonly<Record<string, unknown>> = Object(value);
+  if (typeof name !== 'string' || !Array.isArray(peerUrls)) throw unreadable('a member lacks its name or peerUrls');
+  return { name, peerUrls: peerUrls.map(String) };
 }
 
 function parseChoice<T extends string>(
