@@ -93,7 +93,7 @@ function pendingRestoreOf({ config, bumpRevision }: RestoreJob, backup: BoltRead
   const pending = {
     name: config.name,
     peerUrls: initialAdvertisePeerUrls.map(({ url }) => url),
-    restoreId: idOf(backup, bumpRevision),
+    restoreId: idOf(backup, JSON.stringify([bumpRevision, initialCluster.map(({ name }) => name).sort()])),
     others: initialCluster.filter(({ name }) => name !== config.name).map(({ name, peerUrls }) => ({ name, peerUrls })),
   };
   const bytes = Buffer.byteLength(JSON.stringify(pending, undefined, 2));
@@ -102,8 +102,8 @@ function pendingRestoreOf({ config, bumpRevision }: RestoreJob, backup: BoltRead
 }
 
 /** Hashes the backup's entries instead of its bytes, because the page layout of equal data differs between etcd members. */
-function idOf(backup: BoltReader, bumpRevision: number | undefined): string {
-  const hash = createHash('sha256').update(`${bumpRevision}`);
+function idOf(backup: BoltReader, options: string): string {
+  const hash = createHash('sha256').update(options);
   for (const bucket of REPLICATED_BUCKETS) {
     hash.update(`\n${bucket}`);
     for (const elements of backup.entries(bucket)) {

@@ -126,10 +126,9 @@ function mayJoin(description: Description, restore: PendingRestore): boolean {
 /** Returns undefined if the described member founded a cluster from the same backup that still expects this member. */
 function obstacleToJoining({ founders, members }: Description, restore: PendingRestore): string | undefined {
   if (![...founders.values()].includes(restore.restoreId))
-    return 'belongs to another cluster, or did not found it from the same backup with the same --bump-revision';
-  // A cluster from another restore of the same backup has the same restore ID. Only its member list differs.
+    return 'belongs to another cluster, or did not found it from the same backup with the same --bump-revision and member names';
+  // A cluster from an earlier restore of the same backup has the same restore ID. Only its member list differs.
   const own = members.filter(({ name, peerUrls }) => name === restore.name || shareAddress(peerUrls, restore.peerUrls));
-  if (own.length === 0) return 'belongs to another cluster, which was restored without this member';
   if (own.every(({ name, isRemoved }) => isRemoved === true || name === '')) return undefined;
   return 'runs a cluster from an earlier restore, in which this member has run: replace this member with an empty data directory, or stop and restore all members';
 }

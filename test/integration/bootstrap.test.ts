@@ -231,6 +231,8 @@ describe('three members', () => {
 it('a member that crashed while joining tries to join again, and does not bootstrap', async () => {
   const config = createConfig({
     'initial-cluster': 'default=http://127.0.0.1:2380,other=http://127.0.0.1:1',
+    'listen-peer-urls': 'http://127.0.0.1:0',
+    'initial-advertise-peer-urls': 'http://127.0.0.1:2380',
     'initial-cluster-state': 'existing',
   });
   const file = new MemoryIdentityFile();

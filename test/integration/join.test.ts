@@ -39,7 +39,7 @@ it('logs the peer URL of the added member if it differs from its own', async () 
     name: 'b',
     'initial-cluster-state': 'existing',
     'initial-cluster': `a=http://127.0.0.1:${otherPort},b=http://127.0.0.1:${ownPort}`,
-    'initial-advertise-peer-urls': `http://127.0.0.1:${ownPort}`,
+    'listen-peer-urls': `http://127.0.0.1:${ownPort}`,
   });
   const asked = new AbortController();
   const logged = new Promise((resolve) => {

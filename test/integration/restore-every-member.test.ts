@@ -150,7 +150,7 @@ it('the first member does not serve while another initial member runs another cl
   await stopAll();
   await restore('b', 'beside', backup, `--initial-cluster=b=${urls.b},c=${urls.c}`);
   await start('b', 'beside');
-  expect(await reasonToWait('a', 'beside')).toContain('restored without this member');
+  expect(await reasonToWait('a', 'beside')).toContain('b: belongs to another cluster');
 });
 
 it.each(['new', 'existing'])('the only restored member serves once the earlier ones are empty (%s)', async (state) => {

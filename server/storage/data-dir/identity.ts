@@ -26,7 +26,7 @@ interface NamedPeer {
 
 /** The member and its peers as the restore's flags named them. The first start may lack these flags. */
 export interface PendingRestore extends NamedPeer {
-  /** Identifies the backup's content and the restore's options. */
+  /** Identifies the backup's content, the revision bump and the names of the initial members. */
   readonly restoreId: string;
   /** The other initial members, which may have restored the backup too. */
   readonly others: readonly NamedPeer[];
