@@ -79,7 +79,8 @@ export class Members {
 
   /**
    * Transfers the leadership to a member. Returns false if that member was the leader already. The request goes to the
-   * current leader at its advertised client URL. `timeout` applies to each of the up to three RPCs.
+   * current leader at its advertised client URL. `timeout` applies to each of the up to three RPCs. If the leader
+   * advertises only Unix sockets, set `endpoint` to the leader's socket.
    *
    * @throws NO_LEADER, BAD_TRANSFEREE if the member is not a voter, or TRANSFER_TIMEOUT.
    */

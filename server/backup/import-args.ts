@@ -42,6 +42,10 @@ export function parseImportArgs(args: readonly string[], environment: Environmen
 }
 
 function endpointOf(text: string, hasFiles: boolean): EndpointUrl {
+  if (/^unixs?:\/\//i.test(text)) {
+    const advice = 'Save a snapshot with `etcdctl snapshot save` and import the file instead';
+    throw new ConfigError([`--endpoints: cannot import from the Unix socket ${text}. ${advice}`]);
+  }
   const endpoint = orConfigError('--endpoints', () =>
     parseEndpointUrl(text.includes('://') ? text : `${hasFiles ? 'https' : 'http'}://${text}`),
   );

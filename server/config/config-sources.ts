@@ -2,7 +2,6 @@
  * Collects raw option values: flags override environment variables, which override the config file. Values are
  * validated later. An unknown flag or key is an error, so that a misspelled option does not silently keep its default.
  */
-import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../lib/quorate-error.js';
 import { readConfigFile } from './config-file.js';
@@ -29,12 +28,7 @@ export interface Given {
   /** From flags, QUORATE_* variables and the config file that one of those names. */
   readonly own: Settings;
   /** From ETCD_* variables and the file that ETCD_CONFIG_FILE names. */
-  readonly etcd: EtcdSettings;
-}
-
-interface EtcdSettings extends Settings {
-  /** Whether the file that ETCD_CONFIG_FILE names does not exist. If so, `problems` reports only that. */
-  readonly isFileMissing?: boolean;
+  readonly etcd: Settings;
 }
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -188,7 +182,7 @@ const NOT_ETCD_SETTINGS =
   /_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_\w+)?)$|^ETCD_(VER|VERSION|UNSUPPORTED_ARCH|LOCK_\w+)$/;
 
 /** Reads the ETCD_* variables, and then ETCD_CONFIG_FILE, which overrides them as in etcd. */
-function readEtcdEnvironment(environment: Environment, ownConfigFile: string): EtcdSettings {
+function readEtcdEnvironment(environment: Environment, ownConfigFile: string): Settings {
   const etcd = new Collection();
   const flagOf = new Map([...flagSwitches.keys()].map((name) => [environmentName(name, 'ETCD'), name]));
   let path = '';
@@ -202,7 +196,7 @@ function readEtcdEnvironment(environment: Environment, ownConfigFile: string): E
   if (path === '' || path === ownConfigFile) return etcd;
   if (ownConfigFile === '') readFile(path, etcd);
   else etcd.warnings.push(`ETCD_CONFIG_FILE is ignored, because the config file is ${ownConfigFile}`);
-  return Object.assign(etcd, { isFileMissing: ownConfigFile === '' && !existsSync(path) });
+  return etcd;
 }
 
 function unknownVariable(name: string, known: readonly string[]): string {

@@ -19,6 +19,7 @@ import { type Purpose, withEtcdEnvironment } from './etcd-environment.js';
 import type { Retention } from '../member/maintenance/auto-compaction.js';
 import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
 import { suggestion } from './nearest-name.js';
+import { pairProblems } from './option-pairs.js';
 import { compareBigints } from '../lib/bytes.js';
 import { laterPeerUrls, parsePodName, shortClientUrls, withPeerService } from './peer-service.js';
 import { rootPasswordProblems } from './root-password.js';
@@ -147,8 +148,6 @@ export type LoadedConfig =
     }
   | { readonly action: 'help' | 'version' };
 
-/** The election timeout must span several heartbeats, or one delayed packet would depose a healthy leader. */
-const heartbeatsPerElectionMin = 5;
 const HOUR_MS = 3_600_000;
 
 /** Error messages truncate a value after this many characters. */
@@ -314,22 +313,12 @@ function shown(value: unknown): string {
 }
 
 function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
-  const heartbeat = values['heartbeat-interval'];
-  const election = values['election-timeout'];
-  const electionMin = heartbeat * heartbeatsPerElectionMin;
-  const problems: Problem[] = [];
-  if (election < electionMin) {
-    const rule = `must be at least ${heartbeatsPerElectionMin} heartbeats of ${heartbeat} ms: ${electionMin} ms`;
-    problems.push(['election-timeout', `${election} ms ${rule}`]);
-  }
+  const problems: Problem[] = pairProblems(values);
   if (values['peer-service'] !== '' && parsePodName(values.name) === undefined) {
     problems.push([
       'peer-service',
       `needs a name that ends in a number, such as quorate-0, not "${values.name}" (name)`,
     ]);
-  }
-  if (values['auto-compaction-mode'] === 'revision' && 'ms' in values['auto-compaction-retention']) {
-    problems.push(['auto-compaction-retention', 'must be a number of revisions with --auto-compaction-mode=revision']);
   }
   if (values['leave-on-scale-down'] && values['peer-service'] === '') {
     problems.push(['leave-on-scale-down', 'needs --peer-service, because it applies only to StatefulSet pods']);

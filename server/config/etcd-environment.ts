@@ -10,6 +10,7 @@ import { findEtcdData } from '../storage/data-dir/etcd-files.js';
 import { codeOf } from '../storage/files.js';
 import { type OptionName, optionsSchema } from './config-options.js';
 import type { Given, GivenValue, Settings } from './config-sources.js';
+import { OPTION_PAIRS, pairProblems } from './option-pairs.js';
 
 /** The command that uses a configuration. A restore creates a new member and reads no certificate or password files. */
 export type Purpose = 'serve' | 'restore';
@@ -26,8 +27,7 @@ export interface MergedSettings extends Settings {
  * address. The options of one group depend on each other, so they are ignored together.
  */
 const DISPENSABLE: readonly (readonly OptionName[])[] = [
-  ['heartbeat-interval', 'election-timeout'],
-  ['auto-compaction-mode', 'auto-compaction-retention'],
+  ...OPTION_PAIRS,
   ['initial-cluster'],
   ['initial-cluster-state'],
   ['snapshot-count'],
@@ -78,13 +78,12 @@ function applicableSettings({ own, etcd }: Given, purpose: Purpose, defaultDataD
 
   const isExisting = purpose === 'serve' && holdsMember(pathOf(chosen ?? moved) ?? defaultDataDir);
   if (isExisting) warnings.push(...removeUnusable(values));
-  const skipsFile = isExisting && etcd.isFileMissing === true && !mayDependOnFile(own.values, values);
-  if (skipsFile) warnings.push(...etcd.problems.map((problem) => `ETCD_CONFIG_FILE is ignored: ${problem}`));
+  warnings.push(...removeConflicting(values, own.values));
   if (values.size > 0)
     warnings.push(`using settings of etcd: ${[...values.values()].map(({ source }) => source).join(', ')}`);
   return {
     values,
-    problems: [...(skipsFile ? [] : etcd.problems), ...overridden.problems],
+    problems: [...etcd.problems, ...overridden.problems],
     // The refused options select a cluster to bootstrap, which has no effect on an existing member.
     refusals: isExisting ? [] : etcd.refusals,
     warnings: isExisting ? [...warnings, ...etcd.refusals] : warnings,
@@ -109,13 +108,22 @@ function removeUnusable(values: Map<OptionName, GivenValue>): string[] {
   return warnings;
 }
 
-/**
- * Returns whether a port's security may depend on etcd's config file. The file can require client certificates on a
- * TLS port, and can override the listen URLs of the ETCD_* variables.
- */
-function mayDependOnFile(own: Settings['values'], etcd: Settings['values']): boolean {
-  const hasCertificate = [...own.keys(), ...etcd.keys()].some((name) => /(cert-file|auto-tls)$/.test(name));
-  return hasCertificate || [...etcd.keys()].some((name) => name.startsWith('listen-'));
+/** Deletes each value that conflicts with the own setting of its pair, and returns a warning for each. */
+function removeConflicting(values: Map<OptionName, GivenValue>, own: Settings['values']): string[] {
+  const warnings: string[] = [];
+  for (const pair of OPTION_PAIRS) {
+    const ofEtcd = [...values].find(([name]) => pair.includes(name));
+    const ofOwn = [...own].find(([name]) => pair.includes(name));
+    if (ofEtcd === undefined || ofOwn === undefined) continue;
+    const parsed = optionsSchema.safeParse({ [ofEtcd[0]]: ofEtcd[1].value, [ofOwn[0]]: ofOwn[1].value }).data;
+    const [problem] = parsed === undefined ? [] : pairProblems(parsed);
+    if (problem === undefined) continue;
+    values.delete(ofEtcd[0]);
+    warnings.push(
+      `${ofEtcd[1].source} is ignored, because it conflicts with ${ofOwn[1].source}: ${problem.join(': ')}`,
+    );
+  }
+  return warnings;
 }
 
 /** Ignores all of etcd's settings, which describe another member than the one in the default data directory. */
@@ -153,15 +161,14 @@ To start without it, remove ${overridden?.source}`;
 
 /** Describes the data in a directory, or returns undefined if it has none. */
 function describeData(directory: string): string | undefined {
-  if (holdsMember(directory)) return 'holds a member';
-  if (findEtcdData(directory) !== undefined) return 'holds the data of etcd';
   try {
     accessSync(directory, constants.X_OK);
-    return undefined;
   } catch (error) {
     // etcd creates its data directory with mode 0700, often as another user.
     return codeOf(error) === 'EACCES' ? 'is not readable and may hold the data of etcd' : undefined;
   }
+  if (holdsMember(directory)) return 'holds a member';
+  return findEtcdData(directory) === undefined ? undefined : 'holds the data of etcd';
 }
 
 function defaultDirectory(): string {

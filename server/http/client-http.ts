@@ -7,6 +7,7 @@ import { createServer as createHttp2Server } from 'node:http2';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { InvariantError } from '../lib/assert.js';
+import { UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
 import type { Logger } from '../lib/logger.js';
 import { LogThrottle } from '../lib/log-throttle.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
@@ -137,7 +138,8 @@ export class ClientHttp {
     const refusal = originCheck.checkOrigin(headers);
     // Skip the Host check (against DNS rebinding) for probe routes, and for TLS, which verifies the host name.
     if (refusal !== undefined || routes.has(url) || socket instanceof TLSSocket) return refusal;
-    return originCheck.checkHost(headers);
+    // A browser cannot connect to a Unix socket.
+    return socket.remoteAddress === UNIX_CLIENT ? undefined : originCheck.checkHost(headers);
   }
 
   async #route(exchange: Exchange): Promise<void> {

@@ -83,7 +83,7 @@ function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originC
     ...(config.listenClientHttpUrls ?? []),
     ...advertiseClientUrls,
     ...(config.shortClientUrls ?? []),
-  ].map(({ host }) => host);
+  ].flatMap(({ host, path }) => (path === undefined ? [host] : []));
   const originCheck = new OriginCheck({ origins: corsOrigins, hosts: [...hostWhitelist, ...named, hostname()] });
   return new ClientHttp({ ...parts, originCheck, messageBytesMax: maxRequestBytes + receiveOverheadBytes });
 }

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { get } from 'node:http';
+import { get, type RequestOptions } from 'node:http';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
@@ -31,8 +31,12 @@ async function start(options: Parameters<typeof createConfig>[0] = {}) {
 }
 
 function statusOf(socketPath: string, route: string): Promise<number | undefined> {
+  return statusOfRequest({ socketPath, path: route });
+}
+
+function statusOfRequest(options: RequestOptions): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
-    get({ socketPath, path: route, agent: false }, (reply) => resolve(reply.resume().statusCode)).on('error', reject);
+    get({ ...options, agent: false }, (reply) => resolve(reply.resume().statusCode)).on('error', reject);
   });
 }
 
@@ -53,6 +57,18 @@ describe.each(['builtin', 'grpc-js'])('with the %s server', (kind) => {
     expect([await statusOf(http, '/kv/a'), await statusOf(metrics, '/metrics')]).toEqual([200, 200]);
     await server.stop();
     expect([path, http, metrics].filter((file) => existsSync(file))).toEqual([]);
+  });
+
+  it('accepts the name of the socket file as Host on the socket, but not on a TCP port', async () => {
+    const free = createServer().listen(0, '127.0.0.1');
+    await once(free, 'listening');
+    const address = free.address();
+    const port = typeof address === 'object' ? address?.port : undefined;
+    await once(free.close(), 'close');
+    await start({ 'grpc-server': kind, 'listen-client-urls': `${url},http://127.0.0.1:${port}` });
+    const request = { path: '/kv/missing', headers: { host: 'client.sock' } };
+    expect(await statusOfRequest({ ...request, socketPath: path })).toBe(404);
+    expect(await statusOfRequest({ ...request, host: '127.0.0.1', port })).toBe(421);
   });
 
   it('completes concurrent TLS handshakes, and requires a client certificate', async () => {

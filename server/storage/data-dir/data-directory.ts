@@ -110,14 +110,15 @@ async function refuseLostIdentity(directory: string): Promise<void> {
 
 /**
  * Returns whether the directory holds an initialized member, in which case the bootstrap flags are ignored. An
- * unreadable identity file counts as a member, so that startup reports that error instead of one about the flags.
+ * unreadable identity file, or a directory that cannot be entered, counts as a member, so that startup reports that
+ * error instead of using the flags or another directory.
  */
 export function holdsMember(directory: string): boolean {
   try {
     const { phase } = parseIdentity(readFileSync(join(directory, IDENTITY_FILE), 'utf8'));
     return phase === 'ready' || phase === 'joining';
-  } catch {
-    return existsSync(join(directory, IDENTITY_FILE));
+  } catch (error) {
+    return existsSync(join(directory, IDENTITY_FILE)) || (codeOf(error) === 'EACCES' && existsSync(directory));
   }
 }
 

@@ -1,5 +1,5 @@
 /** ETCD_* variables and ETCD_CONFIG_FILE, and the members that ran while earlier releases ignored them. */
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, mkdtempSync, rmdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
@@ -124,11 +124,9 @@ describe('a member that ran while the variables were ignored', () => {
     expect(() => loadConfig([`--data-dir=${used}`], { [name]: '?' })).toThrow(name);
   });
 
-  it('ignores a missing ETCD_CONFIG_FILE, unless the file may have secured a port', () => {
+  it('refuses a missing ETCD_CONFIG_FILE, which may have enabled TLS', () => {
     const missing = { ETCD_CONFIG_FILE: join(folder, 'missing.yml') };
-    expect(settings(missing)).toMatchObject({ problems: [], warnings: [expect.stringContaining('missing.yml')] });
-    expect(settings({ ...missing, QUORATE_CERT_FILE: 'a.pem' }).problems).toHaveLength(1);
-    expect(settings({ ...missing, ETCD_LISTEN_CLIENT_URLS: 'http://127.0.0.1:1' }).problems).toHaveLength(1);
+    expect(() => loadConfig([`--data-dir=${used}`], missing)).toThrow('missing.yml');
   });
 
   it('is not forced into a new cluster, and starts in spite of a discovery variable', () => {
@@ -138,6 +136,37 @@ describe('a member that ran while the variables were ignored', () => {
       warnings: [expect.stringContaining('pass --force-new-cluster'), expect.stringContaining('ETCD_DISCOVERY_TOKEN')],
     });
   });
+});
+
+describe.each([
+  ['an existing member', 'serve', memberDirectory('paired')],
+  ['a new or imported member', 'serve', empty],
+  ['an import', 'restore', empty],
+] as const)('for %s', (_, purpose, directory) => {
+  it.each([
+    ['ETCD_AUTO_COMPACTION_MODE', 'revision', '--auto-compaction-retention=24h', '--auto-compaction-retention=24'],
+    ['ETCD_HEARTBEAT_INTERVAL', '300', '--election-timeout=1000', '--election-timeout=1500'],
+  ])('%s=%s is ignored with %s, and used with %s', (name, value, conflicting, compatible) => {
+    const loadWith = (flag: string) => loadConfig([`--data-dir=${directory}`, flag], { [name]: value }, purpose);
+    expect(loadWith(conflicting)).toMatchObject({ etcdWarnings: [expect.stringContaining(`${name} is ignored`)] });
+    expect(loadWith(compatible)).toMatchObject({ etcdWarnings: [`using settings of etcd: ${name}`] });
+  });
+});
+
+it('a default data directory that cannot be entered counts as a member', () => {
+  const locked = mkdtempSync(join(tmpdir(), 'quorate-locked-'));
+  const given = collectGiven([], { ETCD_DATA_DIR: empty });
+  const isRoot = process.geteuid?.() === 0;
+  chmodSync(locked, 0);
+  // File modes do not restrict root.
+  if (isRoot) process.seteuid?.(65_534);
+  try {
+    expect(withEtcdEnvironment(given, 'serve', locked).values.has('data-dir')).toBe(false);
+    expect(withEtcdEnvironment(given, 'serve', join(locked, 'data')).values.has('data-dir')).toBe(true);
+  } finally {
+    if (isRoot) process.seteuid?.(0);
+    rmdirSync(locked);
+  }
 });
 
 it('a file in place of the default data directory is not a member', () => {
