@@ -1,5 +1,6 @@
 /** Mutants of the SDK's cron scheduler. */
 import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 const CLAIM = 'client/cron/claim.ts';
 const SCHEDULE = 'client/cron/schedule.ts';
@@ -42,11 +43,13 @@ export const CRON_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'multi-slot claim checks only the newest slot',
+    focus: NARROW.MISSED_SLOTS,
     hazard: 'An instance with a stale view repeats slots that other instances have already run.',
     replacements: [{ file: CLAIM, find: 'slotText(oldest)', replace: 'slotText(this.#parts.slot)' }],
   },
   {
     name: 'old slot runs after a newer one',
+    focus: NARROW.QUEUED_SLOTS,
     hazard: 'An instance that pauses between claiming a slot and acquiring the lock runs the slot out of order.',
     replacements: [
       {

@@ -1,6 +1,6 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawQuotaBytes } from '../plan/draw-quota.js';
-import type { FaultKind, Plan } from '../plan/plan-types.js';
+import { type Condition, strong } from './conditions.js';
 
 /** The plan's counts of clients that a run may lack. Key-value clients are in every run. */
 export const OPTIONAL_CLIENTS = [
@@ -19,11 +19,10 @@ export interface Focus {
   /** The clients that the run must have. */
   readonly clients?: (typeof OPTIONAL_CLIENTS)[number];
   /** Any further condition on the plan. */
-  readonly needs?: (plan: Plan) => boolean;
+  readonly needs?: Condition;
+  /** Whether `needs` chooses the cluster size and the faults, so that the search does not. See narrow-focus.ts. */
+  readonly isNarrow?: boolean;
 }
-
-const hasStrong = ({ faults }: Plan, ...kinds: FaultKind[]): boolean =>
-  kinds.every((kind) => (faults[kind] ?? 0) >= 0.5);
 
 export const REPLICATION: Focus = { from: 1 };
 export const WATCHES: Focus = { from: 1, clients: 'watchClients' };
@@ -34,11 +33,11 @@ export const SDK_GRANTS: Focus = { from: 100_000, clients: 'sdkGrantClients' };
 /** A member changes its release when it restarts, and only a spare can become a learner. */
 export const RELEASES: Focus = {
   from: 1_000_000,
-  needs: (plan) => plan.spares > 0 && hasStrong(plan, 'releaseChange', 'crash', 'membershipChange'),
+  needs: (plan) => plan.spares > 0 && strong('releaseChange', 'crash', 'membershipChange')(plan),
 };
 export const CRON: Focus = { from: 1_000_000_000, clients: 'cronClients' };
 export const USERS: Focus = { from: 4_000_000_000, clients: 'users' };
 export const QUOTA: Focus = { from: 4_200_000_000, needs: ({ seed }) => drawQuotaBytes(seed) > 0 };
 export const SLICES_WITH_LEASES: Focus = { from: 4_240_000_000, clients: 'leaseClients' };
-export const DISK_LOSS: Focus = { from: 4_250_000_000, needs: (plan) => hasStrong(plan, 'diskLoss') };
+export const DISK_LOSS: Focus = { from: 4_250_000_000, needs: strong('diskLoss') };
 export const SLICES: Focus = { from: 4_260_000_000 };

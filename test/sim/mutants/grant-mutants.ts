@@ -1,6 +1,7 @@
 /** Mutants of the server's grants: queue order, fencing tokens, lock-delay and notifications. */
 import { SDK_GRANTS } from './focus.js';
 import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 const TABLE = 'state/grant/grant-table.ts';
 const QUEUE = 'state/grant/grant-queue.ts';
@@ -104,6 +105,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shared granted past a waiting writer',
+    focus: NARROW.READERS_AND_WRITERS,
     hazard: 'A steady stream of readers starves the writer.',
     replacements: [
       {
@@ -177,6 +179,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fence accepts the previous token',
+    focus: NARROW.CONSECUTIVE_TOKENS,
     hazard: 'A write of the previous holder is applied after writes of the current holder.',
     replacements: [
       {
@@ -285,6 +288,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'time update subject to backpressure',
+    focus: NARROW.OVERLOADED_LEADER,
     hazard:
       "The leader's own entries are rejected like client writes, so dead holders keep their locks under overload.",
     replacements: [
@@ -354,11 +358,13 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot install wakes no waiter',
+    focus: NARROW.OBSERVED_SNAPSHOTS,
     hazard: 'Waiters are not notified of changes that arrive in a snapshot.',
     replacements: [{ file: 'node/raft-node.ts', find: '          this.stateListeners.allChanged();\n', replace: '' }],
   },
   {
     name: 'holders listed in update order',
+    focus: NARROW.READERS_AT_RESTART,
     hazard: 'The order of holders depends on which one proclaimed last, and changes after a restart.',
     replacements: [{ file: QUEUE, find: '.sort((a, b) => a.token - b.token);', replace: ';' }],
   },

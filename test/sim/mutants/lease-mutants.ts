@@ -1,5 +1,6 @@
 /** Mutants of lease timing and of the keys attached to leases. */
 import type { Mutant, Replacement } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 const KEEPER = 'node/lease/lease-keeper.ts';
 const COMMANDS = 'state/lease-commands.ts';
@@ -104,6 +105,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'renewal answered by a deposed leader',
+    focus: NARROW.RENEWALS_AT_OLD_LEADER,
     hazard: 'A leader renews a lease without confirming its leadership with a quorum.',
     replacements: [{ file: KEEPER, find: 'this.#arrived.push(request);', replace: 'this.#serve(request);' }],
   },
@@ -123,6 +125,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'renewal answered during expiry',
+    focus: NARROW.RENEWALS_DURING_EXPIRY,
     hazard: 'A lease whose expiry is already in the log is renewed, and then expires anyway.',
     replacements: [
       {
@@ -179,6 +182,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'renewal ignores an in-flight checkpoint',
+    focus: NARROW.RENEWALS_DURING_CHECKPOINT,
     hazard: 'A lease is renewed while its checkpoint is uncommitted, and the next leader uses that checkpoint.',
     replacements: [{ file: KEEPER, find: 'this.#checkpoint?.ids.has(id) === true || ', replace: '' }],
   },
@@ -210,6 +214,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rejected expiry not retried',
+    focus: NARROW.FAILED_TRANSFERS,
     hazard: 'If the expiry proposal is rejected once, the lease lives until the leader changes.',
     replacements: [
       {
@@ -221,6 +226,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stale TTL response accepted',
+    focus: NARROW.PAUSED_TTL_QUERIES,
     hazard: 'A member reports a remaining TTL that it received before a process pause.',
     replacements: [
       {
@@ -232,6 +238,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expiry hits a new lease with the same ID',
+    focus: NARROW.REUSED_LEASE_IDS,
     hazard:
       'A lease is revoked and granted again under the same ID while its expiry is in flight, so the new lease ' +
       'expires at once.',

@@ -21,6 +21,8 @@ const BORROWED_SEEDS_MAX = 2;
 /** One new plan in this many is any plan with the feature, for bugs that need two features, one voter or few faults. */
 const UNRESTRICTED_EVERY = 4;
 const TARGETED_FAULT_KINDS_MIN = 8;
+/** A narrow focus tolerates this many clients of other features, because too few of its plans have none. */
+const NARROW_OTHER_CLIENTS_MAX = 3;
 /** The search ends after this many consecutive seeds without the feature. */
 const SKIPPED_SEEDS_MAX = 50_000;
 
@@ -37,7 +39,7 @@ export function* plansFor(mutant: FocusedMutant, search: SeedSearch): Generator<
     const plan = drawPlan(seed);
     const isUnrestricted = (drawn + 1) % UNRESTRICTED_EVERY === 0;
     const isNew = seed !== own && !borrowed.includes(seed);
-    if (isNew && hasFeature(plan, focus) && (isUnrestricted || isTargeted(plan, focus))) {
+    if (isNew && (isUnrestricted || isTargeted(plan, focus)) && hasFeature(plan, focus)) {
       yield plan;
       left -= 1;
       drawn += 1;
@@ -63,8 +65,12 @@ function hasFeature(plan: Plan, { clients, needs }: Focus): boolean {
   return (clients === undefined || plan[clients] > 0) && (needs?.(plan) ?? true);
 }
 
-/** Whether the run has several voters and many faults, and spends no time on the clients of other features. */
-function isTargeted(plan: Plan, { clients }: Focus): boolean {
+/** Whether the run spends little time on other features. Unless the focus is narrow, it also needs many faults. */
+function isTargeted(plan: Plan, { clients, isNarrow = false }: Focus): boolean {
+  if (isNarrow) {
+    const others = OPTIONAL_CLIENTS.reduce((sum, kind) => sum + (kind === clients ? 0 : plan[kind]), 0);
+    return others <= NARROW_OTHER_CLIENTS_MAX;
+  }
   return (
     plan.voters > 1 &&
     Object.keys(plan.faults).length >= TARGETED_FAULT_KINDS_MIN &&

@@ -1,5 +1,6 @@
 /** Mutants of the node (the Raft driver): the order of sync, send, apply and respond. */
 import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 export const NODE_MUTANTS: readonly Mutant[] = [
   {
@@ -110,6 +111,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'appended forward reported as rejected',
+    focus: NARROW.RESENT_FORWARDS,
     hazard: 'A deposed leader rejects a forward that it has appended, so the sender proposes it again.',
     replacements: [
       {
@@ -132,6 +134,7 @@ export const NODE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'proposal covered by a snapshot reported as dropped',
+    focus: NARROW.SLOW_SNAPSHOTS,
     hazard: 'The write is reported as not applied, although the snapshot that replaced the log may contain it.',
     replacements: [
       {

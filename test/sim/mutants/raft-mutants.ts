@@ -1,5 +1,6 @@
 /** Mutants of the Raft core. */
 import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 const electionMutants: readonly Mutant[] = [
   {
@@ -26,6 +27,7 @@ const electionMutants: readonly Mutant[] = [
   },
   {
     name: 'votes counted per message',
+    focus: NARROW.DUPLICATE_VOTES,
     hazard: 'A duplicated response counts for a voter that has not responded.',
     replacements: [
       {
@@ -241,6 +243,7 @@ const membershipMutants: readonly Mutant[] = [
   },
   {
     name: 'first entry omits the initial members',
+    focus: NARROW.JOIN_THROUGH_LOG,
     hazard:
       'A member that joins through the log has no configuration before its own entry, and sends snapshots with ' +
       'an empty one.',
@@ -296,6 +299,7 @@ const readMutants: readonly Mutant[] = [
   },
   {
     name: 'ReadIndex token reused on retry',
+    focus: NARROW.LATE_READ_RESPONSES,
     hazard:
       'A retried round keeps its token, so a late response to the first request confirms reads that arrived later.',
     replacements: [
@@ -320,6 +324,7 @@ const readMutants: readonly Mutant[] = [
   },
   {
     name: 'leader reads without a quorum',
+    focus: NARROW.ISOLATED_LEADER,
     hazard: 'A partitioned leader serves stale reads.',
     replacements: [
       {
@@ -334,6 +339,7 @@ const readMutants: readonly Mutant[] = [
 const snapshotMutants: readonly Mutant[] = [
   {
     name: 'outdated snapshot accepted',
+    focus: NARROW.NEEDLESS_SNAPSHOTS,
     hazard:
       'A snapshot replaces the log even if later entries are committed. ' +
       'The assertions in the log and the store are removed.',
@@ -382,6 +388,7 @@ const progressMutants: readonly Mutant[] = [
   },
   {
     name: 'failed snapshot not retried',
+    focus: NARROW.FAILED_SNAPSHOTS,
     hazard: 'A follower whose snapshot transfer was interrupted never catches up.',
     replacements: [
       {

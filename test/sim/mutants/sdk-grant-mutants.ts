@@ -1,5 +1,6 @@
 /** Mutants of the SDK's leases and grants: when the client considers them held, and how it releases them. */
 import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 const LEASE = 'client/api/lease.ts';
 const KEEPER = 'client/calls/stream/lease-keeper.ts';
@@ -13,16 +14,19 @@ const KEPT = 'client/recipes/kept-lock.ts';
 export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   {
     name: 'cached lock reuses its token',
+    focus: NARROW.CACHED_LOCKS,
     hazard: 'A fence cannot distinguish writes of the previous use of the lock from writes of the current use.',
     replacements: [{ file: KEPT, find: 'token: grant.token + 1 };', replace: 'token: grant.token };' }],
   },
   {
     name: 'cached lock kept despite a waiter',
+    focus: NARROW.CACHED_LOCKS,
     hazard: 'An idle cached lock is never released, so other clients wait forever.',
     replacements: [{ file: KEPT, find: '        if (isWanted) break;\n', replace: '        void isWanted;\n' }],
   },
   {
     name: 'cached lock released while in use',
+    focus: NARROW.CACHED_LOCKS,
     hazard: 'A second client gets the lock while the first still considers it held.',
     replacements: [
       {
@@ -34,6 +38,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'TTL counted from the keepalive response',
+    focus: NARROW.LATE_LEASE_RESPONSES,
     hazard: 'The response can be delayed arbitrarily while the TTL runs on the server.',
     replacements: [
       {
@@ -45,6 +50,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'TTL counted from the grant response',
+    focus: NARROW.LATE_LEASE_RESPONSES,
     hazard: 'A delayed grant response makes the client overestimate the TTL until the first renewal.',
     replacements: [
       {
@@ -68,16 +74,19 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'drift margin left out',
+    focus: NARROW.LATE_LEASE_RESPONSES,
     hazard: "The client overestimates the TTL when the server's clock runs faster than its own.",
     replacements: [{ file: DEADLINE, find: 'CLOCK_DRIFT = 0.01;', replace: 'CLOCK_DRIFT = 0;' }],
   },
   {
     name: 'wall clock ignored',
+    focus: NARROW.PAUSED_HOLDERS,
     hazard: 'The monotonic clock stops while the machine is suspended, so the client misses the expiry of its lease.',
     replacements: [{ file: DEADLINE, find: 'at.wall - this.#sent.wall);', replace: '0);' }],
   },
   {
     name: 'assertHeld relies on a timer',
+    focus: NARROW.PAUSED_HOLDERS,
     hazard: 'After a process pause the expiry timer has not fired yet, so an expired lease passes as held.',
     replacements: [
       {
@@ -147,6 +156,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unconfirmed release left to lease expiry',
+    focus: NARROW.LOST_RESPONSES,
     hazard: 'Other users in the process keep the shared lease alive, and may be waiting for that same lock.',
     replacements: [
       {
@@ -163,6 +173,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'acquire retried under a new attempt ID',
+    focus: NARROW.LOST_RESPONSES,
     hazard: 'The first attempt may already be queued, and then blocks the second.',
     replacements: [
       {
@@ -205,6 +216,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new term starts before the old callback ends',
+    focus: NARROW.STUBBORN_HOLDERS,
     hazard: 'Two leadership terms overlap in one process.',
     replacements: [
       {
@@ -217,6 +229,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'overrunning callback forgotten',
+    focus: NARROW.STUBBORN_HOLDERS,
     hazard: 'The candidate leads again while the callback of a lost term is still running.',
     replacements: [
       {
@@ -239,6 +252,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fenced transaction reported as unknown',
+    focus: NARROW.STUBBORN_HOLDERS,
     hazard: 'A transaction that was definitely rejected is reported with an unknown outcome.',
     replacements: [
       {
@@ -251,6 +265,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'observer accepts stale state',
+    focus: NARROW.OBSERVER_FAILOVER,
     hazard: 'After the observer reconnects to a lagging member, it goes back to an older state.',
     replacements: [
       {

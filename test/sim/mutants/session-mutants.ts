@@ -1,5 +1,6 @@
 /** Mutants of sessions (exactly-once writes), in the state machine and in the SDK. */
 import type { Mutant, Replacement } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 const TABLE = 'state/session/session-table.ts';
 const SESSION = 'state/session/session.ts';
@@ -104,6 +105,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'settled up to the latest response',
+    focus: NARROW.OVERTAKING_TIMEOUTS,
     hazard: 'The SDK lets the server discard the replies of earlier writes that are still pending.',
     replacements: [
       {
@@ -131,6 +133,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'expired session revived',
+    focus: NARROW.EXPIRED_SESSIONS,
     hazard: 'A write recreates its expired session with an empty reply cache.',
     replacements: [
       {
@@ -214,6 +217,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session read does not wait',
+    focus: NARROW.READS_AFTER_FAILOVER,
     hazard: 'A member serves a session read from a state older than the client has already seen.',
     replacements: [
       {
@@ -225,6 +229,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session read omits the seen revision',
+    focus: NARROW.READS_AFTER_FAILOVER,
     hazard: 'The SDK does not send the minimum revision, so a lagging member serves a stale read.',
     replacements: [
       {

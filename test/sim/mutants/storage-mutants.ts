@@ -1,6 +1,7 @@
 /** Mutants of the storage layer: atomicity, syncs and checksums. */
 import { DISK_LOSS } from './focus.js';
 import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 export const STORAGE_MUTANTS: readonly Mutant[] = [
   {
@@ -45,6 +46,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost unsynced write not repeated',
+    focus: NARROW.UNSYNCED_BATCHES,
     hazard:
       'An unsynced batch is not repeated in the next one, so a power loss can erase it but keep later batches. ' +
       'The 50 ms write delay is removed to produce such batches.',
@@ -59,6 +61,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'truncated entries stay on disk',
+    focus: NARROW.TRUNCATED_LOG,
     hazard: 'A truncated log suffix is not deleted, so it reappears after a restart.',
     replacements: [
       {

@@ -1,5 +1,6 @@
 /** Mutants of watches: events that are lost, duplicated, split or early, and wrong progress notifications. */
 import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
 
 /** Live events, buffering and lagging watchers. */
 const hubMutants: readonly Mutant[] = [
@@ -16,6 +17,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'stream filled beyond its limit',
+    focus: NARROW.UNMERGED_BACKLOG,
     hazard: 'A slow reader makes the member buffer events without limit.',
     replacements: [
       {
@@ -112,6 +114,7 @@ const hubMutants: readonly Mutant[] = [
   },
   {
     name: 'prev_kv from within the transaction',
+    focus: NARROW.SWEEPS,
     hazard:
       'The previous value comes from an earlier operation of the same transaction instead of the previous revision.',
     replacements: [
@@ -314,6 +317,7 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'history read without a pin',
+    focus: NARROW.COMPACTION_DURING_READ,
     hazard: 'A compaction removes revisions while they are being read.',
     replacements: [
       {
@@ -325,6 +329,7 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'history pin never released',
+    focus: NARROW.COMPACTED_HISTORY,
     hazard: 'Compacted revisions stay on disk forever.',
     replacements: [
       {
@@ -365,6 +370,7 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'prev_kv decided by the first watcher',
+    focus: NARROW.MIXED_PREV_KV,
     hazard:
       'History is read without previous values if the first watcher does not want them, even if another watcher does.',
     replacements: [
@@ -388,22 +394,30 @@ const historyMutants: readonly Mutant[] = [
   },
   {
     name: 'recent events kept across a snapshot',
+    focus: NARROW.SNAPSHOT_WITH_CACHE,
     hazard: 'The cache of recent events serves events of the old state as revisions of the new state.',
     replacements: [
       {
         file: 'watch/recent-events.ts',
-        find: 'this.#entries = [];\n    this.#start = 0;\n    this.#bytes = 0;\n    this.#first = first;',
-        replace: 'this.#first = first;',
+        find: '  get #isOverfull(): boolean {',
+        replace: '  skipTo(first: number): void {\n    this.#first = first;\n  }\n\n  get #isOverfull(): boolean {',
+      },
+      {
+        file: 'watch/watch-hub.ts',
+        find: 'this.#recent.restart(revision + 1);\n    for (const stream',
+        replace: 'this.#recent.skipTo(revision + 1);\n    for (const stream',
       },
     ],
   },
   {
     name: 'lagging watchers not woken after a snapshot',
+    focus: NARROW.SNAPSHOT_WHILE_BEHIND,
     hazard: 'Watchers that were lagging before a snapshot install do not resume catching up.',
     replacements: [{ file: 'watch/watch-hub.ts', find: '    if (this.#behind.size > 0) this.#wake();\n', replace: '' }],
   },
   {
     name: 'history read across a snapshot install',
+    focus: NARROW.SNAPSHOT_DURING_READ,
     hazard: 'A history slice that was read while a snapshot replaced the state is used although it may be incomplete.',
     replacements: [
       {
@@ -419,6 +433,7 @@ const historyMutants: readonly Mutant[] = [
 const grpcMutants: readonly Mutant[] = [
   {
     name: 'fragment flag missing',
+    focus: NARROW.FRAGMENTS,
     hazard: 'The client treats part of a fragmented response as the whole response.',
     replacements: [
       {
@@ -430,6 +445,7 @@ const grpcMutants: readonly Mutant[] = [
   },
   {
     name: 'batches merged across a control response',
+    focus: NARROW.MERGED_BACKLOG,
     hazard: 'Events overtake an earlier progress, cancel or create response.',
     replacements: [
       { file: 'watch/watch-stream.ts', find: '      waiting.controlCount === this.#controlCount &&\n', replace: '' },
@@ -448,6 +464,7 @@ const grpcMutants: readonly Mutant[] = [
   },
   {
     name: 'drained call does not resume writing',
+    focus: NARROW.BLOCKED_CALLS,
     hazard: 'After backpressure, the client receives nothing until a new event occurs.',
     replacements: [
       {
