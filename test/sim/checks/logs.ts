@@ -41,7 +41,10 @@ export class LogChecks {
       if (index <= image.logStart.index) continue;
       const now = image.termAt(index);
       this.#checkKept(id, index, before, now);
-      if (now !== undefined) this.#checkFollows(id, image, index);
+      if (now === undefined) continue;
+      this.#checkFollows(id, image, index);
+      // A write that replaces entries must also delete the old entries after them.
+      if (image.termAt(index + 1) !== undefined) this.#checkFollows(id, image, index + 1);
     }
     this.#checkHardState(id, image);
   }

@@ -223,7 +223,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
         file: ELECTION,
         find: '        timer = clock.setTimer(overrun, stopTimeout);\n',
         replace:
-          '        if (stopTimeout > 0) reject(term.signal.reason);\n        else timer = clock.setTimer(overrun, stopTimeout);\n',
+          '        if (stopTimeout > 0) reject(grant.signal.reason);\n        else timer = clock.setTimer(overrun, stopTimeout);\n',
       },
     ],
   },
