@@ -21,7 +21,8 @@ export async function refuseRunningPeers({
   throw new DataDirectoryError('IN_USE', message);
 }
 
-async function acceptsConnections({ host, port }: EndpointUrl): Promise<boolean> {
+/** Returns whether any program accepts TCP connections at the URL. */
+export async function acceptsConnections({ host, port }: EndpointUrl): Promise<boolean> {
   const socket = connect({ host, port });
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });

@@ -2,6 +2,7 @@
 import type { ServerConfig } from '../config/config.js';
 import type { PeerParts } from './cluster-info.js';
 import { type DiscoveryParts, withDiscovered } from './dns-discovery.js';
+import { guardIdentity } from './guarded-identity.js';
 import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster, type Joined } from './join.js';
 import { type RestoredParts, settleRestore } from './restored-cluster.js';
@@ -26,9 +27,10 @@ export type InitialState = Pick<OpenMemberStoreOptions, 'identity' | 'bootstrap'
 export async function bootstrapOrJoin(
   config: ServerConfig,
   engine: EngineName,
-  identityFile: IdentityFile,
+  file: IdentityFile,
   parts: DiscoveryParts & RestoredParts,
 ): Promise<InitialState> {
+  const identityFile = await guardIdentity(file);
   const stored = await readIdentity(identityFile);
   checkRestored(stored);
   const joined = await settleRestore(config, identityFile, parts);
@@ -54,7 +56,7 @@ async function begin(
       logLostData(config, parts.logger);
       ({ callers } = agreed);
     }
-    const joined = await joinCluster(config, parts, callers);
+    const joined = await joinCluster(config, parts, callers, () => identityFile.read());
     if (joined === undefined) continue;
     const { identity } = joined;
     await writeIdentity(identityFile, { ...identity, engine, phase: 'founding', founders: new Map(), isAlone: false });

@@ -1,5 +1,5 @@
 /** Serves and fetches cluster descriptions (cluster id and members) on the peer port, before the Raft node runs. */
-import type { Hello } from '@quorate/proto/quorate/internal/peer.js';
+import type { DescribeRequest, Hello } from '@quorate/proto/quorate/internal/peer.js';
 import { systemClock } from '../lib/clock.js';
 import type { EndpointUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
@@ -15,18 +15,22 @@ export interface PeerParts extends WaitOptions {
 }
 
 /**
- * Serves `describe()` on the peer port while `work` runs. `onPeerHello` is called when a peer tries to open a Raft
- * stream. Rejects with ListenError if an address is in use.
+ * Serves `describe()` on the peer port while `work` runs. If it returns a string, the call fails with that message.
+ * `onPeerHello` is called when a peer tries to open a Raft stream. Rejects with ListenError if an address is in use.
  */
 export async function withDescriptionServer<T>(
   endpoints: readonly EndpointUrl[],
   { certificates, logger }: Omit<PeerParts, 'signal'>,
-  describe: () => Description,
+  describe: (request: DescribeRequest) => Description | string,
   work: () => Promise<T>,
   onPeerHello?: (hello: Hello) => void,
 ): Promise<T> {
   const parts = { certificates, logger, clock: systemClock };
-  const server = new BootstrapPeerServer(() => encodeDescription(describe()), parts, onPeerHello);
+  const encoded = (request: DescribeRequest): Buffer | string => {
+    const reply = describe(request);
+    return typeof reply === 'string' ? reply : encodeDescription(reply);
+  };
+  const server = new BootstrapPeerServer(encoded, parts, onPeerHello);
   await server.listen(endpoints);
   try {
     return await work();
@@ -39,11 +43,12 @@ export async function withDescriptionServer<T>(
 export async function fetchDescriptionFrom(
   peerUrls: readonly string[],
   certificates: Certificates | undefined,
+  hasPendingRestore = false,
 ): Promise<Description | string> {
   let reason = 'has no address';
   for (const url of peerUrls) {
     try {
-      return decodeDescription(await fetchDescription({ url, certificates }));
+      return decodeDescription(await fetchDescription({ url, certificates }, hasPendingRestore));
     } catch (error) {
       reason = messageOf(error);
     }

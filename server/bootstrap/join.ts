@@ -15,32 +15,42 @@ export interface Joined {
 
 const ADVICE = 'waiting to join: add this member with `etcdctl member add`';
 const RETRY_MS = 500;
+const WAITING_TO_JOIN = 'is waiting to join a cluster (--initial-cluster-state=existing)';
 
 /**
  * Polls the members of `initial-cluster` and `extraPeerUrls` until one lists an unstarted member with this member's
  * peer URLs, added by `etcdctl member add` or by this member's own join request. It never times out, because peers may
  * be down and the member may be added later. For an initial member it resolves with undefined if no responding peer has
- * data.
+ * data. `beforePoll` runs before every round, and ends the wait if it rejects.
  */
 export async function joinCluster(
   config: ServerConfig,
   parts: PeerParts,
   extraPeerUrls: readonly string[] = [],
+  beforePoll?: () => Promise<unknown>,
 ): Promise<Joined | undefined> {
-  const { clusterId, initialClusterState, listenPeerUrls } = config;
+  const { clusterId, joinsByItself, initialClusterState, listenPeerUrls } = config;
   // Peers that are about to bootstrap, or to found a restored cluster, wait until this member has reported whether it
   // has data. So it must serve that query while it waits to be added.
   const isPolled = initialClusterState === 'existing';
-  const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, parts, extraPeerUrls);
+  const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, parts, extraPeerUrls, beforePoll);
   if (!isPolled) return untilIn();
   const nothing = { clusterId, members: [], founders: new Map() };
-  return withDescriptionServer(listenPeerUrls, parts, () => nothing, untilIn);
+  // Outside a StatefulSet, only a restored peer gets a description. A cluster's only initial member that has lost its
+  // disk would conclude from it that no cluster exists, and bootstrap a second one. Older releases do so too.
+  return withDescriptionServer(
+    listenPeerUrls,
+    parts,
+    ({ hasPendingRestore }) => (joinsByItself || hasPendingRestore ? nothing : WAITING_TO_JOIN),
+    untilIn,
+  );
 }
 
 async function pollUntilAdded(
   config: ServerConfig,
   { certificates, logger, signal }: PeerParts,
   extraPeerUrls: readonly string[],
+  beforePoll: (() => Promise<unknown>) | undefined,
 ): Promise<Joined | undefined> {
   const others = config.initialCluster.filter(({ id }) => id !== config.memberId);
   const named = [...others.flatMap(({ peerUrls }) => peerUrls), ...config.laterPeerUrls.map(({ url }) => url)];
@@ -50,6 +60,7 @@ async function pollUntilAdded(
     decodeDescription(await fetchDescription({ url, certificates }));
   const wait = new StartupWait(RETRY_MS, signal);
   for (;;) {
+    await beforePoll?.();
     const reasons: string[] = [];
     const descriptions: Description[] = [];
     for (const url of urls) {

@@ -14,7 +14,13 @@ import type { MemberRecord } from '../state/model/result.js';
 import type { Description } from '../storage/codec/description.js';
 import type { EngineName } from '../storage/engine/engine.js';
 import { areSameDisks, datedDisk, type BootstrapDisks, isDated } from '../storage/data-dir/bootstrap-disks.js';
-import { type IdentityFile, type MemberIdentity, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
+import {
+  type IdentityFile,
+  isRestoreId,
+  type MemberIdentity,
+  readIdentity,
+  writeIdentity,
+} from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 import { StartupWait, podAdvice } from './startup-wait.js';
 
@@ -66,13 +72,21 @@ export function verdictOf(question: Question, answers: Responses): Verdict {
       else if (knows(answer, question) || isOfSameSet(answer, other, question)) return { kind: 'lost' };
       else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
     } else if (answer.clusterId !== clusterId || theirs === undefined) {
-      reasons.push(`${other.name}: is about to bootstrap another cluster, with other members or another token`);
+      reasons.push(`${other.name}: ${whyNotBootstrapping(answer)}`);
     } else {
       founders.set(other.id, theirs);
     }
   }
   if (bootstrapped !== undefined) return { kind: 'bootstrapped', founders: bootstrapped };
   return reasons.length > 0 ? { kind: 'wait', reasons } : { kind: 'ready', founders };
+}
+
+/** Returns why a peer that has no members takes no part in this member's bootstrap. */
+function whyNotBootstrapping({ founders }: Description): string {
+  if (founders.size === 0) return 'is waiting to join a cluster, or is its only initial member';
+  if ([...founders.values()].some(isRestoreId))
+    return 'was restored from a backup, and has not started its cluster yet';
+  return 'is about to bootstrap another cluster, with other members or another token';
 }
 
 /**

@@ -150,7 +150,7 @@ function checkOverriddenDirectory(
   if (used === undefined || unused === undefined || realPath(used) === realPath(unused))
     return { problems: [], warnings: [] };
   const conflict = `${chosen?.source} (${used}) overrides ${overridden?.source} (${unused})`;
-  // An imported member that has yet to join its cluster has an identity file, but `holdsMember` is false for it.
+  // A member that is still bootstrapping or joining has an identity file, although `holdsMember` may be false for it.
   const isNew = purpose === 'serve' && !existsSync(join(used, IDENTITY_FILE));
   const content = isNew ? describeData(unused) : undefined;
   if (content === undefined) return { problems: [], warnings: [conflict] };

@@ -71,6 +71,17 @@ describe('the bootstrap decision, given the responses of two peers', () => {
   });
 });
 
+it.each([
+  ['is waiting to join a cluster', new Map<bigint, string>()],
+  ['was restored from a backup', new Map([[8n, 'restore-1']])],
+])('the reason to wait names a peer that %s', (reason, founders) => {
+  const answers: Responses = new Map([
+    ['m2', { clusterId: 5n, members: [], founders }],
+    ['m3', about(3n)],
+  ]);
+  expect(verdictOf(question, answers)).toEqual({ kind: 'wait', reasons: [expect.stringContaining(reason)] });
+});
+
 it('a pod whose peers have no DNS name logs which setting may be missing', () => {
   const nowhere = ['q-0: 14 UNAVAILABLE: Name resolution failed for target dns:q-0.quorate-headless:2380'];
   expect(podAdvice(true, nowhere).advice).toContain('--bootstrap-start');

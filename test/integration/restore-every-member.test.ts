@@ -1,20 +1,24 @@
 /** etcd's restore procedure: the same file is restored on every member, with a common `--initial-cluster`. */
+import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import type { ServerDependencies } from '../../server/bootstrap/start.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
+import { createDeferred } from '../../server/lib/deferred.js';
 import { silentLogger } from '../../server/lib/logger.js';
+import { fetchDescription } from '../../server/rpc/peer/describe.js';
 import { startServer } from '../../server/server.js';
 import { MemoryIdentityFile } from '../../server/storage/data-dir/identity.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
 import { openMemberStore } from '../../server/storage/open-member-store.js';
 import { freePort } from '../harness/ports.js';
-import { callMember, memberAdd, memberList, untilVoting } from './members-client.js';
+import { callMember, changeMembership, memberAdd, memberList, memberRemove, untilVoting } from './members-client.js';
 import { backUp, runRestore } from './restoring.js';
 
 const folder = await mkdtemp(join(tmpdir(), 'quorate-restore-every-'));
@@ -61,6 +65,20 @@ async function reasonToWait(name: Name, run: string): Promise<string> {
   );
   await expect(starting).rejects.toMatchObject({ reason: 'stopped' });
   return logged;
+}
+
+/** Starts a member and resolves at its first warning. `outcome` resolves with the error that ends the start. */
+async function startWaiting(name: Name, run: string, flags = {}): Promise<{ readonly outcome: Promise<unknown> }> {
+  const stopping = new AbortController();
+  const warned = createDeferred<void>();
+  const logger = { ...silentLogger, warn: () => warned.resolve() };
+  const outcome = start(name, run, { logger, signal: stopping.signal }, flags).catch((error: unknown) => error);
+  onTestFinished(async () => {
+    stopping.abort();
+    await outcome;
+  });
+  await warned.promise;
+  return { outcome };
 }
 
 async function writeAndLock(server: RunningServer): Promise<typeof last> {
@@ -186,4 +204,46 @@ it('a second restore advises to empty the directory, because --replace refuses w
   const { error } = await runRestore(backup, `--data-dir=${join(folder, 'twice', 'b')}`);
   expect(error).toContain('empty the directory');
   expect(error).not.toContain('--replace');
+});
+
+it('an empty member that waits to join exits when a restore fills its data directory', async () => {
+  const { outcome } = await startWaiting('a', 'filled', { 'initial-cluster-state': 'existing' });
+  await restore('a', 'filled');
+  expect(await outcome).toMatchObject({ reason: 'dataDirLocked' });
+});
+
+it('an empty member that waits to join does not report that to a peer that could bootstrap', async () => {
+  await startWaiting('b', 'silent', { 'initial-cluster-state': 'existing' });
+  await expect(fetchDescription({ url: urls.b, certificates: undefined })).rejects.toThrow('is waiting to join');
+});
+
+it('the first member does not serve while a peer accepts connections without describing itself', async () => {
+  await restore('a', 'mute');
+  const peer = createServer((socket) => socket.destroy());
+  await once(peer.listen(Number(new URL(urls.c).port), '127.0.0.1'), 'listening');
+  onTestFinished(() => void peer.close());
+  expect(await reasonToWait('a', 'mute')).toContain('c: accepts connections');
+});
+
+it.each([
+  ['a', 'b'],
+  ['b', 'a'],
+] as const)('%s founds no cluster while %s is joining an unreachable founder', async (name, joiner) => {
+  const run = `second-${name}`;
+  for (const each of [name, joiner]) await restore(each, run);
+  const path = join(folder, run, joiner, 'identity.json');
+  await writeFile(path, (await readFile(path, 'utf8')).replace('"ready"', '"joining"'));
+  await startWaiting(joiner, run);
+  expect(await reasonToWait(name, run)).toContain(`${joiner}: has begun to join`);
+});
+
+it('the last member joins after the founder was removed', async () => {
+  for (const name of ['a', 'b', 'c'] as const) await restore(name, 'late');
+  const [a, b] = await Promise.all([start('a', 'late'), start('b', 'late')]);
+  await untilVoting(b, a);
+  const { members } = await callMember(b, memberList, { linearizable: true });
+  await changeMembership(b, memberRemove, { ID: members.find(({ name }) => name === 'a')?.ID ?? 0n });
+  await a.stop();
+  const c = await start('c', 'late');
+  await expect.poll(() => namesAt(c)).toEqual(['b', 'c']);
 });

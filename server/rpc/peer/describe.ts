@@ -1,6 +1,12 @@
 /** The peer RPCs that a process calls before it has a member ID: Describe to inspect a cluster, Admit to join it. */
 import { status } from '@grpc/grpc-js';
-import { AdmitReply, AdmitRequest, type Hello, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
+import {
+  AdmitReply,
+  AdmitRequest,
+  DescribeRequest,
+  type Hello,
+  PeerDefinition,
+} from '@quorate/proto/quorate/internal/peer.js';
 import type { EndpointUrl } from '../../lib/endpoint-url.js';
 import { IGNORING_READER } from '../call/message-stream.js';
 import { UNLIMITED } from '../call/partial-message.js';
@@ -16,11 +22,21 @@ const ADMIT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.admit);
 const TIMEOUT_MS = 2_000;
 /** The timeout of a request to join the cluster. It is long because the membership change must be committed. */
 const ADMIT_TIMEOUT_MS = 10_000;
-const EMPTY = Buffer.alloc(0);
 
-/** Registers the Describe RPC. `describe` returns an encoded DescribeReply. */
-export function serveDescription(methods: MethodRegistry, describe: () => Buffer): void {
-  methods.unary.set(DESCRIBE_PATH, (call) => call.respond(describe()));
+/** Returns an encoded DescribeReply, or the reason why the caller gets none. */
+type Describe = (request: DescribeRequest) => Buffer | string;
+
+export function serveDescription(methods: MethodRegistry, describe: Describe): void {
+  methods.unary.set(DESCRIBE_PATH, (call) => {
+    let request: DescribeRequest;
+    try {
+      request = decodeMessage(DescribeRequest, call.request);
+    } catch (error: unknown) {
+      return call.fail({ code: status.INVALID_ARGUMENT, details: String(error) });
+    }
+    const reply = describe(request);
+    return typeof reply === 'string' ? call.fail({ code: status.UNAVAILABLE, details: reply }) : call.respond(reply);
+  });
 }
 
 export function serveAdmission(methods: MethodRegistry, admit: (request: AdmitRequest) => Promise<void>): void {
@@ -33,8 +49,8 @@ export function serveAdmission(methods: MethodRegistry, admit: (request: AdmitRe
 }
 
 /** Fetches a member's encoded DescribeReply. Rejects if the member does not respond. */
-export function fetchDescription(target: PeerTarget): Promise<Buffer> {
-  return callPeer(target, DESCRIBE_PATH, EMPTY, TIMEOUT_MS);
+export function fetchDescription(target: PeerTarget, hasPendingRestore = false): Promise<Buffer> {
+  return callPeer(target, DESCRIBE_PATH, encodeMessage(DescribeRequest, { hasPendingRestore }), TIMEOUT_MS);
 }
 
 /** Requests that a member add this process to its cluster. Rejects with the member's reason if it refuses. */
@@ -67,7 +83,7 @@ export class BootstrapPeerServer {
 
   /** `onHello` is called when a member opens a Raft stream to this process. The stream is then rejected. */
   constructor(
-    describe: () => Buffer,
+    describe: Describe,
     parts: Pick<ListenersPorts, 'certificates' | 'clock' | 'logger'>,
     onHello?: (hello: Hello) => void,
   ) {

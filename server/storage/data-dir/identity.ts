@@ -10,6 +10,8 @@ import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
 /** The format version of the identity file. The database is versioned separately, in formats.ts. */
 const IDENTITY_FORMAT = 1;
+/** The format version while a restore is pending. Builds that would ignore `pendingRestore` refuse this version. */
+const PENDING_RESTORE_FORMAT = 2;
 
 export interface MemberIdentity {
   readonly clusterId: bigint;
@@ -18,6 +20,10 @@ export interface MemberIdentity {
 
 /** Distinguishes a restore ID from a disk ID. */
 export const RESTORE_ID_PREFIX = 'restore-';
+
+export function isRestoreId(id: string): boolean {
+  return id.startsWith(RESTORE_ID_PREFIX);
+}
 
 interface NamedPeer {
   readonly name: string;
@@ -46,8 +52,8 @@ export interface StoredIdentity extends MemberIdentity {
   readonly pendingRestore?: PendingRestore;
   /**
    * The random disk IDs of the members that bootstrapped the cluster together. Empty if this member bootstrapped alone,
-   * joined later, or was created by a release without disk IDs. A restored member has its restore ID
-   * here, if other members may join it.
+   * joined later, or was created by a release without disk IDs. After a restore with several initial members, every
+   * restored member keeps the restore ID here, so that the remaining ones can join through any of them.
    */
   readonly founders: BootstrapDisks;
   /** Whether `--force-new-cluster` made this the only member, and the flag has been set at every start since. */
@@ -86,7 +92,7 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
   const { clusterId, memberId, engine, phase, founders, isAlone, pendingRestore } = identity;
   const content = {
-    formatVersion: IDENTITY_FORMAT,
+    formatVersion: pendingRestore !== undefined || phase === 'joining' ? PENDING_RESTORE_FORMAT : IDENTITY_FORMAT,
     clusterId: hexId(clusterId),
     memberId: hexId(memberId),
     engine,
@@ -120,8 +126,8 @@ export function parseIdentity(text: string): StoredIdentity {
   const fields = parseObject(text);
   const found = fields['formatVersion'];
   if (typeof found !== 'number') throw unreadable('formatVersion is not a number');
-  if (found !== IDENTITY_FORMAT) {
-    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} only`;
+  if (found !== IDENTITY_FORMAT && found !== PENDING_RESTORE_FORMAT) {
+    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} and ${PENDING_RESTORE_FORMAT} only`;
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
   const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);

@@ -281,8 +281,10 @@ export interface AdmitRequest {
 export interface AdmitReply {
 }
 
-/** Has no parameters. */
+/** Identifies the kind of caller. Older releases send and read no fields. */
 export interface DescribeRequest {
+  /** Whether the caller was restored from a backup, and has yet to found or join the new cluster. */
+  hasPendingRestore: boolean;
 }
 
 /** The cluster's membership, as known to the responding member. */
@@ -1847,11 +1849,14 @@ export const AdmitReply: MessageFns<AdmitReply> = {
 };
 
 function createBaseDescribeRequest(): DescribeRequest {
-  return {};
+  return { hasPendingRestore: false };
 }
 
 export const DescribeRequest: MessageFns<DescribeRequest> = {
-  encode(_: DescribeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: DescribeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hasPendingRestore !== false) {
+      writer.uint32(8).bool(message.hasPendingRestore);
+    }
     return writer;
   },
 
@@ -1868,6 +1873,14 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.hasPendingRestore = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1883,8 +1896,9 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
   create(base?: DeepPartial<DescribeRequest>): DescribeRequest {
     return DescribeRequest.fromPartial(base ?? {});
   },
-  fromPartial(_: DeepPartial<DescribeRequest>): DescribeRequest {
+  fromPartial(object: DeepPartial<DescribeRequest>): DescribeRequest {
     const message = createBaseDescribeRequest();
+    message.hasPendingRestore = object.hasPendingRestore ?? false;
     return message;
   },
 };

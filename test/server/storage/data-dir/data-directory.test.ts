@@ -100,6 +100,17 @@ describe('the identity file', () => {
     });
   });
 
+  test.each(['ready', 'joining'] as const)(
+    'a pending restore has a format that old builds refuse (%s)',
+    async (phase) => {
+      const file = new MemoryIdentityFile();
+      const pendingRestore = { name: 'a', peerUrls: [], restoreId: 'restore-1', others: [] };
+      await writeIdentity(file, { ...IDENTITY, phase, pendingRestore });
+      expect(JSON.parse((await file.read()) ?? '')).toMatchObject({ formatVersion: 2 });
+      expect(await readIdentity(file)).toEqual({ ...IDENTITY, phase, pendingRestore });
+    },
+  );
+
   test('what a crash left aside is overwritten, never read', async () => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
     await writeFile(join(path, 'identity.json.tmp'), 'half of an iden');
@@ -120,7 +131,7 @@ describe('the identity file', () => {
     ['no JSON', '{', 'IDENTITY_UNREADABLE'],
     ['no object', '7', 'IDENTITY_UNREADABLE'],
     ['null', 'null', 'IDENTITY_UNREADABLE'],
-    ['another format', JSON.stringify({ ...good, formatVersion: 2 }), 'FORMAT_UNKNOWN'],
+    ['another format', JSON.stringify({ ...good, formatVersion: 3 }), 'FORMAT_UNKNOWN'],
     ['no format', JSON.stringify({ ...good, formatVersion: undefined }), 'IDENTITY_UNREADABLE'],
     ['an id that is a number', JSON.stringify({ ...good, clusterId: 5 }), 'IDENTITY_UNREADABLE'],
     ['an id that is no hexadecimal number', JSON.stringify({ ...good, memberId: '0x1' }), 'IDENTITY_UNREADABLE'],
