@@ -193,6 +193,12 @@ export interface RequestOp {
     | //
     /** Quorate extension: fails the transaction if its fencing token is outdated. Its response is a PutResponse. */
     { $case: "requestFence"; value: FenceRequest }
+    | //
+    /** Quorate extension: adds to the integer in a key. */
+    { $case: "requestAdd"; value: AddRequest }
+    | //
+    /** Quorate extension: writes a value under a new key that the server chooses. */
+    { $case: "requestAppend"; value: AppendRequest }
     | undefined;
 }
 
@@ -202,6 +208,64 @@ export interface FenceRequest {
   key: Buffer;
   /** The caller's fencing token. If it is lower than the stored token, the whole transaction fails. */
   token: bigint;
+}
+
+/**
+ * Quorate extension: adds to the integer that `key` holds as decimal text. A missing key counts as 0. All numbers are
+ * between -(2^53 - 1) and 2^53 - 1. The transaction fails if the key holds another value or the sum overflows.
+ */
+export interface AddRequest {
+  /** The key. Never empty. */
+  key: Buffer;
+  /** The number to add, which may be negative. */
+  delta: bigint;
+  /** The lowest sum that may be written. Absent for no bound. */
+  min?:
+    | bigint
+    | undefined;
+  /** The highest sum that may be written. Absent for no bound. */
+  max?:
+    | bigint
+    | undefined;
+  /** The lease to attach the key to if this operation creates it, or 0 for none. An existing key keeps its lease. */
+  lease: bigint;
+  /**
+   * If the sum is beyond a bound, skip this operation and report that in its response. Otherwise the whole transaction
+   * fails.
+   */
+  reportBounds: boolean;
+}
+
+/** Quorate extension: the result of an addition. */
+export interface AddResponse {
+  /** Contains only the revision. */
+  header:
+    | ResponseHeader
+    | undefined;
+  /** The key's value after the operation. */
+  value: bigint;
+  /** False if the sum was beyond a bound, so that nothing was written. */
+  applied: boolean;
+}
+
+/** Quorate extension: writes a value under a new key, which sorts after every key appended to `prefix` before. */
+export interface AppendRequest {
+  /** The start of the new key. Never empty. */
+  prefix: Buffer;
+  /** The value. */
+  value: Buffer;
+  /** The lease to attach the key to, or 0 for none. */
+  lease: bigint;
+}
+
+/** Quorate extension: the result of an append. */
+export interface AppendResponse {
+  /** Contains only the revision. */
+  header:
+    | ResponseHeader
+    | undefined;
+  /** The new key, including the prefix. */
+  key: Buffer;
 }
 
 /** The response to the operation at the same position in the branch that ran. */
@@ -219,6 +283,12 @@ export interface ResponseOp {
     | //
     /** The response to a nested transaction. Its header is empty. */
     { $case: "responseTxn"; value: TxnResponse }
+    | //
+    /** Quorate extension: the response to an addition. */
+    { $case: "responseAdd"; value: AddResponse }
+    | //
+    /** Quorate extension: the response to an append. */
+    { $case: "responseAppend"; value: AppendResponse }
     | undefined;
 }
 
@@ -253,6 +323,9 @@ export interface Compare {
     | //
     /** Quorate extension. Operand of GRANT: the fencing token with which the lock is expected to be held. */
     { $case: "grantToken"; value: bigint }
+    | //
+    /** Quorate extension. Operand of COUNT, from 0 to 100,000. */
+    { $case: "count"; value: bigint }
     | undefined;
   /** If set, the condition must hold for every key of the range. Fields 9 to 63 are reserved for more operands. */
   rangeEnd: Buffer;
@@ -295,6 +368,8 @@ export const Compare_CompareTarget = {
   LEASE: 4,
   /** GRANT - Quorate extension: whether the lock named `key` is held with a fencing token. Only EQUAL and NOT_EQUAL. */
   GRANT: 1000,
+  /** COUNT - Quorate extension: compare the number of keys in the range. */
+  COUNT: 1001,
   UNRECOGNIZED: -1,
 } as const;
 
@@ -307,6 +382,7 @@ export namespace Compare_CompareTarget {
   export type VALUE = typeof Compare_CompareTarget.VALUE;
   export type LEASE = typeof Compare_CompareTarget.LEASE;
   export type GRANT = typeof Compare_CompareTarget.GRANT;
+  export type COUNT = typeof Compare_CompareTarget.COUNT;
   export type UNRECOGNIZED = typeof Compare_CompareTarget.UNRECOGNIZED;
 }
 
@@ -1119,6 +1195,12 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestFence":
         FenceRequest.encode(message.request.value, writer.uint32(8002).fork()).join();
         break;
+      case "requestAdd":
+        AddRequest.encode(message.request.value, writer.uint32(8010).fork()).join();
+        break;
+      case "requestAppend":
+        AppendRequest.encode(message.request.value, writer.uint32(8018).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1179,6 +1261,22 @@ export const RequestOp: MessageFns<RequestOp> = {
             message.request = { $case: "requestFence", value: FenceRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 1001: {
+            if (tag !== 8010) {
+              break;
+            }
+
+            message.request = { $case: "requestAdd", value: AddRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 1002: {
+            if (tag !== 8018) {
+              break;
+            }
+
+            message.request = { $case: "requestAppend", value: AppendRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1227,6 +1325,18 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestFence": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "requestFence", value: FenceRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "requestAdd": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "requestAdd", value: AddRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "requestAppend": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "requestAppend", value: AppendRequest.fromPartial(object.request.value) };
         }
         break;
       }
@@ -1305,6 +1415,368 @@ export const FenceRequest: MessageFns<FenceRequest> = {
   },
 };
 
+function createBaseAddRequest(): AddRequest {
+  return { key: Buffer.alloc(0), delta: 0n, min: undefined, max: undefined, lease: 0n, reportBounds: false };
+}
+
+export const AddRequest: MessageFns<AddRequest> = {
+  encode(message: AddRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.delta !== 0n) {
+      if (BigInt.asIntN(64, message.delta) !== message.delta) {
+        throw new globalThis.Error("value provided for field message.delta of type sint64 too large");
+      }
+      writer.uint32(16).sint64(message.delta);
+    }
+    if (message.min !== undefined) {
+      if (BigInt.asIntN(64, message.min) !== message.min) {
+        throw new globalThis.Error("value provided for field message.min of type sint64 too large");
+      }
+      writer.uint32(24).sint64(message.min);
+    }
+    if (message.max !== undefined) {
+      if (BigInt.asIntN(64, message.max) !== message.max) {
+        throw new globalThis.Error("value provided for field message.max of type sint64 too large");
+      }
+      writer.uint32(32).sint64(message.max);
+    }
+    if (message.lease !== 0n) {
+      if (BigInt.asIntN(64, message.lease) !== message.lease) {
+        throw new globalThis.Error("value provided for field message.lease of type int64 too large");
+      }
+      writer.uint32(40).int64(message.lease);
+    }
+    if (message.reportBounds !== false) {
+      writer.uint32(48).bool(message.reportBounds);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.delta = reader.sint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.min = reader.sint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.max = reader.sint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lease = reader.int64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.reportBounds = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AddRequest>): AddRequest {
+    return AddRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AddRequest>): AddRequest {
+    const message = createBaseAddRequest();
+    message.key = object.key ?? Buffer.alloc(0);
+    message.delta = (object.delta !== undefined && object.delta !== null) ? BigInt(object.delta) : 0n;
+    message.min = (object.min !== undefined && object.min !== null) ? BigInt(object.min) : undefined;
+    message.max = (object.max !== undefined && object.max !== null) ? BigInt(object.max) : undefined;
+    message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
+    message.reportBounds = object.reportBounds ?? false;
+    return message;
+  },
+};
+
+function createBaseAddResponse(): AddResponse {
+  return { header: undefined, value: 0n, applied: false };
+}
+
+export const AddResponse: MessageFns<AddResponse> = {
+  encode(message: AddResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.value !== 0n) {
+      if (BigInt.asIntN(64, message.value) !== message.value) {
+        throw new globalThis.Error("value provided for field message.value of type sint64 too large");
+      }
+      writer.uint32(16).sint64(message.value);
+    }
+    if (message.applied !== false) {
+      writer.uint32(24).bool(message.applied);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = ResponseHeader.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.value = reader.sint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.applied = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AddResponse>): AddResponse {
+    return AddResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AddResponse>): AddResponse {
+    const message = createBaseAddResponse();
+    message.header = (object.header !== undefined && object.header !== null)
+      ? ResponseHeader.fromPartial(object.header)
+      : undefined;
+    message.value = (object.value !== undefined && object.value !== null) ? BigInt(object.value) : 0n;
+    message.applied = object.applied ?? false;
+    return message;
+  },
+};
+
+function createBaseAppendRequest(): AppendRequest {
+  return { prefix: Buffer.alloc(0), value: Buffer.alloc(0), lease: 0n };
+}
+
+export const AppendRequest: MessageFns<AppendRequest> = {
+  encode(message: AppendRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.lease !== 0n) {
+      if (BigInt.asIntN(64, message.lease) !== message.lease) {
+        throw new globalThis.Error("value provided for field message.lease of type int64 too large");
+      }
+      writer.uint32(24).int64(message.lease);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AppendRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAppendRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.lease = reader.int64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AppendRequest>): AppendRequest {
+    return AppendRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AppendRequest>): AppendRequest {
+    const message = createBaseAppendRequest();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.value = object.value ?? Buffer.alloc(0);
+    message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
+    return message;
+  },
+};
+
+function createBaseAppendResponse(): AppendResponse {
+  return { header: undefined, key: Buffer.alloc(0) };
+}
+
+export const AppendResponse: MessageFns<AppendResponse> = {
+  encode(message: AppendResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      ResponseHeader.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.key.length !== 0) {
+      writer.uint32(18).bytes(message.key);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AppendResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAppendResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = ResponseHeader.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AppendResponse>): AppendResponse {
+    return AppendResponse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AppendResponse>): AppendResponse {
+    const message = createBaseAppendResponse();
+    message.header = (object.header !== undefined && object.header !== null)
+      ? ResponseHeader.fromPartial(object.header)
+      : undefined;
+    message.key = object.key ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
 function createBaseResponseOp(): ResponseOp {
   return { response: undefined };
 }
@@ -1323,6 +1795,12 @@ export const ResponseOp: MessageFns<ResponseOp> = {
         break;
       case "responseTxn":
         TxnResponse.encode(message.response.value, writer.uint32(34).fork()).join();
+        break;
+      case "responseAdd":
+        AddResponse.encode(message.response.value, writer.uint32(8010).fork()).join();
+        break;
+      case "responseAppend":
+        AppendResponse.encode(message.response.value, writer.uint32(8018).fork()).join();
         break;
     }
     return writer;
@@ -1376,6 +1854,22 @@ export const ResponseOp: MessageFns<ResponseOp> = {
             message.response = { $case: "responseTxn", value: TxnResponse.decode(reader, reader.uint32()) };
             continue;
           }
+          case 1001: {
+            if (tag !== 8010) {
+              break;
+            }
+
+            message.response = { $case: "responseAdd", value: AddResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 1002: {
+            if (tag !== 8018) {
+              break;
+            }
+
+            message.response = { $case: "responseAppend", value: AppendResponse.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1418,6 +1912,18 @@ export const ResponseOp: MessageFns<ResponseOp> = {
       case "responseTxn": {
         if (object.response?.value !== undefined && object.response?.value !== null) {
           message.response = { $case: "responseTxn", value: TxnResponse.fromPartial(object.response.value) };
+        }
+        break;
+      }
+      case "responseAdd": {
+        if (object.response?.value !== undefined && object.response?.value !== null) {
+          message.response = { $case: "responseAdd", value: AddResponse.fromPartial(object.response.value) };
+        }
+        break;
+      }
+      case "responseAppend": {
+        if (object.response?.value !== undefined && object.response?.value !== null) {
+          message.response = { $case: "responseAppend", value: AppendResponse.fromPartial(object.response.value) };
         }
         break;
       }
@@ -1474,6 +1980,12 @@ export const Compare: MessageFns<Compare> = {
           throw new globalThis.Error("value provided for field message.targetUnion.value of type int64 too large");
         }
         writer.uint32(8000).int64(message.targetUnion.value);
+        break;
+      case "count":
+        if (BigInt.asIntN(64, message.targetUnion.value) !== message.targetUnion.value) {
+          throw new globalThis.Error("value provided for field message.targetUnion.value of type int64 too large");
+        }
+        writer.uint32(8008).int64(message.targetUnion.value);
         break;
     }
     if (message.rangeEnd.length !== 0) {
@@ -1567,6 +2079,14 @@ export const Compare: MessageFns<Compare> = {
             message.targetUnion = { $case: "grantToken", value: reader.int64() as bigint };
             continue;
           }
+          case 1001: {
+            if (tag !== 8008) {
+              break;
+            }
+
+            message.targetUnion = { $case: "count", value: reader.int64() as bigint };
+            continue;
+          }
           case 64: {
             if (tag !== 514) {
               break;
@@ -1629,6 +2149,12 @@ export const Compare: MessageFns<Compare> = {
       case "grantToken": {
         if (object.targetUnion?.value !== undefined && object.targetUnion?.value !== null) {
           message.targetUnion = { $case: "grantToken", value: BigInt(object.targetUnion.value) };
+        }
+        break;
+      }
+      case "count": {
+        if (object.targetUnion?.value !== undefined && object.targetUnion?.value !== null) {
+          message.targetUnion = { $case: "count", value: BigInt(object.targetUnion.value) };
         }
         break;
       }
