@@ -263,6 +263,9 @@ export class SessionCaller implements Caller {
 
   #onEnd(exchange: Exchange, member: string, end: ExchangeEnd): void {
     const { rotation, logger, onEvent } = this.#options;
+    const isExpired = end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED';
+    // A member that reports an expired session is healthy, so a sole endpoint gets its second try for the new session.
+    if (isExpired) rotation.answered(member);
     rotation.failed(member, reasonOf(end));
     if (this.#opening?.exchange === exchange) this.#opening = undefined;
     if (this.#successor?.exchange === exchange) {
@@ -277,7 +280,7 @@ export class SessionCaller implements Caller {
     }
     const isRefused = needsToken(end);
     if ((!isRefused && this.#detectProtocol(end)) || this.#isClosed) return;
-    if (end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED') this.#leaveSession();
+    if (isExpired) this.#leaveSession();
     // The move to another member failed, but the current stream still works. Try again later.
     if (this.#current !== undefined) {
       if (isRefused) this.#options.tokens.refresh().catch(() => undefined);

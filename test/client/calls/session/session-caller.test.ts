@@ -46,12 +46,14 @@ class Setup {
     seenRevision: 0,
   };
   readonly memberTime = new MemberTime();
+  readonly rotation: MemberRotation;
   readonly caller: SessionCaller;
 
   constructor(addresses: readonly string[] = ['a:1', 'b:1', 'c:1'], random: Random = { below: () => 0 }) {
     this.cluster = new FakeCluster(this.clock, addresses);
+    this.rotation = new MemberRotation(addresses, random);
     this.caller = new SessionCaller({
-      rotation: new MemberRotation(addresses, random),
+      rotation: this.rotation,
       connectionTo: (address) => this.cluster.connect(address),
       tokens: noTokens,
       clientName: 'test',
@@ -757,6 +759,17 @@ describe('an expired session', () => {
     await setup.clock.advance(300);
     expect(await later).toEqual({ revision: 2 });
     expect(setup.events.filter(({ kind }) => kind === 'sessionExpired')).toHaveLength(1);
+  });
+
+  it('is replaced at the sole endpoint that reported it, without trying the advertised members', async () => {
+    const setup = await Setup.open(['a:1']);
+    setup.rotation.learn(['stale:1']);
+    setup.cluster.member('a:1').cut();
+    setup.cluster.sessions.clear();
+    await setup.clock.advance(1_000);
+    expect(setup.events).toContainEqual({ kind: 'sessionExpired' });
+    expect(setup.events).not.toContainEqual(expect.objectContaining({ member: 'stale:1' }));
+    expect(setup.events.findLast(({ kind }) => kind === 'connected')).toMatchObject({ member: 'a:1' });
   });
 
   it('costs nothing when nothing was under way', async () => {
