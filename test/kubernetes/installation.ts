@@ -15,6 +15,7 @@ const SETTLE_MS = 120_000;
 export const work = process.env['QUORATE_KUBERNETES_WORK'] ?? '';
 
 export class Installation {
+  readonly #log = (text: string): void => appendFileSync(join(work, 'logs', `${this.namespace}.log`), text);
   readonly namespace: string;
   readonly hasTls: boolean;
   /** The shell's working directory. It has a copy of `deploy/`. */
@@ -45,7 +46,7 @@ export class Installation {
   /** Runs a script, which stops at its first failing command. Resolves with its output, and logs both. */
   async shell(script: string): Promise<string> {
     const env = { ...process.env, KUBECONFIG: join(this.folder, 'kubeconfig') };
-    const log = (text: string): void => appendFileSync(join(work, 'logs', `${this.namespace}.log`), text);
+    const log = this.#log;
     log(`\n${new Date().toISOString()} $ ${script.trim()}\n`);
     try {
       const options = { cwd: this.folder, env, timeout: COMMAND_TIMEOUT_MS };
@@ -106,10 +107,11 @@ export class Installation {
     const env = await this.clientEnvironment();
     const { QUORATE_CACERT: caFile, QUORATE_CERT: certFile = '', QUORATE_KEY: keyFile = '' } = env;
     const password = env['QUORATE_PASSWORD'];
-    this.workload = await Workload.start(env['QUORATE_ENDPOINTS'] ?? '', {
+    const options = {
       ...(caFile !== undefined && { tls: { caFile, certFile, keyFile, ...(serverName && { serverName }) } }),
       ...(password !== undefined && { auth: { user: 'root', password } }),
-    });
+    };
+    this.workload = await Workload.start(env['QUORATE_ENDPOINTS'] ?? '', options, this.#log);
   }
 
   /** Returns the ID of each voter by name, as `quorate-0` reports them. */

@@ -57,7 +57,10 @@ async function runStep(step: Step, installation: Installation): Promise<boolean>
     console.log(`${title}: ${figures.flat().join(', ')}`);
     for (const fault of faults) console.log(`  FAILED ${title}: ${fault}`);
     if (faults.length === 0) passed += 1;
-    else failed += 1;
+    else {
+      failed += 1;
+      await installation.describe();
+    }
     return true;
   } catch (error) {
     console.log(`  FAILED ${title}: ${error instanceof Error ? error.message : String(error)}`);

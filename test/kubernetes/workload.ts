@@ -53,10 +53,12 @@ export class Workload {
     ];
   }
 
-  static async start(endpoint: string, options: ConnectOptions): Promise<Workload> {
+  static async start(endpoint: string, options: ConnectOptions, log: (text: string) => void): Promise<Workload> {
     const logger = { debug() {}, info() {}, warn() {}, error() {} };
     const open = (connectTimeout = 1_000): Promise<Client> => connect(endpoint, { ...options, logger, connectTimeout });
-    return new Workload(open, await open(RECOVERY_MS_MAX), await open(RECOVERY_MS_MAX));
+    const holder = await open(RECOVERY_MS_MAX);
+    void logStatus(holder, log);
+    return new Workload(open, holder, await open(RECOVERY_MS_MAX));
   }
 
   /** The number of the last acknowledged key. A backup that starts now contains the keys up to it. */
@@ -142,6 +144,11 @@ export class Workload {
     if (written !== undefined) this.#period.newClientWrites.push(performance.now());
     await client?.close({ timeout: 0 });
   }
+}
+
+/** Logs the client's connection events until it closes, which shows where a gap in its writes came from. */
+async function logStatus(client: Client, log: (text: string) => void): Promise<void> {
+  for await (const status of client.status()) log(`${new Date().toISOString()} client: ${JSON.stringify(status)}\n`);
 }
 
 function newPeriod() {
