@@ -2,7 +2,6 @@
  * Creates the data directory of a new cluster's first member from a backup. The identity file has the phase `restoring`
  * until everything is durable, so that no member starts from a partial restore.
  */
-import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { stateOp } from '../storage/codec/record-ops.js';
 import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.js';
@@ -21,6 +20,12 @@ import {
   writeIdentity,
 } from '../storage/data-dir/identity.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
+
+/**
+ * The feature level of a restored cluster: the lowest that covers all restored records. Level 5 adds only commands and
+ * session replies, which a restore drops, so the restored members can still be downgraded.
+ */
+const RESTORED_LEVEL = 4;
 
 /** Size of a write batch. With smaller batches, the engine and this process wait for each other more often. */
 const BATCH_BYTES = 4 * 1024 * 1024;
@@ -140,7 +145,7 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   await pipeline.write(batch);
   await pipeline.end();
   const conf = { voters: [identity.memberId], learners: [] };
-  const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level: FEATURE_LEVEL };
+  const applied = { ...SEEDED_LOG_START, conf, revision: restored.revision, level: RESTORED_LEVEL };
   const head = members.map(memberWrite);
   const { compactedRevision } = restored;
   if (compactedRevision > 0) head.push({ kind: 'compacted', revision: compactedRevision });

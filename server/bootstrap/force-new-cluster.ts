@@ -8,7 +8,7 @@ import { encodeCommand } from '../node/codec/command-codec.js';
 import { encodeBatch } from '../node/codec/entry-batch.js';
 import { membersOf } from '../raft/membership.js';
 import type { Entry } from '../raft/types.js';
-import { levelOf } from '../state/model/command-kinds.js';
+import { levelOf } from '../state/command-level.js';
 import type { ChangeMemberCommand, Command } from '../state/model/command.js';
 import { type IdentityFile, type StoredIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { LoadedMember, MemberStore } from '../storage/member-store.js';

@@ -7,8 +7,9 @@
  *   2   membership changes: ChangeMemberCommand, also inside Raft configuration entries
  *   3   users and roles: ChangeAuthCommand, and the caller of every command; members with https peer URLs
  *   4   alarms: ChangeAlarmCommand
+ *   5   the transaction operations `add` and `append`, and the comparison `count`
  */
-export const FEATURE_LEVEL = 4;
+export const FEATURE_LEVEL = 5;
 
 /** Maps each earlier release to the highest feature level that it supports. */
 export const releaseLevels: ReadonlyMap<string, number> = new Map([['0.1', 0]]);

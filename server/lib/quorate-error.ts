@@ -58,6 +58,10 @@ export type ErrorCode =
   // A newer fencing token has already been used, or one request changes too much data.
   | 'FENCED'
   | 'TOO_MANY_WRITES'
+  // An addition failed: the key holds no integer, or the sum is not a safe integer or is beyond `min` or `max`.
+  | 'NOT_AN_INTEGER'
+  | 'INTEGER_OVERFLOW'
+  | 'OUT_OF_BOUNDS'
   // Rejected because of an alarm or the alarm limit, an unavailable revision, or an unknown command.
   | 'NO_SPACE'
   | 'CORRUPT'

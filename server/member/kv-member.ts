@@ -14,6 +14,7 @@ import type {
   TxnOp,
 } from '../state/model/command.js';
 import { isReadOnlyTxn, isSerializableTxn } from '../state/read-only-txn.js';
+import { isPlainOp } from '../state/txn/op-kinds.js';
 import type { MemberStore } from '../storage/member-store.js';
 import type { WatchLoad } from '../watch/watch-hub.js';
 import type { WatchLimits } from '../watch/watch-limits.js';
@@ -186,13 +187,5 @@ function firstKeyOf(request: Command | TxnOp): ByteString | undefined {
     if (found.compares[0] !== undefined) return found.compares[0].key;
     found = found.success[0] ?? found.failure[0];
   }
-  switch (found?.kind) {
-    case 'range':
-    case 'put':
-    case 'deleteRange':
-    case 'fence':
-      return found.key;
-    default:
-      return undefined;
-  }
+  return found !== undefined && isPlainOp(found) ? found.key : undefined;
 }

@@ -16,7 +16,7 @@ import type {
   RangeQuery,
   TxnCommand,
 } from '../state/model/command.js';
-import type { KeyValue, MemberInfo, RangeResult } from '../state/model/result.js';
+import type { KeyValue, MemberInfo, RangeResult, TxnOpResult } from '../state/model/result.js';
 import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
 
 export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.js';
@@ -72,13 +72,7 @@ export interface TxnReply {
 }
 
 export type TxnOpReply =
-  | { readonly kind: 'put'; readonly revision: number; readonly prevKv: KeyValue | undefined }
-  | {
-      readonly kind: 'deleteRange';
-      readonly revision: number;
-      readonly deleted: number;
-      readonly prevKvs: readonly KeyValue[];
-    }
+  | Exclude<TxnOpResult, { readonly kind: 'range' | 'txn' }>
   | ({ readonly kind: 'range'; readonly revision: number } & RangeResult)
   | { readonly kind: 'txn'; readonly succeeded: boolean; readonly results: readonly TxnOpReply[] };
 

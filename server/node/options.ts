@@ -3,7 +3,7 @@ import { assert } from '../lib/assert.js';
 import { FEATURE_LEVEL } from '../lib/feature-level.js';
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.js';
 import type { NodeId } from '../raft/types.js';
-import { levelOf } from '../state/model/command-kinds.js';
+import { levelOf } from '../state/command-level.js';
 import type { Command } from '../state/model/command.js';
 
 export interface NodeOptions {

@@ -14,6 +14,7 @@ import type { Event } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import { Applier } from './apply/applier.js';
 import { encodeCommand, type Origin, type ProposalId } from './codec/command-codec.js';
+import { canShareEntry } from './codec/entry-batch.js';
 import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
@@ -190,7 +191,7 @@ export class RaftNode implements PeerReceiver {
   propose(command: Command, deadline: number, waiter: ProposalWaiter, origin: Origin = {}): { abandon: () => void } {
     this.#assertAccepting();
     const id = this.#proposalId(this.#proposals.nextSeq());
-    const traits = { isBatchable: command.kind === 'put', level: this.#features.levelOf(command) };
+    const traits = { isBatchable: canShareEntry(command), level: this.#features.levelOf(command) };
     const proposal = this.#proposals.add(encodeCommand(id, command, origin), deadline, waiter, traits);
     this.#scheduler.schedule(origin.stamp !== undefined);
     return { abandon: () => this.#proposals.abandon(proposal) };

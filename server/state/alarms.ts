@@ -5,10 +5,12 @@
 import { compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
 import type { Action } from './auth/authorize.js';
+import { factsOf } from './model/command-kinds.js';
 import type { Alarm, AlarmType, ChangeAlarmCommand, TxnOp } from './model/command.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { StateWrite } from './model/result.js';
+import { isPlainOp, kindOf } from './txn/op-kinds.js';
 
 /** Maximum number of raised alarms. As in etcd, an operator may raise alarms for member IDs that do not exist. */
 export const ALARMS_MAX = 1_000;
@@ -84,26 +86,15 @@ function inDiskOrder(a: Alarm, b: Alarm): number {
 export type AlarmView = Pick<AlarmTable, 'all' | 'find'>;
 
 /**
- * Whether NOSPACE blocks the action: only puts, also inside transactions. Deletes and compactions free space, and
- * running processes depend on leases, sessions and locks (adr/0022).
+ * Whether NOSPACE blocks the action: only writes of values, also inside transactions. Deletes and compactions free
+ * space, and running processes depend on leases, sessions and locks (adr/0022).
  */
 function needsSpace(action: Action | TxnOp): boolean {
-  if (action.kind === 'put') return true;
+  if (isPlainOp(action)) return kindOf(action).needsSpace;
   return action.kind === 'txn' && [...action.success, ...action.failure].some(needsSpace);
 }
 
-/** Whether CORRUPT blocks the action, as in etcd. Leases still expire, so that the lock of a dead holder is freed. */
+/** Whether CORRUPT blocks the action. */
 function changesData(action: Action): boolean {
-  switch (action.kind) {
-    case 'put':
-    case 'deleteRange':
-    case 'compact':
-    case 'leaseGrant':
-    case 'leaseRevoke':
-      return true;
-    case 'txn':
-      return !isReadOnlyTxn(action);
-    default:
-      return false;
-  }
+  return factsOf(action)?.changesData === true && !(action.kind === 'txn' && isReadOnlyTxn(action));
 }

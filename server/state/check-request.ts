@@ -2,21 +2,14 @@
  * Stateless validation of requests, in the order in which etcd reports errors. A member validates before it proposes.
  * Apply validates again, because every member applies a log entry regardless of which member proposed it.
  */
-import type {
-  CompactCommand,
-  Compare,
-  CompareResult,
-  DeleteRangeCommand,
-  FenceOp,
-  PutCommand,
-  RangeQuery,
-  SortOrder,
-  SortTarget,
-  TxnCommand,
-  TxnOp,
-} from './model/command.js';
-import { duplicateKey } from './duplicate-key.js';
+import type { CompactCommand, Compare, CompareResult, TxnCommand, TxnOp } from './model/command.js';
 import { type Refusal, refuse } from './model/refusal.js';
+import { duplicateKey } from './txn/duplicate-key.js';
+import { checkRevision } from './txn/etcd-ops.js';
+import { checkKey } from './txn/op-kind.js';
+import { isPlainOp, kindOf } from './txn/op-kinds.js';
+
+export { checkDeleteRange, checkPut, checkRange } from './txn/etcd-ops.js';
 
 /**
  * The maximum length of each list of a transaction (compares, success, failure), enforced when it is applied. A nested
@@ -26,9 +19,9 @@ import { type Refusal, refuse } from './model/refusal.js';
 export const TXN_OPS_MAX = 65_536;
 /** Maximum nesting of transactions. A transaction without nested ones has depth 1. */
 export const TXN_DEPTH_MAX = 16;
+/** The highest operand of a count comparison, which visits one key more than its operand. */
+export const COUNT_COMPARE_MAX = 100_000;
 
-const SORT_ORDERS: ReadonlySet<SortOrder> = new Set(['none', 'ascend', 'descend']);
-const SORT_TARGETS: ReadonlySet<SortTarget> = new Set(['key', 'version', 'create', 'mod', 'value']);
 const COMPARE_RESULTS: ReadonlySet<CompareResult> = new Set(['equal', 'greater', 'less', 'notEqual']);
 const COMPARE_TARGETS: ReadonlySet<Compare['target']> = new Set([
   'version',
@@ -37,28 +30,8 @@ const COMPARE_TARGETS: ReadonlySet<Compare['target']> = new Set([
   'value',
   'lease',
   'grant',
+  'count',
 ]);
-
-export function checkPut(put: PutCommand): Refusal | undefined {
-  if (put.key === '') return emptyKey('put');
-  if (put.ignoreValue && put.value !== '') {
-    return refuse('VALUE_PROVIDED', `ignoreValue with a value of ${put.value.length} bytes`);
-  }
-  if (put.ignoreLease && put.lease !== 0n) return refuse('LEASE_PROVIDED', `ignoreLease with lease ${put.lease}`);
-  return undefined;
-}
-
-export function checkDeleteRange(command: DeleteRangeCommand): Refusal | undefined {
-  return command.key === '' ? emptyKey('deleteRange') : undefined;
-}
-
-export function checkRange(query: RangeQuery): Refusal | undefined {
-  if (query.key === '') return emptyKey('range');
-  if (!SORT_ORDERS.has(query.sortOrder) || !SORT_TARGETS.has(query.sortTarget)) {
-    return refuse('INVALID_SORT_OPTION', `${String(query.sortOrder)} by ${String(query.sortTarget)}`);
-  }
-  return checkRevision(query.revision);
-}
 
 export function checkCompact(command: CompactCommand): Refusal | undefined {
   return checkRevision(command.revision);
@@ -86,46 +59,24 @@ function checkTxnOps(txn: TxnCommand, opsMax: number, depth: number): Refusal | 
 }
 
 function checkCompare(compare: Compare): Refusal | undefined {
-  if (compare.key === '') return emptyKey('compare');
+  if (compare.key === '') return checkKey(compare.key, 'compare');
+  if (compare.target === 'count' && !(compare.operand >= 0 && compare.operand <= COUNT_COMPARE_MAX)) {
+    return refuse('INVALID_COMPARE', `a count of ${compare.operand}, which must be from 0 to ${COUNT_COMPARE_MAX}`);
+  }
   const isKnown = COMPARE_RESULTS.has(compare.result) && COMPARE_TARGETS.has(compare.target);
   const isPlain = compare.rangeEnd === '' && (compare.result === 'equal' || compare.result === 'notEqual');
   if (isKnown && (isPlain || compare.target !== 'grant')) return undefined;
   return refuse('INVALID_COMPARE', `${String(compare.result)} on ${String(compare.target)}`);
 }
 
-function checkFence({ key, token }: FenceOp): Refusal | undefined {
-  if (key === '') return emptyKey('fence');
-  return Number.isSafeInteger(token) && token > 0 ? undefined : refuse('INVALID_GRANT', `a fence of token ${token}`);
-}
-
 function checkOp(op: TxnOp, opsMax: number, depth: number): Refusal | undefined {
-  switch (op.kind) {
-    case 'range':
-      return checkRange(op);
-    case 'put':
-      return checkPut(op);
-    case 'deleteRange':
-      return checkDeleteRange(op);
-    case 'txn':
-      return checkTxnOps(op, opsMax, depth + 1);
-    case 'fence':
-      return checkFence(op);
-    default:
-      return unknownKind(op);
-  }
+  if (op.kind === 'txn') return checkTxnOps(op, opsMax, depth + 1);
+  return isPlainOp(op) ? kindOf(op).check(op) : unknownKind(op);
 }
 
 function checkDuplicateKeys(ops: readonly TxnOp[]): Refusal | undefined {
   const key = duplicateKey(ops);
   return key === undefined ? undefined : refuse('DUPLICATE_KEY', `a key of ${key.length} bytes is written twice`);
-}
-
-function checkRevision(revision: number): Refusal | undefined {
-  return Number.isSafeInteger(revision) ? undefined : refuse('INVALID_REVISION', `${revision} is no safe integer`);
-}
-
-function emptyKey(where: string): Refusal {
-  return refuse('EMPTY_KEY', `${where} without a key`);
 }
 
 /** Rejects a command or operation of unknown kind, as another release may have logged, instead of crashing. */

@@ -12,7 +12,7 @@ import { endOf, isSingleKey, type KeyRange } from './model/key-range.js';
 import { allocateDeletion, type KeyDeletion, liveHistoryOf, type PreparedKeys } from './mvcc/revision-writer.js';
 import { SlicedSort } from './mvcc/sliced-sort.js';
 import type { Store } from './mvcc/store.js';
-import { decidePath, plainOpsOf } from './mvcc/txn.js';
+import { decidePath, plainOpsOf } from './txn/txn.js';
 import { WriteSize } from './mvcc/write-size.js';
 
 /** Incremental work: the generator yields whenever it has visited its budget of keys. */

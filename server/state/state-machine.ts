@@ -42,7 +42,8 @@ import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
 import { afterAllOf } from './mvcc/revision.js';
 import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import { Store } from './mvcc/store.js';
-import { comparedKeys, decidePath, executePath, validatePath, validatePut } from './mvcc/txn.js';
+import { validatePut } from './txn/etcd-ops.js';
+import { comparedKeys, decidePath, executePath, validatePath } from './txn/txn.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import {

@@ -59,7 +59,11 @@ const NOTHING: Attached = { keys: [], names: [] };
 
 const attachedTo = ({ leases }: Holdings, lease: bigint): Attached => leases.get(lease) ?? NOTHING;
 
-function mayPut({ rights }: Caller, { key, prevKv, lease }: PutRequest, holdings: Holdings): boolean {
+function mayPut(
+  { rights }: Caller,
+  { key, prevKv, lease }: Pick<PutRequest, 'key' | 'prevKv' | 'lease'>,
+  holdings: Holdings,
+): boolean {
   const name = text(key);
   return rights.writes(name) && (!prevKv || rights.reads(name)) && rights.writesAttached(attachedTo(holdings, lease));
 }
@@ -85,6 +89,16 @@ function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): bool
       return mayTransact(caller, request.value, holdings);
     case 'requestFence':
       return caller.rights.writes(text(request.value.key)) && caller.rights.reads(text(request.value.key));
+    case 'requestAdd':
+      return mayPut(caller, { ...request.value, prevKv: true }, holdings);
+    case 'requestAppend': {
+      const prefix = text(request.value.prefix);
+      const span = {
+        key: prefix,
+        rangeEnd: prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1),
+      };
+      return caller.rights.writesSpan(span) && caller.rights.writesAttached(attachedTo(holdings, request.value.lease));
+    }
     case undefined:
       return true;
   }

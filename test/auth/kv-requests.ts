@@ -2,6 +2,7 @@
  * Generates key-value and acquire requests for RPCs and sessions, with every flag that needs additional permissions.
  */
 import {
+  AddRequest,
   type Compare,
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
@@ -53,7 +54,7 @@ function comparing(draw: Draw): TxnRequest {
   const isOfGrant = draw.below(3) === 0;
   const compare: Partial<Compare> = isOfGrant
     ? { target: Target.GRANT, key: bytesFrom(draw.name()), targetUnion: { $case: 'grantToken', value: 1n } }
-    : { target: draw.pick([Target.VERSION, Target.VALUE, Target.LEASE]), ...spanToWire(draw.span()) };
+    : { target: draw.pick([Target.VERSION, Target.VALUE, Target.LEASE, Target.COUNT]), ...spanToWire(draw.span()) };
   return TxnRequest.fromPartial({ compare: [{ result: Result.EQUAL, ...compare }] });
 }
 
@@ -63,13 +64,21 @@ function branch(draw: Draw, operation: RequestOp): TxnRequest {
 }
 
 function operation(draw: Draw): RequestOp {
-  switch (draw.below(4)) {
+  switch (draw.below(6)) {
     case 0:
       return { request: { $case: 'requestRange', value: range(draw) } };
     case 1:
       return { request: { $case: 'requestDeleteRange', value: deletion(draw) } };
     case 2:
       return { request: { $case: 'requestFence', value: { key: bytesFrom(draw.key()), token: 1n } } };
+    case 3: {
+      const { key, lease } = put(draw);
+      return { request: { $case: 'requestAdd', value: AddRequest.create({ key, lease, delta: 1n }) } };
+    }
+    case 4: {
+      const { key: prefix, value, lease } = put(draw);
+      return { request: { $case: 'requestAppend', value: { prefix, value, lease } } };
+    }
     default:
       return { request: { $case: 'requestPut', value: put(draw) } };
   }

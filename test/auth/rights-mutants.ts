@@ -2,6 +2,7 @@
 import type { Mutant } from '../sim/mutants/mutant.js';
 
 const AUTHORIZE = 'state/auth/authorize.ts';
+const OPS = 'state/txn/etcd-ops.ts';
 const RIGHTS = 'state/auth/key-rights.ts';
 const REQUESTS = 'member/requests.ts';
 
@@ -54,17 +55,19 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
   {
     name: 'prev_kv of a put without read permission',
     hazard: 'A write-only user can read a key by overwriting it.',
-    replacements: [{ file: AUTHORIZE, find: ' || (put.prevKv && !this.#rights.mayRead(key))', replace: '' }],
+    replacements: [{ file: OPS, find: "({ prevKv }) => (prevKv ? 'readWrite' : 'write')", replace: "() => 'write'" }],
   },
   {
     name: 'prev_kv of a delete without read permission',
     hazard: 'A write-only user can read keys by deleting them.',
-    replacements: [{ file: AUTHORIZE, find: ' && (!action.prevKv || rights.mayRead(action))', replace: '' }],
+    replacements: [
+      { file: OPS, find: "(command) => (command.prevKv ? 'readWrite' : 'write')", replace: "() => 'write'" },
+    ],
   },
   {
     name: 'fence without write permission',
     hazard: 'Any user can lock out the holder with a high token.',
-    replacements: [{ file: AUTHORIZE, find: 'return rights.mayWrite(keyOf(action.key));', replace: 'return true;' }],
+    replacements: [{ file: 'state/txn/fence.ts', find: "rights: () => 'write'", replace: "rights: () => 'read'" }],
   },
   {
     name: 'fence without read permission',
@@ -72,10 +75,30 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [{ file: 'state/auth/entry-rules.ts', find: '!rights.mayRead(keyOf(op.key))', replace: 'false' }],
   },
   {
+    name: 'addition without read permission',
+    hazard: 'A write-only user can read an integer by adding 0 to it.',
+    replacements: [{ file: 'state/txn/add.ts', find: "rights: () => 'readWrite'", replace: "rights: () => 'write'" }],
+  },
+  {
+    name: 'append checked for one key only',
+    hazard: 'A user who may write one key can create any number of keys that start with it.',
+    replacements: [
+      {
+        file: 'state/txn/append.ts',
+        find: 'range: ({ key }) => prefixOf(key)',
+        replace: "range: ({ key }) => ({ key, rangeEnd: '' })",
+      },
+    ],
+  },
+  {
     name: 'key attached to any lease',
     hazard: "A user can attach keys to another user's lease, whose end then deletes them.",
     replacements: [
-      { file: AUTHORIZE, find: 'return put.lease === 0n || this.#ownsLease(put.lease);', replace: 'return true;' },
+      {
+        file: AUTHORIZE,
+        find: "return !('lease' in op) || op.lease === 0n || this.#ownsLease(op.lease);",
+        replace: 'return true;',
+      },
     ],
   },
   {
@@ -123,7 +146,7 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
       {
         file: AUTHORIZE,
         find: "      case 'watch':\n        return rights.mayRead(action);\n",
-        replace: "        return rights.mayRead(action);\n      case 'watch':\n        return true;\n",
+        replace: "      case 'watch':\n        return true;\n",
       },
     ],
   },
@@ -170,8 +193,8 @@ export const RIGHTS_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: AUTHORIZE,
-        find: "      case 'administer':\n        return false;",
-        replace: "      case 'administer':\n        return true;",
+        find: "return factsOf(action)?.access === 'anyUser';",
+        replace: 'return true;',
       },
     ],
   },

@@ -136,7 +136,7 @@ export class Applier {
 
   /**
    * Collects the next slice of the keys that a large deletion will remove, before the deletion is applied. Returns
-   * whether more slices remain. Checking the first command is enough: an entry with several commands holds only puts.
+   * whether more slices remain. Checking the first command is enough: an entry with several commands deletes nothing.
    */
   #mustPrepare(commands: readonly LoggedCommand[]): boolean {
     const command = commands[0]?.command;

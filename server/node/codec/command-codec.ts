@@ -9,19 +9,11 @@ import { ReusedWriter } from '../../lib/reused-writer.js';
 import { NOBODY } from '../../state/model/caller.js';
 import { authChangeFromWire, authChangeToWire } from './auth-change-codec.js';
 import type { LoggedCommand, Origin, ProposalId } from './logged-command.js';
+import { deleteFromWire, deleteToWire, putFromWire, putToWire, txnFromWire, txnToWire } from './op-codec.js';
 import { encodePut, readPut } from './put-codec.js';
-import type {
-  ChangeMemberCommand,
-  Command,
-  Compare,
-  CompareResult,
-  LeaseGranted,
-  Stamp,
-  TxnOp,
-} from '../../state/model/command.js';
+import type { ChangeMemberCommand, Command, LeaseGranted, Stamp } from '../../state/model/command.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
 import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
-import { queryFromWire, queryToWire, enumValueAt } from '../../storage/codec/query-codec.js';
 
 export type { Origin, ProposalId };
 
@@ -232,143 +224,10 @@ function memberChangeFrom(change: wire.MemberChange): ChangeMemberCommand['chang
   return known;
 }
 
-type Put = Extract<Command, { kind: 'put' }>;
-type DeleteRange = Extract<Command, { kind: 'deleteRange' }>;
-type Txn = Extract<Command, { kind: 'txn' }>;
-
 function grantedToWire({ id, grantedIndex }: LeaseGranted): wire.LeaseGranted {
   return { id, grantedIndex: BigInt(grantedIndex) };
 }
 
 function grantedFromWire({ id, grantedIndex }: wire.LeaseGranted): LeaseGranted {
   return { id, grantedIndex: safeInteger(grantedIndex) };
-}
-
-function putToWire(put: Put): wire.PutCommand {
-  const { lease, prevKv, ignoreValue, ignoreLease } = put;
-  return { key: bytesFrom(put.key), value: bytesFrom(put.value), lease, prevKv, ignoreValue, ignoreLease };
-}
-
-function putFromWire(put: wire.PutCommand): Put {
-  const { lease, prevKv, ignoreValue, ignoreLease } = put;
-  const key = byteStringFrom(put.key);
-  return { kind: 'put', key, value: byteStringFrom(put.value), lease, prevKv, ignoreValue, ignoreLease };
-}
-
-function deleteToWire({ key, rangeEnd, prevKv }: DeleteRange): wire.DeleteRangeCommand {
-  return { key: bytesFrom(key), rangeEnd: bytesFrom(rangeEnd), prevKv };
-}
-
-function deleteFromWire({ key, rangeEnd, prevKv }: wire.DeleteRangeCommand): DeleteRange {
-  return { kind: 'deleteRange', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), prevKv };
-}
-
-function txnToWire(txn: Txn): wire.TxnCommand {
-  return {
-    compares: txn.compares.map(compareToWire),
-    success: txn.success.map(opToWire),
-    failure: txn.failure.map(opToWire),
-  };
-}
-
-function txnFromWire(txn: wire.TxnCommand): Txn {
-  return {
-    kind: 'txn',
-    compares: txn.compares.map(compareFromWire),
-    success: txn.success.map(opFromWire),
-    failure: txn.failure.map(opFromWire),
-  };
-}
-
-function opToWire(op: TxnOp): wire.TxnOp {
-  switch (op.kind) {
-    case 'range':
-      return { op: { $case: 'range', value: queryToWire(op) } };
-    case 'put':
-      return { op: { $case: 'put', value: putToWire(op) } };
-    case 'deleteRange':
-      return { op: { $case: 'deleteRange', value: deleteToWire(op) } };
-    case 'txn':
-      return { op: { $case: 'txn', value: txnToWire(op) } };
-    case 'fence':
-      return { op: { $case: 'fence', value: { key: bytesFrom(op.key), token: BigInt(op.token) } } };
-    default:
-      return assertNever(op);
-  }
-}
-
-function opFromWire({ op }: wire.TxnOp): TxnOp {
-  switch (op?.$case) {
-    case 'range':
-      return queryFromWire(op.value);
-    case 'put':
-      return putFromWire(op.value);
-    case 'deleteRange':
-      return deleteFromWire(op.value);
-    case 'txn':
-      return txnFromWire(op.value);
-    case 'fence':
-      return { kind: 'fence', key: byteStringFrom(op.value.key), token: safeInteger(op.value.token) };
-    case undefined:
-      throw new InvariantError('a txn op without a kind in the log');
-    default:
-      return assertNever(op);
-  }
-}
-
-/** The array index of each result is its protobuf enum value. */
-const COMPARE_RESULTS: readonly CompareResult[] = ['equal', 'greater', 'less', 'notEqual'];
-
-function compareToWire(compare: Compare): wire.Compare {
-  return {
-    key: bytesFrom(compare.key),
-    rangeEnd: bytesFrom(compare.rangeEnd),
-    result: COMPARE_RESULTS.indexOf(compare.result) as wire.CompareResult,
-    operand: operandToWire(compare),
-  };
-}
-
-function operandToWire(compare: Compare): wire.Compare['operand'] {
-  switch (compare.target) {
-    case 'version':
-      return { $case: 'version', value: BigInt(compare.operand) };
-    case 'create':
-      return { $case: 'createRevision', value: BigInt(compare.operand) };
-    case 'mod':
-      return { $case: 'modRevision', value: BigInt(compare.operand) };
-    case 'value':
-      return { $case: 'value', value: bytesFrom(compare.operand) };
-    case 'lease':
-      return { $case: 'lease', value: compare.operand };
-    case 'grant':
-      return { $case: 'grantToken', value: BigInt(compare.operand) };
-    default:
-      return assertNever(compare);
-  }
-}
-
-function compareFromWire({ key, rangeEnd, result, operand }: wire.Compare): Compare {
-  const common = {
-    key: byteStringFrom(key),
-    rangeEnd: byteStringFrom(rangeEnd),
-    result: enumValueAt(COMPARE_RESULTS, result),
-  };
-  switch (operand?.$case) {
-    case 'version':
-      return { ...common, target: 'version', operand: safeInteger(operand.value) };
-    case 'createRevision':
-      return { ...common, target: 'create', operand: safeInteger(operand.value) };
-    case 'modRevision':
-      return { ...common, target: 'mod', operand: safeInteger(operand.value) };
-    case 'value':
-      return { ...common, target: 'value', operand: byteStringFrom(operand.value) };
-    case 'lease':
-      return { ...common, target: 'lease', operand: operand.value };
-    case 'grantToken':
-      return { ...common, target: 'grant', operand: safeInteger(operand.value) };
-    case undefined:
-      throw new InvariantError('a compare without an operand in the log');
-    default:
-      return assertNever(operand);
-  }
 }

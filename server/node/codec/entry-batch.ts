@@ -5,6 +5,7 @@
 import { InvariantError } from '../../lib/assert.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.js';
+import type { Command } from '../../state/model/command.js';
 import { LIMITS } from '../limits.js';
 
 /** The first byte of an entry with several commands (LogBatch). A single LogCommand starts with another tag. */
@@ -13,13 +14,36 @@ const COMMAND_TAG = 0x0a;
 /** This writer is not shared with other encoders, because its output stays in memory until the log is trimmed. */
 const writer = new WireWriter();
 
+/**
+ * Whether a command may share a log entry: a put, or a transaction of one addition. Neither deletes keys, which would
+ * have to be prepared before the entry is applied.
+ */
+export function canShareEntry(command: Command): boolean {
+  if (command.kind !== 'txn') return command.kind === 'put';
+  const { compares, success, failure } = command;
+  return compares.length + failure.length === 0 && success.length === 1 && success[0]?.kind === 'add';
+}
+
+export function isBatch(data: Uint8Array): boolean {
+  return data[0] === COMMAND_TAG;
+}
+
+interface Batched {
+  readonly data: Uint8Array;
+  readonly isBatchable: boolean;
+  /** Commands of one batch need the same feature level, because the leader accepts or rejects them together. */
+  readonly level: number;
+}
+
 /** Splits `commands` into consecutive batches, one per log entry, and returns the number of commands in each. */
-export function batchLengths(commands: readonly { readonly data: Uint8Array; readonly isBatchable: boolean }[]) {
+export function batchLengths(commands: readonly Batched[]): readonly number[] {
   const lengths: number[] = [];
   let length = 0;
   let bytes = 0;
-  for (const { data, isBatchable } of commands) {
-    const joins = isBatchable && length > 0 && bytes > 0 && bytes + data.length <= LIMITS.batchBytesMax;
+  let batchLevel = 0;
+  for (const { data, isBatchable, level } of commands) {
+    const joins = isBatchable && level === batchLevel && bytes > 0 && bytes + data.length <= LIMITS.batchBytesMax;
+    batchLevel = level;
     if (!joins && length > 0) {
       lengths.push(length);
       length = 0;
@@ -46,7 +70,7 @@ export function encodeBatch(commands: readonly Uint8Array[]): Uint8Array {
 
 /** Returns an entry's encoded commands as views into `data`. An entry that is not a batch holds a single command. */
 export function commandsIn(data: Uint8Array): readonly Uint8Array[] {
-  if (data[0] !== COMMAND_TAG) return [data];
+  if (!isBatch(data)) return [data];
   const commands: Uint8Array[] = [];
   const reader = new WireReader(data);
   while (reader.has(COMMAND_TAG)) commands.push(reader.bytes());

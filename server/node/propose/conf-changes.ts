@@ -10,10 +10,11 @@ import type { ProposeResult, Raft } from '../../raft/raft.js';
 import type { NodeId, Term } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
 import type { ChangeMemberCommand } from '../../state/model/command.js';
-import { levelOf } from '../../state/model/command-kinds.js';
+import { levelOf } from '../../state/command-level.js';
 import type { MemberInfo } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
+import { isBatch } from '../codec/entry-batch.js';
 import type { PeerTransport, RefusedForward } from '../ports.js';
 
 export interface ConfChangesParts {
@@ -106,7 +107,7 @@ export class ConfChanges {
    * of space.
    */
   isRepair(data: Uint8Array, level: number): boolean {
-    if (level < CHANGES_LEVEL) return false;
+    if (level < CHANGES_LEVEL || isBatch(data)) return false;
     const { command } = decodeCommand(data);
     if (command.kind === 'changeAlarm') return command.change === 'raise';
     return command.kind === 'changeMember' && (command.change === 'remove' || command.change === 'replace');
@@ -218,7 +219,7 @@ export class ConfChanges {
  * membership change needs CHANGES_LEVEL or higher, so a proposal with a lower level is not decoded.
  */
 function changeIn(data: Uint8Array, level: number): { command: ChangeMemberCommand; caller: Caller } | undefined {
-  if (level < CHANGES_LEVEL) return undefined;
+  if (level < CHANGES_LEVEL || isBatch(data)) return undefined;
   const { command, caller } = decodeCommand(data);
   return command.kind === 'changeMember' ? { command, caller } : undefined;
 }

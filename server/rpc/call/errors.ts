@@ -58,6 +58,9 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
   // Not retryable: a resent write is deduplicated and gets the same stored error. A new request may succeed.
   TOO_MANY_GRANTS: permanent(status.RESOURCE_EXHAUSTED, 'quorate: too many grants'),
   FENCED: permanent(status.FAILED_PRECONDITION, 'quorate: the fencing token is stale'),
+  NOT_AN_INTEGER: permanent(status.FAILED_PRECONDITION, 'quorate: the value is not an integer'),
+  INTEGER_OVERFLOW: permanent(status.OUT_OF_RANGE, 'quorate: integer overflow'),
+  OUT_OF_BOUNDS: permanent(status.FAILED_PRECONDITION, 'quorate: the sum is out of bounds'),
   INVALID_SESSION: permanent(status.INVALID_ARGUMENT, 'quorate: invalid session'),
   INVALID_SEQUENCE: permanent(status.INVALID_ARGUMENT, 'quorate: invalid sequence number'),
   INVALID_FRAME: permanent(status.INVALID_ARGUMENT, 'quorate: invalid frame'),

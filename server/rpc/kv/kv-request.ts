@@ -34,6 +34,7 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
+import { addFromWire, appendFromWire } from '../../node/codec/op-codec.js';
 import { throwIfRefused } from '../call/errors.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
@@ -41,7 +42,7 @@ const sortOrders: readonly (SortOrder | undefined)[] = ['none', 'ascend', 'desce
 const sortTargets: readonly (SortTarget | undefined)[] = ['key', 'version', 'create', 'mod', 'value'];
 const compareResults: readonly (CompareResult | undefined)[] = ['equal', 'greater', 'less', 'notEqual'];
 
-const requestOpShape: Record<number, MessageShape> = { 1: FLAT, 2: FLAT, 3: FLAT };
+const requestOpShape: Record<number, MessageShape> = { 1: FLAT, 2: FLAT, 3: FLAT, 1001: FLAT, 1002: FLAT };
 export const txnRequestShape: MessageShape = { 1: FLAT, 2: requestOpShape, 3: requestOpShape };
 // An operation can be a transaction again.
 requestOpShape[4] = txnRequestShape;
@@ -146,6 +147,10 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
         key: byteStringFrom(request.value.key),
         token: clampedInteger(request.value.token),
       };
+    case 'requestAdd':
+      return addFromWire(request.value);
+    case 'requestAppend':
+      return appendFromWire(request.value);
     case undefined:
       // The operation is empty or of a kind that this release does not know. etcd uses this error code for it.
       throw new QuorateError('KEY_NOT_FOUND', 'an operation of the transaction holds no known request');
@@ -178,6 +183,8 @@ function operandOf({ target, targetUnion: given }: WireCompare) {
       return { target: 'lease', operand: given?.$case === 'lease' ? given.value : 0n } as const;
     case 1000:
       return { target: 'grant', operand: given?.$case === 'grantToken' ? clampedInteger(given.value) : 0 } as const;
+    case 1001:
+      return { target: 'count', operand: given?.$case === 'count' ? clampedInteger(given.value) : 0 } as const;
     default:
       throw new QuorateError('INVALID_COMPARE', `target ${target}`);
   }

@@ -77,6 +77,14 @@ export function opToWire(op: TxnOpReply): ResponseOp {
       const value = { header: opHeader(op.revision), kvs, more: op.more, count: BigInt(op.count) };
       return { response: { $case: 'responseRange', value } };
     }
+    case 'add': {
+      const value = { header: opHeader(op.revision), value: BigInt(op.value), applied: op.applied };
+      return { response: { $case: 'responseAdd', value } };
+    }
+    case 'append':
+      return {
+        response: { $case: 'responseAppend', value: { header: opHeader(op.revision), key: bytesFrom(op.key) } },
+      };
     case 'txn': {
       const value = { header: emptyHeader, succeeded: op.succeeded, responses: op.results.map(opToWire) };
       return { response: { $case: 'responseTxn', value } };

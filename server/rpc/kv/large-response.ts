@@ -67,14 +67,14 @@ async function txnPieces(header: ResponseHeader, { succeeded, results }: Omit<Tx
 async function opPieces(op: TxnOpReply, reader: Reader): Promise<Pieces> {
   const pieces = new Pieces(reader);
   switch (op.kind) {
-    case 'put':
-      return pieces.add(encodeMessage(ResponseOp, opToWire(op)));
     case 'range':
       return pieces.addField(tags.opRange, await rangePieces(opHeader(op.revision), op, reader));
     case 'deleteRange':
       return pieces.addField(tags.opDeleteRange, await deleteRangePieces(opHeader(op.revision), op, reader));
     case 'txn':
       return pieces.addField(tags.opTxn, await txnPieces(opHeader(0), op, reader));
+    default:
+      return pieces.add(encodeMessage(ResponseOp, opToWire(op)));
   }
 }
 
@@ -91,7 +91,8 @@ export function bytesOfOps(results: readonly TxnOpReply[]): number {
     if (op.kind === 'range') bytes += bytesOf(op.kvs);
     else if (op.kind === 'deleteRange') bytes += bytesOf(op.prevKvs);
     else if (op.kind === 'txn') bytes += bytesOfOps(op.results);
-    else if (op.prevKv !== undefined) bytes += bytesOf([op.prevKv]);
+    else if (op.kind === 'append') bytes += op.key.length;
+    else if (op.kind === 'put' && op.prevKv !== undefined) bytes += bytesOf([op.prevKv]);
   }
   return bytes;
 }

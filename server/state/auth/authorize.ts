@@ -4,12 +4,13 @@
  * the branch not taken reveals information.
  */
 import type { ByteString } from '../../lib/bytes.js';
-import type { Command, Compare, PutCommand, RangeQuery, TxnOp } from '../model/command.js';
-import { isInternal } from '../model/command-kinds.js';
+import type { Command, Compare, PlainOp, RangeQuery, TxnOp } from '../model/command.js';
+import { factsOf } from '../model/command-kinds.js';
 import type { GrantTable } from '../grant/grant-table.js';
 import type { LeaseTable } from '../lease/lease-table.js';
-import type { KeyRange } from '../model/key-range.js';
+import { type KeyRange, keyOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
+import { isPlainOp, kindOf } from '../txn/op-kinds.js';
 import type { AuthTable } from './auth-table.js';
 import { type Caller, MEMBER, NOBODY } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
@@ -40,7 +41,7 @@ export interface AuthState {
 /** Returns undefined if `caller` may perform `action`, otherwise the error. */
 export function authorize(state: AuthState, caller: Caller, action: Action): Refusal | undefined {
   const { auth } = state;
-  if (!auth.isEnabled || caller === MEMBER || isInternal(action)) return undefined;
+  if (!auth.isEnabled || caller === MEMBER || factsOf(action)?.access === 'member') return undefined;
   if (caller === NOBODY) return refuse('USER_EMPTY', 'authentication is enabled: log in first');
   const user = auth.userOf(caller);
   if (user === undefined) return refuse('INVALID_AUTH_TOKEN', 'the user is gone, or has another password');
@@ -63,16 +64,10 @@ class PermissionCheck {
 
   allows(action: Action | TxnOp): boolean {
     const rights = this.#rights;
+    if (isPlainOp(action)) return this.#allowsOp(action);
     switch (action.kind) {
-      case 'range':
       case 'watch':
         return rights.mayRead(action);
-      case 'put':
-        return this.#allowsPut(action);
-      case 'deleteRange':
-        return rights.mayWrite(action) && (!action.prevKv || rights.mayRead(action));
-      case 'fence':
-        return rights.mayWrite(keyOf(action.key));
       case 'txn':
         return (
           action.compares.every((compare) => this.#allowsCompare(compare)) &&
@@ -93,36 +88,21 @@ class PermissionCheck {
         return this.#ownsNames([action.name]) && this.#ownsAttempt(action.attempt);
       case 'readGrants':
         return this.#mayReadGrants(action);
-      case 'leaseGrant':
-      case 'sessionOpen':
-      case 'void':
       case 'anyUser':
         return true;
-      // The following actions need the root role.
-      case 'compact':
-      case 'changeMember':
-      case 'changeAuth':
-      case 'changeAlarm':
-      case 'grantForce':
-      case 'readUser':
-      case 'readRole':
-      case 'administer':
-        return false;
-      // Only members propose the following commands.
-      case 'publishMember':
-      case 'leaseExpire':
-      case 'leaseCheckpoint':
-      case 'clusterTime':
-      case 'raiseLevel':
-        return false;
+      default:
+        // All other actions need the root role.
+        return factsOf(action)?.access === 'anyUser';
     }
   }
 
-  /** A put with a lease also needs write permission for every key and every lock already attached to that lease. */
-  #allowsPut(put: PutCommand): boolean {
-    const key = keyOf(put.key);
-    if (!this.#rights.mayWrite(key) || (put.prevKv && !this.#rights.mayRead(key))) return false;
-    return put.lease === 0n || this.#ownsLease(put.lease);
+  /** An operation with a lease also needs write permission for every key and lock already attached to that lease. */
+  #allowsOp(op: PlainOp): boolean {
+    const range = kindOf(op).range(op);
+    const needed = kindOf(op).rights(op);
+    if (needed !== 'read' && !this.#rights.mayWrite(range)) return false;
+    if (needed !== 'write' && !this.#rights.mayRead(range)) return false;
+    return !('lease' in op) || op.lease === 0n || this.#ownsLease(op.lease);
   }
 
   #allowsCompare(compare: Compare): boolean {
@@ -160,10 +140,6 @@ class PermissionCheck {
   #ownsNames(names: readonly ByteString[]): boolean {
     return names.every((name) => this.#rights.mayWrite(lockKeysOf(name)));
   }
-}
-
-export function keyOf(key: ByteString): KeyRange {
-  return { key, rangeEnd: '' };
 }
 
 /**

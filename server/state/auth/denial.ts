@@ -5,8 +5,9 @@
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import type { TxnOp } from '../model/command.js';
 import { FROM_KEY_ON, isSingleKey, type KeyRange } from '../model/key-range.js';
+import { isPlainOp, kindOf } from '../txn/op-kinds.js';
 import type { AuthView } from './auth-table.js';
-import { type Action, keyOf, lockKeysOf } from './authorize.js';
+import { type Action, lockKeysOf } from './authorize.js';
 import type { Caller } from '../model/caller.js';
 
 interface Need {
@@ -31,16 +32,15 @@ export function denialOf(auth: AuthView, caller: Caller, action: Action): string
 }
 
 function needsOf(action: Action | TxnOp): readonly Need[] {
+  if (isPlainOp(action)) {
+    const range = kindOf(action).range(action);
+    // A fence needs read permission too, which entry-rules.ts checks.
+    const rights = action.kind === 'fence' ? 'readWrite' : kindOf(action).rights(action);
+    return rights === 'read' ? [{ right: 'read', range }] : writing(range, rights === 'readWrite');
+  }
   switch (action.kind) {
-    case 'range':
     case 'watch':
       return [{ right: 'read', range: action }];
-    case 'put':
-      return writing(keyOf(action.key), action.prevKv);
-    case 'deleteRange':
-      return writing(action, action.prevKv);
-    case 'fence':
-      return writing(keyOf(action.key), true);
     case 'txn': {
       const compared = action.compares.map((compare): Need => {
         return { right: 'read', range: compare.target === 'grant' ? lockKeysOf(compare.key) : compare };

@@ -4,10 +4,11 @@
  */
 import type { TxnOp } from '../model/command.js';
 import type { LeaseView } from '../lease/lease-table.js';
-import type { KeyRange } from '../model/key-range.js';
+import { type KeyRange, keyOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
+import { isPlainOp, kindOf } from '../txn/op-kinds.js';
 import type { AuthView } from './auth-table.js';
-import { type Action, keyOf, lockKeysOf } from './authorize.js';
+import { type Action, lockKeysOf } from './authorize.js';
 import type { Caller } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
 
@@ -21,7 +22,7 @@ interface EntryState {
  * key ranges of its locks.
  */
 interface LeaseUse {
-  readonly kind: 'put' | 'grantAcquire' | 'leaseRevoke';
+  readonly kind: (Action | TxnOp)['kind'];
   readonly id: bigint;
   readonly attached: readonly KeyRange[];
 }
@@ -67,7 +68,8 @@ function operationsOf(action: Action | TxnOp): readonly (Action | TxnOp)[] {
 }
 
 function leaseUseOf(op: Action | TxnOp): LeaseUse | undefined {
-  if (op.kind === 'put' && op.lease !== 0n) return { kind: op.kind, id: op.lease, attached: [keyOf(op.key)] };
+  if (isPlainOp(op) && 'lease' in op && op.lease !== 0n)
+    return { kind: op.kind, id: op.lease, attached: [kindOf(op).range(op)] };
   if (op.kind === 'grantAcquire') return { kind: op.kind, id: op.lease, attached: op.names.map(lockKeysOf) };
   return op.kind === 'leaseRevoke' ? { kind: op.kind, id: op.id, attached: [] } : undefined;
 }

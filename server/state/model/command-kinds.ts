@@ -6,31 +6,36 @@ interface CommandFacts {
   readonly level: number;
   /** Whether the command may be sent through a session, which applies it exactly once despite retries. */
   readonly isSessionWrite: boolean;
-  /** Only members propose the command. No client can send it, so it needs no authorization. */
-  readonly isInternal?: true;
+  /**
+   * Which callers may send the command when authentication is enabled. Only members propose a `member` command. For
+   * `keys`, state/auth/authorize.ts checks the permissions of the keys, leases or locks that the command names.
+   */
+  readonly access: 'member' | 'root' | 'anyUser' | 'keys';
+  /** A CORRUPT alarm blocks the command, as in etcd. Leases still expire, so that the lock of a dead holder is freed. */
+  readonly changesData?: true;
 }
 
 const COMMAND_KINDS = {
-  put: { level: 0, isSessionWrite: true },
-  deleteRange: { level: 0, isSessionWrite: true },
-  txn: { level: 0, isSessionWrite: true },
-  compact: { level: 0, isSessionWrite: true },
-  publishMember: { level: 0, isSessionWrite: false, isInternal: true },
-  leaseGrant: { level: 0, isSessionWrite: true },
-  leaseRevoke: { level: 0, isSessionWrite: true },
-  leaseExpire: { level: 0, isSessionWrite: false, isInternal: true },
-  leaseCheckpoint: { level: 0, isSessionWrite: false, isInternal: true },
-  sessionOpen: { level: 0, isSessionWrite: false },
-  clusterTime: { level: 0, isSessionWrite: false, isInternal: true },
-  void: { level: 0, isSessionWrite: true },
-  grantAcquire: { level: 0, isSessionWrite: true },
-  grantRelease: { level: 0, isSessionWrite: true },
-  grantForce: { level: 0, isSessionWrite: false },
-  grantProclaim: { level: 0, isSessionWrite: true },
-  raiseLevel: { level: 1, isSessionWrite: false, isInternal: true },
-  changeMember: { level: 2, isSessionWrite: false },
-  changeAuth: { level: 3, isSessionWrite: false },
-  changeAlarm: { level: 4, isSessionWrite: false },
+  put: { level: 0, isSessionWrite: true, access: 'keys', changesData: true },
+  deleteRange: { level: 0, isSessionWrite: true, access: 'keys', changesData: true },
+  txn: { level: 0, isSessionWrite: true, access: 'keys', changesData: true },
+  compact: { level: 0, isSessionWrite: true, access: 'root', changesData: true },
+  publishMember: { level: 0, isSessionWrite: false, access: 'member' },
+  leaseGrant: { level: 0, isSessionWrite: true, access: 'anyUser', changesData: true },
+  leaseRevoke: { level: 0, isSessionWrite: true, access: 'keys', changesData: true },
+  leaseExpire: { level: 0, isSessionWrite: false, access: 'member' },
+  leaseCheckpoint: { level: 0, isSessionWrite: false, access: 'member' },
+  sessionOpen: { level: 0, isSessionWrite: false, access: 'anyUser' },
+  clusterTime: { level: 0, isSessionWrite: false, access: 'member' },
+  void: { level: 0, isSessionWrite: true, access: 'anyUser' },
+  grantAcquire: { level: 0, isSessionWrite: true, access: 'keys' },
+  grantRelease: { level: 0, isSessionWrite: true, access: 'keys' },
+  grantForce: { level: 0, isSessionWrite: false, access: 'root' },
+  grantProclaim: { level: 0, isSessionWrite: true, access: 'keys' },
+  raiseLevel: { level: 1, isSessionWrite: false, access: 'member' },
+  changeMember: { level: 2, isSessionWrite: false, access: 'root' },
+  changeAuth: { level: 3, isSessionWrite: false, access: 'root' },
+  changeAlarm: { level: 4, isSessionWrite: false, access: 'root' },
 } as const satisfies Readonly<Record<Command['kind'], CommandFacts>>;
 
 type Kinds = typeof COMMAND_KINDS;
@@ -49,18 +54,8 @@ export function isSessionWriteKind(kind: Command['kind']): kind is SessionWriteK
   return COMMAND_KINDS[kind].isSessionWrite;
 }
 
-/**
- * The feature level (like etcd's cluster version) from which peer URLs may use https. Members of older releases reject
- * such URLs as invalid.
- */
-const SECURE_PEERS_LEVEL = 3;
-
-export function levelOf(command: Command): number {
-  const isSecure = command.kind === 'changeMember' && command.peerUrls.some((url) => url.startsWith('https:'));
-  return isSecure ? SECURE_PEERS_LEVEL : COMMAND_KINDS[command.kind].level;
-}
-
-export function isInternal({ kind }: { readonly kind: string }): boolean {
+/** Returns the properties of a command, or undefined for any other action, such as a read. */
+export function factsOf({ kind }: { readonly kind: string }): CommandFacts | undefined {
   const kinds: Readonly<Record<string, CommandFacts>> = COMMAND_KINDS;
-  return kinds[kind]?.isInternal === true;
+  return kinds[kind];
 }

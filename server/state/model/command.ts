@@ -63,7 +63,33 @@ export interface TxnCommand {
   readonly failure: readonly TxnOp[];
 }
 
-export type TxnOp = RangeQuery | PutCommand | DeleteRangeCommand | TxnCommand | FenceOp;
+export type TxnOp = RangeQuery | PutCommand | DeleteRangeCommand | TxnCommand | FenceOp | AddOp | AppendOp;
+
+/** A transaction operation other than a nested transaction. state/txn/op-kinds.ts defines the behavior of each. */
+export type PlainOp = Exclude<TxnOp, TxnCommand>;
+
+/** Adds `delta` to the integer that `key` holds as decimal text. A missing key counts as 0. */
+export interface AddOp {
+  readonly kind: 'add';
+  readonly key: ByteString;
+  readonly delta: number;
+  /** Inclusive bounds of the sum. */
+  readonly min: number | undefined;
+  readonly max: number | undefined;
+  /** The lease of the key if this operation creates it, or 0n for none. An existing key keeps its lease. */
+  readonly lease: bigint;
+  /** If the sum is beyond a bound, skip this operation instead of failing the transaction. */
+  readonly reportBounds: boolean;
+}
+
+/** Writes a value under a new key that sorts after all keys appended to the same prefix before. */
+export interface AppendOp {
+  readonly kind: 'append';
+  /** The prefix of the new key. */
+  readonly key: ByteString;
+  readonly value: ByteString;
+  readonly lease: bigint;
+}
 
 /** Stores the fencing token at `key` in decimal. Fails the transaction if the key holds a higher token. */
 export interface FenceOp {
@@ -246,6 +272,8 @@ export type Compare = {
   | { readonly target: 'lease'; readonly operand: bigint }
   /** Tests whether fencing token `operand` holds the lock named `key`. Only 'equal' and 'notEqual' are valid. */
   | { readonly target: 'grant'; readonly operand: number }
+  /** Compares the number of keys in the range. */
+  | { readonly target: 'count'; readonly operand: number }
 );
 
 /** A change to users, roles, permissions or the authentication switch. */

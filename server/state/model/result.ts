@@ -137,6 +137,9 @@ export type TxnOpResult =
       readonly deleted: number;
       readonly prevKvs: readonly KeyValue[];
     }
+  /** `value` is the key's value afterward. `applied` is false if the sum was beyond a bound. */
+  | { readonly kind: 'add'; readonly revision: number; readonly value: number; readonly applied: boolean }
+  | { readonly kind: 'append'; readonly revision: number; readonly key: ByteString }
   | PendingRange
   | { readonly kind: 'txn'; readonly succeeded: boolean; readonly results: readonly TxnOpResult[] };
 

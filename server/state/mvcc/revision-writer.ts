@@ -4,8 +4,7 @@
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
-import type { DeleteRangeCommand, FenceOp, PutCommand } from '../model/command.js';
-import { raiseFence } from './fence-mark.js';
+import type { DeleteRangeCommand, PutCommand } from '../model/command.js';
 import type { DeleteCause, Event, KeyValue, Revision, StateWrite } from '../model/result.js';
 import { KeyHistory } from './key-history.js';
 import { endOf, type KeyRange } from '../model/key-range.js';
@@ -70,6 +69,16 @@ export class RevisionWriter {
     return written === 0 ? afterAllOf(this.#begin) : { main: this.#begin + 1, sub: written - 1 };
   }
 
+  /** The position in history that the next write will get. */
+  get next(): Revision {
+    return { main: this.#begin + 1, sub: this.#events.length };
+  }
+
+  /** Returns the current version of a key, including the writes made so far. */
+  live(key: ByteString): KeyValue | undefined {
+    return this.#store.live(key);
+  }
+
   /** Writes a key and returns its previous version, if it existed. */
   put(command: PutCommand): KeyValue | undefined {
     const { key } = command;
@@ -93,10 +102,9 @@ export class RevisionWriter {
     return prevKv;
   }
 
-  /** Writes the fencing token in `op` to the key in `op`, unless the key already holds that token. */
-  fence(op: FenceOp): void {
-    const raised = raiseFence(this.#store, op);
-    if (raised !== undefined) this.put(raised);
+  /** Writes a key whose value or name an operation has computed. */
+  set(key: ByteString, value: ByteString, lease: bigint): void {
+    this.put({ kind: 'put', key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false });
   }
 
   /** Deletes a range and returns the deleted versions in key order. */

@@ -108,6 +108,13 @@ export class Store {
     });
   }
 
+  /** Counts the keys of the range that exist now, and stops at `max`. */
+  countLive(range: KeyRange, max: number): number {
+    let count = 0;
+    this.everyLive(range, () => (count += 1) < max);
+    return count;
+  }
+
   /** Rejects a read above the current or below the compacted revision. 0 or less means the current revision. */
   checkReadable(revision: number): Refusal | undefined {
     if (revision > this.#revision) return refuse('FUTURE_REVISION', `${revision}, the store is at ${this.#revision}`);

@@ -3,7 +3,8 @@
  * ignoreValue on large values, and all of it must fit into one atomic batch of the storage engine. The check is
  * deterministic, so every member rejects the same requests.
  */
-import type { FenceOp, PutCommand } from '../model/command.js';
+import type { ByteString } from '../../lib/bytes.js';
+import type { PutCommand } from '../model/command.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { KeyValue } from '../model/result.js';
 import { isSingleKey, type KeyRange } from '../model/key-range.js';
@@ -16,6 +17,8 @@ export class WriteSize {
   readonly #prepared: PreparedKeys | undefined;
   #writes = 0;
   #bytes = 0;
+  /** The keys that the request attaches to each lease, by lease ID. Allocated lazily, because most puts have no lease. */
+  #attached: Map<bigint, { keys: number; bytes: number }> | undefined;
 
   constructor(store: Store, prepared?: PreparedKeys) {
     this.#store = store;
@@ -24,19 +27,29 @@ export class WriteSize {
 
   addPut(put: PutCommand): Refusal | undefined {
     const kept = put.ignoreValue ? this.#store.live(put.key) : undefined;
-    return this.#add(put.key.length + (kept ?? put).value.length);
+    return this.addWrite(put.key.length + (kept ?? put).value.length);
   }
 
-  addMark({ key, token }: FenceOp): Refusal | undefined {
-    return this.#add(key.length + String(token).length);
+  /**
+   * Counts a key toward the limits of its lease. Keys that the request detaches are not subtracted, so a request that
+   * would just fit may be rejected.
+   */
+  attach(key: ByteString, lease: bigint): Refusal | undefined {
+    if (lease === 0n || this.#store.live(key)?.lease === lease) return undefined;
+    this.#attached ??= new Map();
+    const load = this.#attached.get(lease) ?? { keys: 0, bytes: 0 };
+    this.#attached.set(lease, load);
+    load.keys += 1;
+    load.bytes += key.length;
+    return this.#store.leases.checkRoom(lease, load.keys, load.bytes);
   }
 
   /** Counts the keys that a delete removes, and stops scanning at the limit. */
   addDelete(range: KeyRange): Refusal | undefined {
-    if (isSingleKey(range)) return this.#add(range.key.length);
+    if (isSingleKey(range)) return this.addWrite(range.key.length);
     let refusal: Refusal | undefined;
     const fits = ({ key }: KeyValue): boolean => {
-      refusal = this.#add(key.length);
+      refusal = this.addWrite(key.length);
       return refusal === undefined;
     };
     const prepared = this.#prepared?.get(range);
@@ -45,7 +58,8 @@ export class WriteSize {
     return refusal;
   }
 
-  #add(bytes: number): Refusal | undefined {
+  /** Counts the write of one key, whose key and value have `bytes` in total. */
+  addWrite(bytes: number): Refusal | undefined {
     this.#writes += 1;
     this.#bytes += bytes;
     if (this.#writes > REQUEST_WRITES_MAX) {

@@ -24,6 +24,10 @@ function bytesOf(op: Op): number {
       return op.prevKvs.reduce((bytes, kv) => bytes + bytesOfKv(kv), REPLY_BYTES);
     case 'range':
       return REPLY_BYTES + QUERY_BYTES + op.query.key.length + op.query.rangeEnd.length;
+    case 'add':
+      return REPLY_BYTES;
+    case 'append':
+      return REPLY_BYTES + op.key.length;
     case 'txn':
       return op.results.reduce((bytes, result) => bytes + bytesOf(result), REPLY_BYTES);
   }

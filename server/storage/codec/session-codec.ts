@@ -1,7 +1,7 @@
 /** Encodes and decodes the payloads of session records, including the replies that are stored for retried writes. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
-import { bytesFrom } from '../../lib/bytes.js';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type { ErrorCode } from '../../lib/quorate-error.js';
 import { ReusedWriter } from '../../lib/reused-writer.js';
@@ -119,9 +119,10 @@ function resultFromWire(outcome: Exclude<WireOutcome, { $case: 'refusal' }>): Se
   switch (outcome.$case) {
     case 'operation': {
       const op = opFromWire(outcome.value);
-      if (op.kind === 'range') throw new RangeError('the reply to a session write holds a range result');
       if (op.kind === 'put') return { kind: op.kind, prevKv: op.prevKv };
-      return op.kind === 'txn' ? op : { kind: op.kind, deleted: op.deleted, prevKvs: op.prevKvs };
+      if (op.kind === 'deleteRange') return { kind: op.kind, deleted: op.deleted, prevKvs: op.prevKvs };
+      if (op.kind === 'txn') return op;
+      throw new RangeError(`the reply to a session write holds a ${op.kind} result`);
     }
     case 'leaseGrant':
       return { kind: 'leaseGrant', id: outcome.value.id, ttlMs: safeInteger(outcome.value.ttlMs) };
@@ -154,6 +155,12 @@ function opToWire(op: TxnOpResult): wire.StoredOpResult {
       const value = { query: queryToWire(op.query), atMain: BigInt(op.at.main), atSub: BigInt(op.at.sub) };
       return { revision: BigInt(op.revision), result: { $case: 'range', value } };
     }
+    case 'add': {
+      const value = { value: BigInt(op.value), applied: op.applied };
+      return { revision: BigInt(op.revision), result: { $case: 'add', value } };
+    }
+    case 'append':
+      return { revision: BigInt(op.revision), result: { $case: 'appendedKey', value: bytesFrom(op.key) } };
     case 'txn': {
       const value = { succeeded: op.succeeded, results: op.results.map(opToWire) };
       return { revision: 0n, result: { $case: 'txn', value } };
@@ -178,6 +185,10 @@ function opFromWire({ revision: stored, result }: wire.StoredOpResult): TxnOpRes
       const at = { main: safeInteger(atMain), sub: safeInteger(atSub) };
       return { kind: 'range', revision, query: queryFromWire(query), at };
     }
+    case 'add':
+      return { kind: 'add', revision, value: safeInteger(result.value.value), applied: result.value.applied };
+    case 'appendedKey':
+      return { kind: 'append', revision, key: byteStringFrom(result.value) };
     case 'txn':
       return { kind: 'txn', succeeded: result.value.succeeded, results: result.value.results.map(opFromWire) };
     case undefined:

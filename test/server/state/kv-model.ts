@@ -202,7 +202,7 @@ export class KvModel {
   }
 
   private runOp(op: Exclude<TxnOp, TxnCommand>): ModelResult {
-    if (op.kind === 'fence') throw new Error('the model knows no fences');
+    if (op.kind === 'fence' || op.kind === 'add' || op.kind === 'append') throw new Error(`the model lacks ${op.kind}`);
     if (op.kind === 'put') return this.put(op);
     if (op.kind === 'deleteRange') return this.deleteRange(op);
     return { kind: 'range', answer: this.answer(op, { main: op.revision > 0 ? op.revision : END, sub: END }) };
@@ -405,7 +405,7 @@ function sortedBy(kv: KeyValue, { sortTarget }: RangeQuery): string | number {
 }
 
 function isTrue(compare: Compare, kv: KeyValue): boolean {
-  if (compare.target === 'grant') throw new Error('the model knows no grants');
+  if (compare.target === 'grant' || compare.target === 'count') throw new Error(`the model lacks ${compare.target}`);
   const actual = {
     version: kv.version,
     create: kv.createRevision,

@@ -122,6 +122,9 @@ function allows(permissions: readonly Permission[], request: CheckedRequest): bo
       return may('write', request) && (!request.prevKv || may('read', request));
     case 'fence':
       return may('write', { key: request.key, rangeEnd: '' });
+    case 'add':
+    case 'append':
+      throw new Error(`runs with users have no ${request.kind} operations`);
     case 'txn':
       return (
         request.compares.every((compare: Compare) => may('read', compare)) &&

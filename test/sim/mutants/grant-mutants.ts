@@ -183,7 +183,7 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'A write of the previous holder is applied after writes of the current holder.',
     replacements: [
       {
-        file: 'state/mvcc/fence-mark.ts',
+        file: 'state/txn/fence.ts',
         find: '  return Number(mark) <= token ? undefined',
         replace: '  return Number(mark) <= token + 1 ? undefined',
       },
@@ -339,9 +339,9 @@ export const GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'The fence stores only the first token, so it never rejects a later stale token.',
     replacements: [
       {
-        file: 'state/mvcc/fence-mark.ts',
-        find: '  if (store.live(key)?.value === value) return undefined;',
-        replace: '  if (store.live(key) !== undefined) return undefined;',
+        file: 'state/txn/fence.ts',
+        find: 'writer.live(key)?.value !== value',
+        replace: 'writer.live(key) === undefined',
       },
     ],
   },

@@ -298,7 +298,7 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
     hazard: "A put does not check that its lease exists. The lease table's assertions are removed.",
     replacements: [
       {
-        file: 'state/mvcc/txn.ts',
+        file: 'state/txn/op-kind.ts',
         find: 'const exists = lease === 0n || store.leases.get(lease) !== undefined;',
         replace: 'const exists = lease === 0n || store.leases.size >= 0;',
       },

@@ -149,7 +149,9 @@ function opAnswerOf(result: TxnOpReply, expected: TxnOp['kind'] | undefined, hea
   if (result.kind === 'txn') throw new WrongShape('a txn in a txn that has none');
   expectShape(count(result.revision, 'revision of an op') <= header.revision, 'an op after its own transaction');
   if (result.kind === 'range') return rangeOf(result);
-  return result.kind === 'put' ? { kind: 'put' } : { kind: 'deleteRange', deleted: count(result.deleted, 'deleted') };
+  return result.kind === 'deleteRange'
+    ? { kind: 'deleteRange', deleted: count(result.deleted, 'deleted') }
+    : { kind: 'put' };
 }
 
 function rangeOf({ kvs, more, count: found }: RangeResult): RangeAnswer {

@@ -338,7 +338,43 @@ export interface TxnOp {
     | //
     /** Records a fencing token in a key, or fails the transaction if that key already holds a higher token. */
     { $case: "fence"; value: FenceCommand }
+    | //
+    /** Adds to the integer in a key. Requires feature level 5. */
+    { $case: "add"; value: AddCommand }
+    | //
+    /** Writes a value under a new, sequential key. Requires feature level 5. */
+    { $case: "append"; value: AppendCommand }
     | undefined;
+}
+
+/** Adds to the integer that a key holds as decimal text. A missing key counts as 0. */
+export interface AddCommand {
+  /** The key. Never empty. */
+  key: Buffer;
+  /** The number to add. */
+  delta: bigint;
+  /** The lowest sum that may be written, if any. */
+  min?:
+    | bigint
+    | undefined;
+  /** The highest sum that may be written, if any. */
+  max?:
+    | bigint
+    | undefined;
+  /** The lease of the key if this operation creates it, or 0 for none. */
+  lease: bigint;
+  /** If the sum is beyond a bound, skip this operation instead of failing the transaction. */
+  reportBounds: boolean;
+}
+
+/** Writes a value under a key that consists of a prefix and the position of the write in the history. */
+export interface AppendCommand {
+  /** The start of the new key. Never empty. */
+  prefix: Buffer;
+  /** The value. */
+  value: Buffer;
+  /** The lease to attach the key to, or 0 for none. */
+  lease: bigint;
 }
 
 /** Stores a fencing token in `key`, or fails the whole transaction if the key already holds a higher token. */
@@ -377,6 +413,9 @@ export interface Compare {
     | //
     /** Checks whether the lock named `key` is held with this fencing token. Only EQUAL and NOT_EQUAL are allowed. */
     { $case: "grantToken"; value: bigint }
+    | //
+    /** Compares the number of keys in the range. Requires feature level 5. */
+    { $case: "count"; value: bigint }
     | undefined;
 }
 
@@ -1689,6 +1728,12 @@ export const TxnOp: MessageFns<TxnOp> = {
       case "fence":
         FenceCommand.encode(message.op.value, writer.uint32(42).fork()).join();
         break;
+      case "add":
+        AddCommand.encode(message.op.value, writer.uint32(50).fork()).join();
+        break;
+      case "append":
+        AppendCommand.encode(message.op.value, writer.uint32(58).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1746,6 +1791,22 @@ export const TxnOp: MessageFns<TxnOp> = {
             message.op = { $case: "fence", value: FenceCommand.decode(reader, reader.uint32()) };
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.op = { $case: "add", value: AddCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.op = { $case: "append", value: AppendCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1794,7 +1855,228 @@ export const TxnOp: MessageFns<TxnOp> = {
         }
         break;
       }
+      case "add": {
+        if (object.op?.value !== undefined && object.op?.value !== null) {
+          message.op = { $case: "add", value: AddCommand.fromPartial(object.op.value) };
+        }
+        break;
+      }
+      case "append": {
+        if (object.op?.value !== undefined && object.op?.value !== null) {
+          message.op = { $case: "append", value: AppendCommand.fromPartial(object.op.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseAddCommand(): AddCommand {
+  return { key: Buffer.alloc(0), delta: 0n, min: undefined, max: undefined, lease: 0n, reportBounds: false };
+}
+
+export const AddCommand: MessageFns<AddCommand> = {
+  encode(message: AddCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key.length !== 0) {
+      writer.uint32(10).bytes(message.key);
+    }
+    if (message.delta !== 0n) {
+      if (BigInt.asIntN(64, message.delta) !== message.delta) {
+        throw new globalThis.Error("value provided for field message.delta of type sint64 too large");
+      }
+      writer.uint32(16).sint64(message.delta);
+    }
+    if (message.min !== undefined) {
+      if (BigInt.asIntN(64, message.min) !== message.min) {
+        throw new globalThis.Error("value provided for field message.min of type sint64 too large");
+      }
+      writer.uint32(24).sint64(message.min);
+    }
+    if (message.max !== undefined) {
+      if (BigInt.asIntN(64, message.max) !== message.max) {
+        throw new globalThis.Error("value provided for field message.max of type sint64 too large");
+      }
+      writer.uint32(32).sint64(message.max);
+    }
+    if (message.lease !== 0n) {
+      if (BigInt.asIntN(64, message.lease) !== message.lease) {
+        throw new globalThis.Error("value provided for field message.lease of type int64 too large");
+      }
+      writer.uint32(40).int64(message.lease);
+    }
+    if (message.reportBounds !== false) {
+      writer.uint32(48).bool(message.reportBounds);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AddCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAddCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.delta = reader.sint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.min = reader.sint64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.max = reader.sint64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lease = reader.int64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.reportBounds = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AddCommand>): AddCommand {
+    return AddCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AddCommand>): AddCommand {
+    const message = createBaseAddCommand();
+    message.key = object.key ?? Buffer.alloc(0);
+    message.delta = (object.delta !== undefined && object.delta !== null) ? BigInt(object.delta) : 0n;
+    message.min = (object.min !== undefined && object.min !== null) ? BigInt(object.min) : undefined;
+    message.max = (object.max !== undefined && object.max !== null) ? BigInt(object.max) : undefined;
+    message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
+    message.reportBounds = object.reportBounds ?? false;
+    return message;
+  },
+};
+
+function createBaseAppendCommand(): AppendCommand {
+  return { prefix: Buffer.alloc(0), value: Buffer.alloc(0), lease: 0n };
+}
+
+export const AppendCommand: MessageFns<AppendCommand> = {
+  encode(message: AppendCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.lease !== 0n) {
+      if (BigInt.asIntN(64, message.lease) !== message.lease) {
+        throw new globalThis.Error("value provided for field message.lease of type int64 too large");
+      }
+      writer.uint32(24).int64(message.lease);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AppendCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAppendCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.lease = reader.int64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AppendCommand>): AppendCommand {
+    return AppendCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AppendCommand>): AppendCommand {
+    const message = createBaseAppendCommand();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.value = object.value ?? Buffer.alloc(0);
+    message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
     return message;
   },
 };
@@ -1918,6 +2200,12 @@ export const Compare: MessageFns<Compare> = {
         }
         writer.uint32(72).int64(message.operand.value);
         break;
+      case "count":
+        if (BigInt.asIntN(64, message.operand.value) !== message.operand.value) {
+          throw new globalThis.Error("value provided for field message.operand.value of type int64 too large");
+        }
+        writer.uint32(80).int64(message.operand.value);
+        break;
     }
     return writer;
   },
@@ -2007,6 +2295,14 @@ export const Compare: MessageFns<Compare> = {
             message.operand = { $case: "grantToken", value: reader.int64() as bigint };
             continue;
           }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.operand = { $case: "count", value: reader.int64() as bigint };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2061,6 +2357,12 @@ export const Compare: MessageFns<Compare> = {
       case "grantToken": {
         if (object.operand?.value !== undefined && object.operand?.value !== null) {
           message.operand = { $case: "grantToken", value: BigInt(object.operand.value) };
+        }
+        break;
+      }
+      case "count": {
+        if (object.operand?.value !== undefined && object.operand?.value !== null) {
+          message.operand = { $case: "count", value: BigInt(object.operand.value) };
         }
         break;
       }

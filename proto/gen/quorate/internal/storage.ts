@@ -236,7 +236,21 @@ export interface StoredOpResult {
     | //
     /** The result of a transaction. */
     { $case: "txn"; value: StoredTxnResult }
+    | //
+    /** The result of an addition. Requires feature level 5. */
+    { $case: "add"; value: StoredAddResult }
+    | //
+    /** The key that an append created. Requires feature level 5. */
+    { $case: "appendedKey"; value: Buffer }
     | undefined;
+}
+
+/** The cached result of an addition. */
+export interface StoredAddResult {
+  /** The key's value after the operation. */
+  value: bigint;
+  /** False if the sum was beyond a bound, so that nothing was written. */
+  applied: boolean;
 }
 
 /** The cached result of a put. */
@@ -1647,6 +1661,12 @@ export const StoredOpResult: MessageFns<StoredOpResult> = {
       case "txn":
         StoredTxnResult.encode(message.result.value, writer.uint32(42).fork()).join();
         break;
+      case "add":
+        StoredAddResult.encode(message.result.value, writer.uint32(50).fork()).join();
+        break;
+      case "appendedKey":
+        writer.uint32(58).bytes(message.result.value);
+        break;
     }
     return writer;
   },
@@ -1704,6 +1724,22 @@ export const StoredOpResult: MessageFns<StoredOpResult> = {
             message.result = { $case: "txn", value: StoredTxnResult.decode(reader, reader.uint32()) };
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.result = { $case: "add", value: StoredAddResult.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.result = { $case: "appendedKey", value: Buffer.from(reader.bytes()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1747,7 +1783,89 @@ export const StoredOpResult: MessageFns<StoredOpResult> = {
         }
         break;
       }
+      case "add": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "add", value: StoredAddResult.fromPartial(object.result.value) };
+        }
+        break;
+      }
+      case "appendedKey": {
+        if (object.result?.value !== undefined && object.result?.value !== null) {
+          message.result = { $case: "appendedKey", value: object.result.value };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseStoredAddResult(): StoredAddResult {
+  return { value: 0n, applied: false };
+}
+
+export const StoredAddResult: MessageFns<StoredAddResult> = {
+  encode(message: StoredAddResult, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.value !== 0n) {
+      if (BigInt.asIntN(64, message.value) !== message.value) {
+        throw new globalThis.Error("value provided for field message.value of type sint64 too large");
+      }
+      writer.uint32(8).sint64(message.value);
+    }
+    if (message.applied !== false) {
+      writer.uint32(16).bool(message.applied);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoredAddResult {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoredAddResult();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.value = reader.sint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.applied = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<StoredAddResult>): StoredAddResult {
+    return StoredAddResult.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<StoredAddResult>): StoredAddResult {
+    const message = createBaseStoredAddResult();
+    message.value = (object.value !== undefined && object.value !== null) ? BigInt(object.value) : 0n;
+    message.applied = object.applied ?? false;
     return message;
   },
 };

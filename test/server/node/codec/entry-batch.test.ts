@@ -9,7 +9,11 @@ import { LIMITS } from '../../../../server/node/limits.js';
 const half = LIMITS.batchBytesMax / 2;
 
 function commands(...sizes: readonly (number | 'alone')[]) {
-  return sizes.map((size) => ({ data: Buffer.alloc(size === 'alone' ? 1 : size), isBatchable: size !== 'alone' }));
+  return sizes.map((size) => ({
+    data: Buffer.alloc(size === 'alone' ? 1 : size),
+    isBatchable: size !== 'alone',
+    level: 0,
+  }));
 }
 
 function encoded(seq: number, key = 'k'): Buffer {

@@ -4,12 +4,13 @@
  * - The puts of a nested transaction conflict with its parent's operations and its earlier siblings' writes.
  * - The deletes of a nested transaction conflict only with its parent's puts and its later siblings' puts.
  * - The two branches of a nested transaction may write the same keys, because only one of them runs.
- * - Deletes never conflict with each other, and a fence counts as a put.
+ * - Deletes never conflict with each other, and a fence or an addition counts as a put.
  * - An open-ended delete (rangeEnd '\0') never conflicts, so "delete all, then put" is valid.
  */
-import { countLeading } from '../lib/binary-search.js';
-import { type ByteString, compareByteStrings } from '../lib/bytes.js';
-import type { DeleteRangeCommand, TxnCommand, TxnOp } from './model/command.js';
+import { countLeading } from '../../lib/binary-search.js';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
+import type { DeleteRangeCommand, TxnCommand, TxnOp } from '../model/command.js';
+import { kindOf } from './op-kinds.js';
 
 export function duplicateKey(ops: readonly TxnOp[]): ByteString | undefined {
   return new WrittenKeys().addAll(ops);
@@ -29,7 +30,7 @@ class WrittenKeys {
       if (duplicate !== undefined) return duplicate;
     }
     for (const op of ops) {
-      if (op.kind !== 'put' && op.kind !== 'fence') continue;
+      if (op.kind === 'txn' || !kindOf(op).putsKey) continue;
       if (this.#has(op.key)) return op.key;
       this.#puts.add(op.key);
     }

@@ -1,0 +1,175 @@
+/** Converts transactions, their comparisons and their operations to and from the messages of the log. */
+import type * as wire from '@quorate/proto/quorate/internal/command.js';
+import { InvariantError, assertNever } from '../../lib/assert.js';
+import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
+import { safeInteger } from '../../lib/integers.js';
+import type {
+  AddOp,
+  AppendOp,
+  Compare,
+  CompareResult,
+  DeleteRangeCommand,
+  PutCommand,
+  TxnCommand,
+  TxnOp,
+} from '../../state/model/command.js';
+import { enumValueAt, queryFromWire, queryToWire } from '../../storage/codec/query-codec.js';
+
+export function putToWire(put: PutCommand): wire.PutCommand {
+  const { lease, prevKv, ignoreValue, ignoreLease } = put;
+  return { key: bytesFrom(put.key), value: bytesFrom(put.value), lease, prevKv, ignoreValue, ignoreLease };
+}
+
+export function putFromWire(put: wire.PutCommand): PutCommand {
+  const { lease, prevKv, ignoreValue, ignoreLease } = put;
+  const key = byteStringFrom(put.key);
+  return { kind: 'put', key, value: byteStringFrom(put.value), lease, prevKv, ignoreValue, ignoreLease };
+}
+
+export function deleteToWire({ key, rangeEnd, prevKv }: DeleteRangeCommand): wire.DeleteRangeCommand {
+  return { key: bytesFrom(key), rangeEnd: bytesFrom(rangeEnd), prevKv };
+}
+
+export function deleteFromWire({ key, rangeEnd, prevKv }: wire.DeleteRangeCommand): DeleteRangeCommand {
+  return { kind: 'deleteRange', key: byteStringFrom(key), rangeEnd: byteStringFrom(rangeEnd), prevKv };
+}
+
+export function txnToWire(txn: TxnCommand): wire.TxnCommand {
+  return {
+    compares: txn.compares.map(compareToWire),
+    success: txn.success.map(opToWire),
+    failure: txn.failure.map(opToWire),
+  };
+}
+
+export function txnFromWire(txn: wire.TxnCommand): TxnCommand {
+  return {
+    kind: 'txn',
+    compares: txn.compares.map(compareFromWire),
+    success: txn.success.map(opFromWire),
+    failure: txn.failure.map(opFromWire),
+  };
+}
+
+function opToWire(op: TxnOp): wire.TxnOp {
+  switch (op.kind) {
+    case 'range':
+      return { op: { $case: 'range', value: queryToWire(op) } };
+    case 'put':
+      return { op: { $case: 'put', value: putToWire(op) } };
+    case 'deleteRange':
+      return { op: { $case: 'deleteRange', value: deleteToWire(op) } };
+    case 'txn':
+      return { op: { $case: 'txn', value: txnToWire(op) } };
+    case 'fence':
+      return { op: { $case: 'fence', value: { key: bytesFrom(op.key), token: BigInt(op.token) } } };
+    case 'add': {
+      const { delta, min, max, lease, reportBounds } = op;
+      const bounds = { min: min === undefined ? min : BigInt(min), max: max === undefined ? max : BigInt(max) };
+      return {
+        op: { $case: 'add', value: { key: bytesFrom(op.key), delta: BigInt(delta), ...bounds, lease, reportBounds } },
+      };
+    }
+    case 'append':
+      return {
+        op: { $case: 'append', value: { prefix: bytesFrom(op.key), value: bytesFrom(op.value), lease: op.lease } },
+      };
+    default:
+      return assertNever(op);
+  }
+}
+
+function opFromWire({ op }: wire.TxnOp): TxnOp {
+  switch (op?.$case) {
+    case 'range':
+      return queryFromWire(op.value);
+    case 'put':
+      return putFromWire(op.value);
+    case 'deleteRange':
+      return deleteFromWire(op.value);
+    case 'txn':
+      return txnFromWire(op.value);
+    case 'fence':
+      return { kind: 'fence', key: byteStringFrom(op.value.key), token: safeInteger(op.value.token) };
+    case 'add':
+      return addFromWire(op.value);
+    case 'append':
+      return appendFromWire(op.value);
+    case undefined:
+      throw new InvariantError('a txn op without a kind in the log');
+    default:
+      return assertNever(op);
+  }
+}
+
+/** Also converts a client's AddRequest, which has the same fields. Validation rejects a number that is not safe. */
+export function addFromWire({ key, delta, min, max, lease, reportBounds }: wire.AddCommand): AddOp {
+  const bounds = { min: min === undefined ? min : Number(min), max: max === undefined ? max : Number(max) };
+  return { kind: 'add', key: byteStringFrom(key), delta: Number(delta), ...bounds, lease, reportBounds };
+}
+
+/** Also converts a client's AppendRequest, which has the same fields. */
+export function appendFromWire({ prefix, value, lease }: wire.AppendCommand): AppendOp {
+  return { kind: 'append', key: byteStringFrom(prefix), value: byteStringFrom(value), lease };
+}
+
+/** The array index of each result is its protobuf enum value. */
+const COMPARE_RESULTS: readonly CompareResult[] = ['equal', 'greater', 'less', 'notEqual'];
+
+function compareToWire(compare: Compare): wire.Compare {
+  return {
+    key: bytesFrom(compare.key),
+    rangeEnd: bytesFrom(compare.rangeEnd),
+    result: COMPARE_RESULTS.indexOf(compare.result) as wire.CompareResult,
+    operand: operandToWire(compare),
+  };
+}
+
+function operandToWire(compare: Compare): wire.Compare['operand'] {
+  switch (compare.target) {
+    case 'version':
+      return { $case: 'version', value: BigInt(compare.operand) };
+    case 'create':
+      return { $case: 'createRevision', value: BigInt(compare.operand) };
+    case 'mod':
+      return { $case: 'modRevision', value: BigInt(compare.operand) };
+    case 'value':
+      return { $case: 'value', value: bytesFrom(compare.operand) };
+    case 'lease':
+      return { $case: 'lease', value: compare.operand };
+    case 'grant':
+      return { $case: 'grantToken', value: BigInt(compare.operand) };
+    case 'count':
+      return { $case: 'count', value: BigInt(compare.operand) };
+    default:
+      return assertNever(compare);
+  }
+}
+
+function compareFromWire({ key, rangeEnd, result, operand }: wire.Compare): Compare {
+  const common = {
+    key: byteStringFrom(key),
+    rangeEnd: byteStringFrom(rangeEnd),
+    result: enumValueAt(COMPARE_RESULTS, result),
+  };
+  switch (operand?.$case) {
+    case 'version':
+      return { ...common, target: 'version', operand: safeInteger(operand.value) };
+    case 'createRevision':
+      return { ...common, target: 'create', operand: safeInteger(operand.value) };
+    case 'modRevision':
+      return { ...common, target: 'mod', operand: safeInteger(operand.value) };
+    case 'value':
+      return { ...common, target: 'value', operand: byteStringFrom(operand.value) };
+    case 'lease':
+      return { ...common, target: 'lease', operand: operand.value };
+    case 'grantToken':
+      return { ...common, target: 'grant', operand: safeInteger(operand.value) };
+    case 'count':
+      return { ...common, target: 'count', operand: safeInteger(operand.value) };
+    case undefined:
+      throw new InvariantError('a compare without an operand in the log');
+    default:
+      return assertNever(operand);
+  }
+}

@@ -1,0 +1,51 @@
+/**
+ * The append operation, which corresponds to ZooKeeper's sequential node. The new key ends with the position of its write
+ * in the history, so the keys under a prefix sort in the order of their creation, and no counter has to be stored.
+ */
+import type { ByteString } from '../../lib/bytes.js';
+import type { AppendOp } from '../model/command.js';
+import { prefixOf } from '../model/key-range.js';
+import { type Refusal, refuse } from '../model/refusal.js';
+import type { Store } from '../mvcc/store.js';
+import { checkKey, checkLease, type OpKind } from './op-kind.js';
+
+/** Enough digits for every safe integer, and for the position of a write within a revision (REQUEST_WRITES_MAX). */
+const REVISION_DIGITS = 16;
+const POSITION_DIGITS = 6;
+const SUFFIX_BYTES = REVISION_DIGITS + 1 + POSITION_DIGITS;
+
+export const APPEND: OpKind<AppendOp> = {
+  level: 5,
+  needsSpace: true,
+  putsKey: false,
+  range: ({ key }) => prefixOf(key),
+  rights: () => 'write',
+  check: ({ key }) => checkKey(key, 'append'),
+  validate(op, { store }) {
+    // Such a key was copied from a cluster with a higher revision, or was written by hand.
+    const isTaken = store.countLive(prefixOf(op.key + stemOf(store.revision + 1)), 1) > 0;
+    return isTaken ? taken(store) : checkLease(store, op);
+  },
+  measure: ({ key, value, lease }, size) =>
+    size.addWrite(key.length + SUFFIX_BYTES + value.length) ?? size.attach(key + '0'.repeat(SUFFIX_BYTES), lease),
+  execute({ key: prefix, value, lease }, writer) {
+    const { main, sub } = writer.next;
+    const key = prefix + stemOf(main) + String(sub).padStart(POSITION_DIGITS, '0');
+    writer.set(key, value, lease);
+    return { kind: 'append', revision: main, key };
+  },
+};
+
+/** Rejects a transaction with an append if one of `keys`, which its other operations write, could be an appended key. */
+export function checkBesideAppend(store: Store, keys: readonly ByteString[]): Refusal | undefined {
+  const stem = stemOf(store.revision + 1);
+  return keys.some((key) => key.endsWith(stem, key.length - POSITION_DIGITS)) ? taken(store) : undefined;
+}
+
+function stemOf(revision: number): ByteString {
+  return `${String(revision).padStart(REVISION_DIGITS, '0')}-`;
+}
+
+function taken(store: Store): Refusal {
+  return refuse('DUPLICATE_KEY', `another key has the suffix that append uses in revision ${store.revision + 1}`);
+}

@@ -1,0 +1,162 @@
+/**
+ * Runs a transaction in three steps: choose the branches, validate them, execute them. All compares, including nested
+ * ones, see the state before the transaction. Nothing is written until the chosen branches are valid, so no rollback is
+ * needed.
+ */
+import { assertNever } from '../../lib/assert.js';
+import { type ByteString, compareBigints, compareByteStrings } from '../../lib/bytes.js';
+import type { Compare, CompareResult, PlainOp, TxnCommand } from '../model/command.js';
+import { endOf, FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
+import type { Refusal } from '../model/refusal.js';
+import type { KeyValue, TxnOpResult } from '../model/result.js';
+import type { PreparedKeys, RevisionWriter } from '../mvcc/revision-writer.js';
+import type { Store } from '../mvcc/store.js';
+import { WriteSize } from '../mvcc/write-size.js';
+import { checkBesideAppend } from './append.js';
+import type { OpView } from './op-kind.js';
+import { kindOf } from './op-kinds.js';
+
+/** The branch that a transaction takes, with its nested transactions resolved in the same way. */
+export interface TakenPath {
+  readonly succeeded: boolean;
+  readonly ops: readonly TakenOp[];
+}
+
+type TakenOp = PlainOp | { readonly kind: 'txn'; readonly path: TakenPath };
+
+export function decidePath(store: Store, txn: TxnCommand): TakenPath {
+  const succeeded = txn.compares.every((compare) => compareHolds(store, compare));
+  const ops = (succeeded ? txn.success : txn.failure).map(
+    (op): TakenOp => (op.kind === 'txn' ? { kind: 'txn', path: decidePath(store, op) } : op),
+  );
+  return { succeeded, ops };
+}
+
+/**
+ * Estimates how many keys a transaction's comparisons over key ranges visit. Every member scans them without yielding.
+ */
+export function comparedKeys(store: Store, { compares, success, failure }: TxnCommand): number {
+  let keys = 0;
+  for (const compare of compares)
+    if (!isSingleKey(compare)) keys += store.keys.estimateCount(compare.key, endOf(compare));
+  for (const branch of [success, failure])
+    for (const op of branch) if (op.kind === 'txn') keys += comparedKeys(store, op);
+  return keys;
+}
+
+function compareHolds(store: Store, compare: Compare): boolean {
+  if (compare.target === 'grant') {
+    return isSatisfied(compare.result, store.grants.isCurrent(compare.key, compare.operand) ? 0 : 1);
+  }
+  if (compare.target === 'count') {
+    // One key more than the operand decides every comparison, which bounds the cost.
+    return isSatisfied(compare.result, store.countLive(compare, compare.operand + 1) - compare.operand);
+  }
+  let isMissing = true;
+  let holds = true;
+  store.everyLive(compare, (kv) => {
+    isMissing = false;
+    holds = isSatisfied(compare.result, compareTarget(compare, kv));
+    return holds;
+  });
+  if (!isMissing) return holds;
+  // A value compare on a missing key always fails, as in etcd. Comparing with '' would treat it as an empty value.
+  if (compare.target === 'value') return false;
+  return isSatisfied(compare.result, compareTarget(compare, MISSING));
+}
+
+const MISSING: KeyValue = { key: '', value: '', createRevision: 0, modRevision: 0, version: 0, lease: 0n };
+
+/** Compares the key's field with the operand. The result is negative if the field is lower. */
+function compareTarget(compare: Exclude<Compare, { target: 'grant' | 'count' }>, kv: KeyValue): number {
+  switch (compare.target) {
+    case 'version':
+      return kv.version - compare.operand;
+    case 'create':
+      return kv.createRevision - compare.operand;
+    case 'mod':
+      return kv.modRevision - compare.operand;
+    case 'value':
+      return compareByteStrings(kv.value, compare.operand);
+    case 'lease':
+      return compareBigints(kv.lease, compare.operand);
+    default:
+      return assertNever(compare);
+  }
+}
+
+function isSatisfied(result: CompareResult, order: number): boolean {
+  switch (result) {
+    case 'equal':
+      return order === 0;
+    case 'notEqual':
+      return order !== 0;
+    case 'greater':
+      return order > 0;
+    case 'less':
+      return order < 0;
+    default:
+      return assertNever(result);
+  }
+}
+
+/** Returns the operations that a transaction executes, in order, including those of its nested transactions. */
+export function plainOpsOf(path: TakenPath, ops: PlainOp[] = []): readonly PlainOp[] {
+  for (const op of path.ops) {
+    if (op.kind === 'txn') plainOpsOf(op.path, ops);
+    else ops.push(op);
+  }
+  return ops;
+}
+
+/** Validates the chosen branches: writes, ranges, then write size. This is etcd's order, so the same error wins. */
+export function validatePath(store: Store, path: TakenPath, prepared?: PreparedKeys): Refusal | undefined {
+  const ops = plainOpsOf(path);
+  return validateWrites(store, ops) ?? validateRanges(store, ops) ?? validateSize(store, ops, prepared);
+}
+
+function validateWrites(store: Store, ops: readonly PlainOp[]): Refusal | undefined {
+  // The lowest start key of the earlier deletes that have no upper bound. Only such a delete may cover the key of a put
+  // in the same transaction: duplicate-key.ts rejects every other overlap.
+  let deletedFrom: ByteString | undefined;
+  const view: OpView = {
+    store,
+    live: (key) => (deletedFrom !== undefined && key >= deletedFrom ? undefined : store.live(key)),
+  };
+  for (const op of ops) {
+    const refusal = kindOf(op).validate?.(op, view);
+    if (refusal !== undefined) return refusal;
+    const isOpenEnded = op.kind === 'deleteRange' && op.rangeEnd === FROM_KEY_ON;
+    if (isOpenEnded && (deletedFrom === undefined || op.key < deletedFrom)) deletedFrom = op.key;
+  }
+  if (!ops.some(({ kind }) => kind === 'append')) return undefined;
+  return checkBesideAppend(
+    store,
+    ops.flatMap((op) => (kindOf(op).putsKey ? [op.key] : [])),
+  );
+}
+
+function validateSize(store: Store, ops: readonly PlainOp[], prepared?: PreparedKeys): Refusal | undefined {
+  const size = new WriteSize(store, prepared);
+  for (const op of ops) {
+    const refusal = kindOf(op).measure?.(op, size);
+    if (refusal !== undefined) return refusal;
+  }
+  return undefined;
+}
+
+function validateRanges(store: Store, ops: readonly PlainOp[]): Refusal | undefined {
+  for (const op of ops) {
+    const refusal = op.kind === 'range' ? store.checkReadableInTxn(op.revision) : undefined;
+    if (refusal !== undefined) return refusal;
+  }
+  return undefined;
+}
+
+export function executePath(writer: RevisionWriter, path: TakenPath): readonly TxnOpResult[] {
+  return path.ops.map((op) =>
+    op.kind === 'txn'
+      ? { kind: 'txn', succeeded: op.path.succeeded, results: executePath(writer, op.path) }
+      : kindOf(op).execute(op, writer),
+  );
+}
