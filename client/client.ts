@@ -1,5 +1,6 @@
 import type { Admin } from './admin/admin.js';
 import type { Caller, CallerStats, CallOptions } from './calls/caller.js';
+import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
 import type { RangeChunk } from './calls/stream/range-stream.js';
@@ -8,8 +9,16 @@ import type { Schedule } from './cron/schedule.js';
 import { Schedules } from './cron/schedules.js';
 import type { CronOptions } from './cron/spec.js';
 import { Barrier } from './recipes/barrier.js';
+import { Config, type ConfigOptions } from './recipes/config.js';
+import { Counter } from './recipes/counter.js';
 import { Election } from './recipes/election.js';
+import { type IdBlock, Ids, type IdsOptions } from './recipes/ids.js';
 import { Latch } from './recipes/latch.js';
+import { Mirror, type MirrorOptions } from './recipes/mirror.js';
+import { type OnceFunction, type OnceOptions, runOnce } from './recipes/once.js';
+import { type Permits, RateLimiter, type RateLimiterOptions } from './recipes/rate-limiter.js';
+import { Reservations } from './recipes/reservations.js';
+import { transact, type Transaction } from './recipes/transact.js';
 import type { GrantPorts } from './grant/acquire.js';
 import type { GrantKind } from './grant/grant-trace.js';
 import { ActiveTerms } from './grant/terms.js';
@@ -29,6 +38,8 @@ import { Leases } from './api/lease.js';
 import type { LeaseEvent } from './api/lease-event.js';
 import { pause } from './calls/waiting.js';
 import type { Requests } from './api/requests.js';
+import type { TxnPorts } from './api/send-txn.js';
+import type { StandardSchema } from './api/standard-schema.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
 import { type OpenWatch, Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
@@ -89,9 +100,12 @@ export class Client implements AsyncDisposable {
   /** Lists, triggers and removes the schedules that `cron` creates, and returns their run history. */
   readonly schedules: Schedules;
   readonly #parts: ClientParts;
+  readonly #txnPorts: TxnPorts;
   readonly #pool: LeasePool;
   readonly #grants: GrantPorts;
-  readonly #recipePorts: RecipePorts;
+  readonly #recipePorts: RecipePorts & ClientParts;
+  readonly #idBlocks: Reservations<IdBlock>;
+  readonly #permits: Reservations<Permits>;
   readonly #watches = new Set<Watch>();
   readonly #watchPorts: WatchPorts;
   #closing: Promise<void> | undefined;
@@ -102,12 +116,16 @@ export class Client implements AsyncDisposable {
     this.#parts = parts;
     this.admin = parts.admin;
     this.isExactlyOnce = parts.isExactlyOnce;
-    this.kv = new Kv(caller, requests, parts, timeoutMs);
+    const kvPorts = { ...parts, expiring: new ExpiringWrites(parts) };
+    this.#txnPorts = kvPorts;
+    this.kv = new Kv(kvPorts);
     this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts.clock, parts.onLeaseEvent);
     this.#pool = new LeasePool(this.lease, parts, timeoutMs);
     this.#grants = { ...parts, pool: this.#pool, kept: { count: 0 }, bodies: new Map(), terms: new ActiveTerms() };
     const watch: OpenWatch = (range, options) => this.watch(range, options);
     this.#recipePorts = { ...parts, kv: this.kv, txn: () => this.txn(), watch, pool: this.#pool };
+    this.#idBlocks = new Reservations(parts.clock);
+    this.#permits = new Reservations(parts.clock);
     const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
     this.schedules = new Schedules({ ...parts, ...this.#recipePorts, leases: this.lease, lock });
     this.#watchPorts = {
@@ -124,7 +142,7 @@ export class Client implements AsyncDisposable {
 
   /** Starts building a transaction, which `commit` sends. See {@link Txn} for an example. */
   txn(): Txn {
-    return new Txn(this.#parts.caller, this.#parts.requests);
+    return new Txn(this.#txnPorts);
   }
 
   /**
@@ -180,6 +198,66 @@ export class Client implements AsyncDisposable {
     return this.schedules.start(name, options, job);
   }
 
+  /** Returns a counter that all clients share. */
+  counter(name: string): Counter {
+    return new Counter(this.#recipePorts, keyOf('counter', name));
+  }
+
+  /** Returns a generator of unique IDs, which it reserves in blocks. */
+  ids(name: string, options: IdsOptions = {}): Ids {
+    return new Ids(this.#recipePorts, this.#idBlocks, keyOf('ids', name), options);
+  }
+
+  /** Returns a rate limiter that all clients share. Throws UNSUPPORTED on etcd. */
+  rateLimiter(name: string, options: RateLimiterOptions): RateLimiter {
+    return new RateLimiter(this.#recipePorts, this.#permits, keyOf('rateLimiter', name), options);
+  }
+
+  /**
+   * Runs `run` on one of the clients that call this with `key`, stores its result, and returns that result to all of
+   * them. If `run` throws, or its process dies or loses the lock before the result is stored, the next caller runs it.
+   *
+   * @throws The error of `run`, GRANT_LOST or FENCED if the lock was lost, INVALID_VALUE, or UNSUPPORTED on etcd.
+   * @example
+   * ```ts
+   * const receipt = await client.once(`charge/${orderId}`, () => charge(orderId), { ttl: 86_400_000 });
+   * ```
+   */
+  async once<Result>(key: string, run: OnceFunction<Result>, options: OnceOptions<Result> = {}): Promise<Result> {
+    const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
+    return runOnce(this.#recipePorts, { key: keyOf('once', key), mutex }, run, options);
+  }
+
+  /**
+   * Runs `run` as a serializable transaction over several keys, and returns its result. If another client changes a key
+   * that `run` has read, `run` is called again, so it must have no other side effects. The timeout covers all attempts.
+   *
+   * @example
+   * ```ts
+   * await client.transact(async (tx) => tx.put('copy', (await tx.get('original'))?.value ?? ''));
+   * ```
+   */
+  transact<Result>(
+    run: (transaction: Transaction) => Result | Promise<Result>,
+    options: CallOptions = {},
+  ): Promise<Result> {
+    return transact(this.#recipePorts, run, options);
+  }
+
+  /** Loads the keys under `prefix` into a local map that follows the cluster. Rejects with MIRROR_TOO_LARGE. */
+  async mirror<Value>(prefix: string, options: MirrorOptions<Value>): Promise<Mirror<Value>> {
+    return new Mirror(this.#recipePorts, prefix, options).start(options);
+  }
+
+  /** Loads the value of `key` and keeps it up to date. An invalid value never replaces the last valid one. */
+  async config<Value>(
+    key: string,
+    schema: StandardSchema<unknown, Value>,
+    options: ConfigOptions<NoInfer<Value>>,
+  ): Promise<Config<Value>> {
+    return new Config(this.#recipePorts, key, schema, options).start(options);
+  }
+
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
@@ -227,9 +305,8 @@ export class Client implements AsyncDisposable {
 
   /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */
   #nameOf(kind: GrantKind, name: string): Buffer {
-    if (typeof name !== 'string' || name === '') throw invalidArgument(`a ${kind} needs a name`);
     const { namespace = Buffer.alloc(0) } = this.#parts.requests;
-    return Buffer.concat([namespace, Buffer.from(`${kind}/${name}`)]);
+    return Buffer.concat([namespace, Buffer.from(keyOf(kind, name))]);
   }
 
   async #close(timeoutMs: number): Promise<void> {
@@ -248,4 +325,10 @@ export class Client implements AsyncDisposable {
     end();
     board.close();
   }
+}
+
+/** Returns `KIND/NAME`, under which a recipe stores its state. */
+function keyOf(kind: string, name: string): string {
+  if (typeof name !== 'string' || name === '') throw invalidArgument(`a ${kind} needs a name`);
+  return `${kind}/${name}`;
 }

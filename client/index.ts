@@ -17,7 +17,6 @@ export type { ResponseHeader } from './admin/values.js';
 export type { AdminOptions, ConnectOptions } from './api/connect-options.js';
 export { Client, type ClientStats } from './client.js';
 export type {
-  Codec,
   Entry,
   EntryBatch,
   EntryEvent,
@@ -48,7 +47,12 @@ export type { GrantOptions, Lease, Leases } from './api/lease.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
 export type { Status } from './api/status.js';
 export type { RequestTrace, WatchTrace } from './api/tracing.js';
+export type { Codec } from './api/typed-values.js';
 export {
+  add,
+  type AddOptions,
+  append,
+  type AppendOptions,
   cmp,
   type Comparison,
   type Condition,
@@ -61,6 +65,7 @@ export {
   type Property,
   put,
   type PutOptions,
+  type RangeComparison,
   type Required,
   type Results,
   type Txn,
@@ -84,7 +89,15 @@ export type { Barrier, EnterOptions, Presence } from './recipes/barrier.js';
 export type { Election, Leader, LeadOptions, Observation, Term } from './recipes/election.js';
 export type { Grant, GrantState } from './grant/grant.js';
 export type { GrantEvent, GrantKind, GrantTrace } from './grant/grant-trace.js';
+export type { Config, ConfigChange, ConfigOptions } from './recipes/config.js';
+export type { Counter } from './recipes/counter.js';
+export type { Ids, IdsOptions } from './recipes/ids.js';
 export type { Latch } from './recipes/latch.js';
+export type { LiveView } from './recipes/live-view.js';
+export type { Mirror, MirrorChange, MirrorOptions } from './recipes/mirror.js';
+export type { OnceFunction, OnceOptions } from './recipes/once.js';
+export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/rate-limiter.js';
+export type { Transaction } from './recipes/transact.js';
 export type { Mutex, MutexOptions } from './recipes/mutex.js';
 export type { RwLock } from './recipes/rw-lock.js';
 export type { PermitOptions, Semaphore } from './recipes/semaphore.js';
@@ -117,4 +130,5 @@ export type { Sort, SortTarget } from './wire/kv-requests.js';
 export type { LeaseInfo } from './wire/lease-wire.js';
 export type { Consistency, RequestKind } from './wire/request.js';
 export type { RequestOperation } from './wire/request-subject.js';
+export type { AddResult, AppendResult } from './wire/txn-wire.js';
 export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';

@@ -7,16 +7,10 @@ import type { DeleteResult, PutResult } from '../wire/kv-responses.js';
 import type { DeleteCause, WatchEvent } from '../wire/watch-wire.js';
 import { closableIterator } from './closable-iterator.js';
 import type { Kv, LeaseOptions, ListOptions, ReadOptions, ScanOptions, UpdateResult } from './kv.js';
-import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
+import type { StandardSchema } from './standard-schema.js';
 import type { PutOptions } from './txn.js';
+import { type Codec, orInvalid, TypedValues } from './typed-values.js';
 import type { OpenWatch, Watch, WatchBatch, WatchOptions } from './watch.js';
-
-/** Serializes the values of a keyspace. */
-export interface Codec {
-  encode(value: unknown): Bytes;
-  /** May throw for malformed input, which the keyspace reports as INVALID_VALUE. */
-  decode(bytes: Uint8Array): unknown;
-}
 
 /** Converts between a typed key and the text that follows the prefix of a keyspace. */
 export interface KeyCodec<Key> {
@@ -112,10 +106,6 @@ export type ReportingBatch<Key, Value> =
   | Exclude<EntryBatch<Key, Value>, { readonly kind: 'initial' }>
   | ({ readonly kind: 'initial' } & Omit<EntryReport<Key, Value>, 'more' | 'count'>);
 
-const json: Codec = {
-  encode: (value) => JSON.stringify(value),
-  decode: (bytes) => JSON.parse(new TextDecoder().decode(bytes)),
-};
 const text: KeyCodec<string> = { encode: (key) => key, decode: (key) => key };
 
 /**
@@ -132,20 +122,18 @@ export class Keyspace<Input, Output, Key> {
   readonly #kv: Kv;
   readonly #watch: OpenWatch;
   readonly #prefix: string;
-  readonly #schema: StandardSchema<Input, Output>;
+  readonly #values: TypedValues<Input, Output>;
   readonly #keys: KeyCodec<Key>;
-  readonly #codec: Codec;
 
   /** @internal */
   constructor(kv: Kv, watch: OpenWatch, prefix: string, options: KeyspaceOptions<Input, Output, Key>) {
-    const { value, key, codec = json } = options;
+    const { value, key, codec } = options;
     this.#kv = kv;
     this.#watch = watch;
     this.#prefix = prefix;
-    this.#schema = value;
+    this.#values = new TypedValues(value, codec);
     // Without a key codec, the type parameter `Key` defaults to string.
     this.#keys = key ?? (text as unknown as KeyCodec<Key>);
-    this.#codec = codec;
   }
 
   /** Returns the entry, or null if the key is absent. Rejects with INVALID_VALUE if the stored value is invalid. */
@@ -185,7 +173,7 @@ export class Keyspace<Input, Output, Key> {
 
   /** Validates and writes a value. Rejects with INVALID_VALUE, without sending anything, if the value is invalid. */
   async put(key: Key, value: Input, options: Omit<PutOptions, 'prevKv'> & CallOptions = {}): Promise<PutResult> {
-    return this.#kv.put(this.#path(key), await this.#encoded(value), options);
+    return this.#kv.put(this.#path(key), await this.#values.encode(value), options);
   }
 
   /** Deletes a key. A missing key is not an error. */
@@ -203,23 +191,25 @@ export class Keyspace<Input, Output, Key> {
     next: Input,
     options: LeaseOptions & CallOptions = {},
   ): Promise<EntrySwapResult<Key, Output>> {
-    const result = await this.#kv.compareAndSwap(this.#path(key), expected, await this.#encoded(next), options);
+    const result = await this.#kv.compareAndSwap(this.#path(key), expected, await this.#values.encode(next), options);
     if (result.ok) return result;
     const { revision, current } = result;
     return { ok: false, revision, current: current === null ? null : await this.#entry(current) };
   }
 
   /** Like {@link Kv.update}, with validated values: calls `change` again after another client's conflicting write. */
-  update(
+  async update(
     key: Key,
     change: (current: Entry<Key, Output> | null) => Input | undefined | Promise<Input | undefined>,
     options: LeaseOptions & CallOptions = {},
-  ): Promise<UpdateResult> {
+  ): Promise<UpdateResult<Input>> {
+    let next: Input | undefined;
     const changeBytes = async (current: KeyValue | null): Promise<Bytes | undefined> => {
-      const next = await change(current === null ? null : await this.#entry(current));
-      return next === undefined ? undefined : this.#encoded(next);
+      next = await change(current === null ? null : await this.#entry(current));
+      return next === undefined ? undefined : this.#values.encode(next);
     };
-    return this.#kv.update(this.#path(key), changeBytes, options);
+    const result = await this.#kv.update(this.#path(key), changeBytes, options);
+    return { ...result, value: next };
   }
 
   /**
@@ -312,35 +302,7 @@ export class Keyspace<Input, Output, Key> {
   async #entry(kv: KeyValue): Promise<Entry<Key, Output>> {
     const { createRevision, modRevision, version, lease } = kv;
     const key = this.#key(kv.key);
-    const decoded = orInvalid(`cannot decode the value of ${kv.key}`, () => this.#codec.decode(kv.value));
-    const value = await this.#checked(decoded, kv.key);
+    const value = await this.#values.decode(kv.value, kv.key);
     return { key, value, createRevision, modRevision, version, lease };
-  }
-
-  async #encoded(value: Input): Promise<Bytes> {
-    await this.#checked(value, 'the value to write');
-    return orInvalid('the codec cannot encode the value', () => this.#codec.encode(value));
-  }
-
-  async #checked(value: unknown, what: string): Promise<Output> {
-    let result: SchemaResult<Output>;
-    try {
-      result = await this.#schema['~standard'].validate(value);
-    } catch (error) {
-      throw new QuorateError('INVALID_VALUE', { detail: `${what}: the schema threw an error`, cause: error });
-    }
-    if (result.issues === undefined) return result.value;
-    const issues: readonly SchemaIssue[] = result.issues;
-    const detail = `${what}: ${issues.map(({ message }) => message).join('; ')}`;
-    throw new QuorateError('INVALID_VALUE', { detail, cause: issues });
-  }
-}
-
-/** Runs a user's codec, and reports its exception as INVALID_VALUE. */
-function orInvalid<Result>(detail: string, convert: () => Result): Result {
-  try {
-    return convert();
-  } catch (error) {
-    throw new QuorateError('INVALID_VALUE', { detail, cause: error });
   }
 }

@@ -1,4 +1,3 @@
-import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
 import { checkInteger, deadlineAfter } from '../core/numbers.js';
 import {
@@ -12,7 +11,7 @@ import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-e
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
 import type { RangeChunk } from '../calls/stream/range-stream.js';
-import { pause, withTimeout } from '../calls/waiting.js';
+import { pauseAfterConflict, withTimeout } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
@@ -22,9 +21,28 @@ import type { KeyValue } from '../wire/key-value.js';
 import type { CompactResult, DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
 import type { Sort } from '../wire/kv-requests.js';
 import type { Consistency, Request } from '../wire/request.js';
+import type { AddResult, AppendResult } from '../wire/txn-wire.js';
 import { checkKey, type Requests } from './requests.js';
 import { CallContext } from './call-context.js';
-import { cmp, type Condition, get, put, putFields, type PutOptions, Txn } from './txn.js';
+import { sumOf } from './decimal.js';
+import type { TxnPorts } from './send-txn.js';
+import {
+  ADD_OPTIONS,
+  addition,
+  type AddOptions,
+  append,
+  type AppendOptions,
+  cmp,
+  type Condition,
+  get,
+  MISLEADING_IN_ADD,
+  type Op,
+  put,
+  putFields,
+  type PutOptions,
+  ttlOf,
+  Txn,
+} from './txn.js';
 
 /** Options of a key-value read. */
 export interface ReadOptions extends CallOptions {
@@ -52,8 +70,8 @@ export interface ScanOptions extends ReadOptions {
   readonly keysOnly?: boolean;
 }
 
-/** Selects the lease of a written key: attach it to `lease`, or keep its current lease. */
-export type LeaseOptions = Pick<PutOptions, 'lease' | 'keepLease'>;
+/** Selects the lease of a written key: attach it to `lease`, give it a `ttl`, or keep its current lease. */
+export type LeaseOptions = Pick<PutOptions, 'lease' | 'ttl' | 'keepLease'>;
 
 /** The precondition of {@link Kv.compareAndSwap}: the key is absent, has this `modRevision`, or has this value. */
 export type Expected = 'absent' | { readonly modRevision: Revision } | { readonly value: Bytes };
@@ -65,25 +83,30 @@ export type SwapResult =
   | { readonly ok: false; readonly current: KeyValue | null; readonly revision: Revision };
 
 /** The result of {@link Kv.update}. */
-export interface UpdateResult {
+export interface UpdateResult<Value = Bytes> {
   /** The revision of the write, or of the read if nothing was written. */
   readonly revision: Revision;
   /** False if `change` returned undefined. */
   readonly isWritten: boolean;
+  /** The value that was written, as `change` returned it. Undefined if nothing was written. */
+  readonly value: Value | undefined;
 }
 
 interface Update {
   readonly key: Bytes;
   readonly change: Parameters<Kv['update']>[1];
-  readonly lease: LeaseOptions;
+  /** The lease options for a key that exists, and for one that does not. */
+  readonly existing: LeaseOptions;
+  readonly created: LeaseOptions;
 }
 
-const PUT_OPTIONS: NamesOf<PutOptions & CallOptions> = { lease: true, prevKv: true, keepLease: true, ...CALL_OPTIONS };
 const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, revision: true, ...CALL_OPTIONS };
 const LIST_OPTIONS: NamesOf<ListOptions> = { limit: true, keysOnly: true, sort: true, ...READ_OPTIONS };
 const SCAN_OPTIONS: NamesOf<ScanOptions> = { pageSize: true, keysOnly: true, ...READ_OPTIONS };
 const DELETE_OPTIONS: NamesOf<{ readonly prevKv?: boolean } & CallOptions> = { prevKv: true, ...CALL_OPTIONS };
-const SWAP_OPTIONS: NamesOf<LeaseOptions & CallOptions> = { lease: true, keepLease: true, ...CALL_OPTIONS };
+const SWAP_OPTIONS: NamesOf<LeaseOptions & CallOptions> = { lease: true, ttl: true, keepLease: true, ...CALL_OPTIONS };
+const PUT_OPTIONS: NamesOf<PutOptions & CallOptions> = { prevKv: true, ...SWAP_OPTIONS };
+const KV_ADD_OPTIONS: NamesOf<AddOptions & CallOptions> = { ...ADD_OPTIONS, ...CALL_OPTIONS };
 const COMPACT_OPTIONS = { physical: true, ...CALL_OPTIONS } as const;
 const NONE = {};
 const PAGE_SIZE = 1_000;
@@ -94,7 +117,8 @@ const UPDATES_WAITING_MAX = 65_536;
 /** Marks `change` callbacks. An `update` inside one skips the per-key queue, where it could deadlock. */
 const changing = new CallContext<Update>();
 
-interface KvPorts {
+interface KvPorts extends TxnPorts {
+  readonly timeoutMs: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -106,15 +130,13 @@ export class Kv {
   readonly #caller: Caller;
   readonly #requests: Requests;
   readonly #ports: KvPorts;
-  readonly #timeoutMs: number;
   readonly #updates: KeyedQueue;
 
   /** @internal */
-  constructor(caller: Caller, requests: Requests, ports: KvPorts, timeoutMs: number) {
-    this.#caller = caller;
-    this.#requests = requests;
+  constructor(ports: KvPorts) {
+    this.#caller = ports.caller;
+    this.#requests = ports.requests;
     this.#ports = ports;
-    this.#timeoutMs = timeoutMs;
     this.#updates = new KeyedQueue(ports.clock, UPDATES_WAITING_MAX);
   }
 
@@ -190,12 +212,71 @@ export class Kv {
     }
   }
 
-  /** Writes a key. To make it expire, pass a `lease`. An ended lease causes LEASE_LOST or LEASE_NOT_FOUND. */
+  /**
+   * Writes a key. With `ttl`, the key expires by itself. An ended `lease` causes LEASE_LOST or LEASE_NOT_FOUND.
+   *
+   * @example
+   * ```ts
+   * await client.kv.put('sessions/17', 'active', { ttl: 60_000 });
+   * ```
+   */
   put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
-    return this.#call(() => {
+    try {
       this.#checkOptions('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
-      return this.#requests.put(key, value, putFields(options));
-    }, options);
+      const ttl = ttlOf(options);
+      if (ttl === undefined) return this.#caller.call(this.#requests.put(key, value, putFields(options)), options);
+      const { prevKv } = options;
+      return this.#ports.expiring.call(
+        (leaseFor) => this.#requests.put(key, value, { lease: leaseFor(ttl), prevKv }),
+        options,
+      );
+    } catch (error) {
+      return Promise.reject(error as QuorateError);
+    }
+  }
+
+  /**
+   * Atomically adds `delta` to the integer that a key holds as decimal text, and returns the sum. A missing key counts
+   * as 0. If the sum is beyond `min` or `max`, nothing is written and `ok` is false. On etcd, it uses compare-and-swap.
+   *
+   * @throws NOT_AN_INTEGER if the key holds another value, or INTEGER_OVERFLOW if the sum is not a safe integer.
+   * @example
+   * ```ts
+   * const { ok, value } = await client.kv.add('stock', -1, { min: 0 });
+   * ```
+   */
+  async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
+    this.#checkOptions('add', options, KV_ADD_OPTIONS, MISLEADING_IN_ADD);
+    try {
+      return await this.#runAlone(addition(key, delta, options, true), options);
+    } catch (error) {
+      if (!isQuorateError(error, 'UNSUPPORTED') || error.outcome !== 'notApplied') throw error;
+    }
+    let sum = { ok: false, value: 0 };
+    const change = (current: KeyValue | null): string | undefined => {
+      sum = sumOf(current, delta, options);
+      return sum.ok ? String(sum.value) : undefined;
+    };
+    const update = { key, change, existing: { keepLease: true }, created: { ttl: options.ttl } };
+    const { revision } = await this.#update(update, options);
+    return { ...sum, revision };
+  }
+
+  /**
+   * Writes `value` under a new key that starts with `prefix` and sorts after every key appended to that prefix before.
+   *
+   * @throws UNSUPPORTED on etcd, and until every member runs a release that supports it.
+   * @example
+   * ```ts
+   * const { key } = await client.kv.append('events/', 'signed up'); // events/0000000000000042-000000
+   * ```
+   */
+  async append(prefix: Bytes, value: Bytes, options: AppendOptions & CallOptions = {}): Promise<AppendResult> {
+    return this.#runAlone(append(prefix, value, options), options);
+  }
+
+  async #runAlone<Result>(op: Op<Result>, { signal, timeout }: CallOptions): Promise<Result> {
+    return (await new Txn(this.#ports).then(op).commit({ signal, timeout })).results[0] as Result;
   }
 
   /** Atomically deletes a key or a range of keys. With `prevKv`, the result includes the deleted entries. */
@@ -214,7 +295,7 @@ export class Kv {
     options: LeaseOptions & CallOptions = {},
   ): Promise<SwapResult> {
     checkOptions('client.kv.compareAndSwap', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
-    const { ok, revision, results } = await new Txn(this.#caller, this.#requests)
+    const { ok, revision, results } = await new Txn(this.#ports)
       .if(conditionOf(key, expected))
       .then(put(key, next, options))
       .else(get(key))
@@ -227,8 +308,8 @@ export class Kv {
    * `change` receives null if the key does not exist, and returns undefined to write nothing.
    *
    * One client runs its updates of a key one at a time, in call order. The timeout covers that queue, `change` and all
-   * attempts; the call then rejects with DEADLINE_EXCEEDED. The key keeps its lease unless `lease` names another one or
-   * `keepLease` is false.
+   * attempts; the call then rejects with DEADLINE_EXCEEDED. The key keeps its lease and its expiry, unless `lease` or
+   * `ttl` is set or `keepLease` is false.
    *
    * @example
    * ```ts
@@ -241,17 +322,23 @@ export class Kv {
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
     checkOptions('client.kv.update', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
-    const { signal, timeout = this.#timeoutMs, lease, keepLease = lease === undefined } = options;
-    checkKey(key);
+    const { lease, keepLease = lease === undefined && ttlOf(options) === undefined } = options;
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
+    // A key that does not exist, for example because its lease has expired, has no lease to keep.
+    const created = { ttl: ttlOf(options), ...(lease !== undefined && { lease }) };
+    return this.#update({ key, change, existing: { ...created, keepLease }, created }, options);
+  }
+
+  async #update(write: Update, { signal, timeout = this.#ports.timeoutMs }: CallOptions): Promise<UpdateResult> {
+    const { key } = write;
+    checkKey(key);
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - this.#ports.clock.now()) });
-    const write = { key, change, lease: lease === undefined ? { keepLease } : { lease } };
     const attempts = async (): Promise<UpdateResult> => {
       for (let count = 1; ; count += 1) {
         const result = await this.#attempt(write, left);
         if (result !== undefined) return result;
-        await this.#pause(count, deadlineAt, signal);
+        await pauseAfterConflict(this.#ports, count, deadlineAt, signal);
       }
     };
     return changing.active.length > 0
@@ -261,26 +348,16 @@ export class Kv {
 
   /** Runs one read-modify-write cycle. Returns undefined if another client wrote the key in between. */
   async #attempt(update: Update, left: () => CallOptions): Promise<UpdateResult | undefined> {
-    const { key, change, lease } = update;
+    const { key, change, existing, created } = update;
     const { entries, revision } = await this.list(key, left());
     const current = entries[0] ?? null;
     const changed = changing.run(update, () => change(current));
     const next = await withTimeout(this.#ports.clock, left(), changed, '`change` did not return in time');
-    if (next === undefined) return { revision, isWritten: false };
+    if (next === undefined) return { revision, isWritten: false, value: undefined };
     const expected: Expected = current === null ? 'absent' : { modRevision: current.modRevision };
-    // A key that does not exist, for example because its lease has expired, has no lease to keep.
-    const options = current === null ? { ...lease, keepLease: false } : lease;
+    const options = current === null ? created : existing;
     const result = await this.compareAndSwap(key, expected, next, { ...left(), ...options });
-    return result.ok ? { revision: result.revision, isWritten: true } : undefined;
-  }
-
-  async #pause(attempts: number, deadlineAt: number, signal: AbortSignal | undefined): Promise<void> {
-    const pauseMs = backoffMs(attempts, this.#ports.random);
-    if (this.#ports.clock.now() + pauseMs >= deadlineAt) {
-      const detail = `the update conflicted with other writes ${attempts} times`;
-      throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, attempts, detail });
-    }
-    await pause(this.#ports.clock, pauseMs, signal);
+    return result.ok ? { revision: result.revision, isWritten: true, value: next } : undefined;
   }
 
   /** Discards the history before `revision`. With `physical`, also waits until it is removed from storage. */

@@ -38,6 +38,9 @@ import {
   writeTxnRequest,
 } from '../wire/txn-wire.js';
 
+/** The highest operand that members accept in a count comparison. */
+const COUNT_COMPARE_MAX = 100_000;
+
 /** Each method throws INVALID_ARGUMENT or EMPTY_KEY for an invalid argument. */
 export class Requests {
   readonly namespace: Namespace;
@@ -141,7 +144,12 @@ function checkTxn(conditions: readonly Condition[], success: readonly TxnOp[], f
   for (const op of [...success, ...failure]) checkOp(op);
 }
 
-function checkCondition({ key, target, operand }: Condition): void {
+function checkCondition(condition: Condition): void {
+  if (condition.target === 'count') {
+    checkRange(condition.key);
+    return checkInteger('count', condition.operand, 0, COUNT_COMPARE_MAX);
+  }
+  const { key, target, operand } = condition;
   checkKey(key);
   if (target === 'value') checkBytes('value', operand);
   else if (target !== 'lease') checkInteger(target, operand, 0);
@@ -150,8 +158,10 @@ function checkCondition({ key, target, operand }: Condition): void {
 function checkOp(op: TxnOp): void {
   switch (op.kind) {
     case 'put':
+    case 'append':
       checkKey(op.key);
       return checkBytes('value', op.value);
+    case 'add':
     case 'getOne':
       return checkKey(op.key);
     case 'fence':

@@ -1,28 +1,33 @@
 import type { LeaseId, Revision } from '../core/ids.js';
+import { checkInteger, invalid } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import type { Caller, CallOptions } from '../calls/caller.js';
+import type { CallOptions } from '../calls/caller.js';
+import { TTL_MS_MAX } from '../calls/expiring-writes.js';
 import type { Bytes } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange } from '../wire/key-range.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.js';
 import type { PutFields, Sort } from '../wire/kv-requests.js';
-import type { Condition as WireCondition, Guard, Relation, TxnOp } from '../wire/txn-wire.js';
-import type { Requests } from './requests.js';
+import type { AddResult, AppendResult, Condition as WireCondition, Guard, Relation, TxnOp } from '../wire/txn-wire.js';
+import { sendTxn, type TxnPorts } from './send-txn.js';
 
 declare const resultType: unique symbol;
 /** Marks an `Op` across copies of this package, where `instanceof` fails: `import` and `require` may each load one. */
 const brand = Symbol.for('@quorate/client/Op');
 
-/** A transaction operation that yields a `Result`. Created by {@link put}, {@link get}, {@link del}, {@link fence}. */
+/** A transaction operation that yields a `Result`. Created by {@link put}, {@link get}, {@link del} and others. */
 export class Op<Result> {
   declare readonly [resultType]: Result;
   /** @internal */
   readonly wire: TxnOp;
+  /** @internal The TTL of the written key. Its lease is chosen each time the operation is sent. */
+  readonly ttl: number | undefined;
 
   /** @internal */
-  constructor(wire: TxnOp) {
+  constructor(wire: TxnOp, ttl?: number) {
     this.wire = wire;
+    this.ttl = ttl;
   }
 
   /** @internal */
@@ -45,11 +50,18 @@ function leaseIdOf(lease: LeaseLike | undefined): LeaseId | undefined {
 export interface PutOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. Default: no lease. */
   readonly lease?: LeaseLike;
+  /**
+   * Makes the key expire after this many milliseconds: never earlier, and usually up to 2 s later. The key is not
+   * renewed, and outlives the client. Cannot be combined with `lease` or `keepLease`. Default: no expiry.
+   */
+  readonly ttl?: number | undefined;
   /** Returns the previous entry in the result. Default: false. */
   readonly prevKv?: boolean;
   /** Keeps the key's current lease. The key must exist (KEY_NOT_FOUND), and `lease` must be unset (LEASE_PROVIDED). */
   readonly keepLease?: boolean;
 }
+
+const PUT_OPTIONS = { lease: true, ttl: true, prevKv: true, keepLease: true, keepValue: true } as const;
 
 /** Returns an operation that writes a key. With `keepValue`, the key keeps its value and `value` must be empty. */
 export function put(
@@ -57,12 +69,68 @@ export function put(
   value: Bytes,
   options: PutOptions & { readonly keepValue?: boolean } = {},
 ): Op<PutResult> {
-  checkOptions('put', options, { lease: true, prevKv: true, keepLease: true, keepValue: true }, MISLEADING_IN_WRITES);
-  return new Op({ kind: 'put', key, value, options: { ...putFields(options), keepValue: options.keepValue } });
+  checkOptions('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
+  const fields = { ...putFields(options), keepValue: options.keepValue };
+  return new Op({ kind: 'put', key, value, options: fields }, ttlOf(options));
+}
+
+/** Returns the validated `ttl` of a write, or undefined if it has none. */
+export function ttlOf({ ttl, lease, keepLease }: PutOptions): number | undefined {
+  if (ttl === undefined || ttl === null) return undefined;
+  if (!(typeof ttl === 'number' && ttl > 0 && ttl <= TTL_MS_MAX)) {
+    throw invalid(`ttl must be above 0 and at most ${TTL_MS_MAX}, in milliseconds`, ttl);
+  }
+  if (lease !== undefined || keepLease === true)
+    throw invalidArgument('ttl cannot be combined with lease or keepLease');
+  return ttl;
 }
 
 export function putFields({ lease, prevKv, keepLease }: PutOptions): PutFields {
   return { lease: leaseIdOf(lease), prevKv, keepLease };
+}
+
+/** Options of an addition. */
+export interface AddOptions {
+  /** The lowest sum that may be written. Default: no bound. */
+  readonly min?: number | undefined;
+  /** The highest sum that may be written. Default: no bound. */
+  readonly max?: number | undefined;
+  /** The TTL in milliseconds if the addition creates the key. An existing key keeps its expiry. Default: no expiry. */
+  readonly ttl?: number | undefined;
+}
+
+export const ADD_OPTIONS: NamesOf<AddOptions> = { min: true, max: true, ttl: true };
+export const MISLEADING_IN_ADD: readonly string[] = [...MISLEADING_IN_WRITES, 'lease', 'prevKv'];
+
+/**
+ * Returns an operation that adds `delta` to the integer in a key. If the sum is beyond `min` or `max`, the whole
+ * transaction is rejected with OUT_OF_BOUNDS. See {@link Kv.add} for the other errors.
+ *
+ * @example
+ * ```ts
+ * await client.txn().then(add('stock', -1, { min: 0 }), append('orders/', 'one lamp')).commit();
+ * ```
+ */
+export function add(key: Bytes, delta: number, options: AddOptions = {}): Op<AddResult> {
+  checkOptions('add', options, ADD_OPTIONS, MISLEADING_IN_ADD);
+  return addition(key, delta, options, false);
+}
+
+export function addition(key: Bytes, delta: number, options: AddOptions, reportBounds: boolean): Op<AddResult> {
+  const { min, max } = options;
+  checkInteger('delta', delta, Number.MIN_SAFE_INTEGER);
+  if (min !== undefined) checkInteger('min', min, Number.MIN_SAFE_INTEGER);
+  if (max !== undefined) checkInteger('max', max, min ?? Number.MIN_SAFE_INTEGER);
+  return new Op({ kind: 'add', key, delta, options: { min, max, reportBounds } }, ttlOf(options));
+}
+
+/** Options of an append. */
+export type AppendOptions = Pick<PutOptions, 'lease' | 'ttl'>;
+
+/** Returns an operation that writes `value` under a new key that starts with `prefix`. See {@link Kv.append}. */
+export function append(prefix: Bytes, value: Bytes, options: AppendOptions = {}): Op<AppendResult> {
+  checkOptions('append', options, { lease: true, ttl: true }, [...MISLEADING_IN_WRITES, 'keepLease', 'prevKv']);
+  return new Op({ kind: 'append', key: prefix, value, options: { lease: leaseIdOf(options.lease) } }, ttlOf(options));
 }
 
 /** Options of a range read in a transaction. */
@@ -112,7 +180,7 @@ export function fence(key: Bytes, grant: { readonly token: number }): Op<PutResu
   return new Op({ kind: 'fence', key, token: grant.token });
 }
 
-/** A condition on one key, for {@link Txn.if}. Create it with {@link cmp}. */
+/** A condition, for {@link Txn.if}. Create it with {@link cmp}. */
 export class Condition {
   /** @internal */
   readonly wire: WireCondition;
@@ -149,14 +217,23 @@ export interface Comparison {
   absent(): Condition;
 }
 
-/** Starts a transaction condition on a key, such as `cmp('key').modRevision.equals(revision)`. */
-export function cmp(key: Bytes): Comparison {
+/** The properties of a key range that a transaction can compare. See {@link cmp}. */
+export interface RangeComparison {
+  /** The number of keys in the range. The operand is at most 100,000. etcd does not support it (UNSUPPORTED). */
+  readonly count: Property<number>;
+}
+
+/** Starts a transaction condition, such as `cmp('key').version.equals(1)` or `cmp({ prefix }).count.lessThan(10)`. */
+export function cmp(key: Bytes): Comparison;
+export function cmp(range: Exclude<KeyRange, Bytes>): RangeComparison;
+export function cmp(key: KeyRange): Comparison | RangeComparison {
   const property = <Operand>(make: (is: Relation, operand: Operand) => WireCondition): Property<Operand> => ({
     equals: (operand) => new Condition(make('equal', operand)),
     notEquals: (operand) => new Condition(make('notEqual', operand)),
     greaterThan: (operand) => new Condition(make('greater', operand)),
     lessThan: (operand) => new Condition(make('less', operand)),
   });
+  if (isRange(key)) return { count: property((is, operand) => ({ key, is, target: 'count', operand })) };
   const version = property<number>((is, operand) => ({ key, is, target: 'version', operand }));
   return {
     value: property((is, operand) => ({ key, is, target: 'value', operand })),
@@ -167,6 +244,11 @@ export function cmp(key: Bytes): Comparison {
     exists: () => version.greaterThan(0),
     absent: () => version.equals(0),
   };
+}
+
+/** Whether `key` has the form of a range. Any other invalid key is reported when the transaction is committed. */
+function isRange(key: KeyRange): key is Exclude<KeyRange, Bytes> {
+  return typeof key === 'object' && key !== null && ('prefix' in key || 'start' in key);
 }
 
 type Ops = readonly Op<unknown>[];
@@ -205,18 +287,12 @@ interface Parts {
  * ```
  */
 export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []> {
-  readonly #caller: Caller;
-  readonly #requests: Requests;
+  readonly #ports: TxnPorts;
   readonly #parts: Parts;
 
   /** @internal */
-  constructor(
-    caller: Caller,
-    requests: Requests,
-    parts: Parts = { required: [], conditions: [], success: [], failure: [] },
-  ) {
-    this.#caller = caller;
-    this.#requests = requests;
+  constructor(ports: TxnPorts, parts: Parts = { required: [], conditions: [], success: [], failure: [] }) {
+    this.#ports = ports;
     this.#parts = parts;
   }
 
@@ -252,10 +328,9 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
     checkOptions('txn.commit', options, CALL_OPTIONS, ['revision']);
     const { required, conditions, success, failure } = this.#parts;
     for (const grant of required) grant.assertHeld();
-    const lists = [conditions.map(wireOf), success.map(wireOf), failure.map(wireOf)] as const;
-    const guards = required.flatMap((grant) => grant.guards);
-    const request = required.length === 0 ? this.#requests.txn(...lists) : this.#requests.guardedTxn(guards, ...lists);
-    const answer = await this.#caller.call(request, options);
+    const guards = required.length === 0 ? undefined : required.flatMap((grant) => grant.guards);
+    const wired = conditions.map(({ wire }) => wire);
+    const answer = await sendTxn(this.#ports, { guards, conditions: wired, success, failure }, options);
     if (answer === undefined) {
       throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
     }
@@ -265,18 +340,15 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
   }
 
   #with<NewThen extends Ops, NewElse extends Ops>(parts: Partial<Parts>): Txn<NewThen, NewElse> {
-    return new Txn<NewThen, NewElse>(this.#caller, this.#requests, { ...this.#parts, ...parts });
+    return new Txn<NewThen, NewElse>(this.#ports, { ...this.#parts, ...parts });
   }
-}
-
-function wireOf<Wire>({ wire }: { readonly wire: Wire }): Wire {
-  return wire;
 }
 
 function checkOps(ops: Ops): void {
   for (const op of ops as readonly unknown[]) {
     if (typeof op === 'object' && op !== null && brand in op) continue;
-    const detail = 'then() and else() take only put(), get(), del() and fence(); call commit() to send a transaction';
+    const detail =
+      'then() and else() take only operations such as put() and get(); call commit() to send a transaction';
     throw invalidArgument(detail);
   }
 }

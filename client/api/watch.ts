@@ -58,7 +58,7 @@ export type WatchBatch =
   | { readonly kind: 'resync'; readonly revision: Revision };
 
 /** The stream of events that feeds a watch. */
-export type WatchSource = Pick<WatchFeed, 'next' | 'end'>;
+export type WatchSource = Pick<WatchFeed, 'next' | 'end' | 'isInterrupted'>;
 
 /** `client.watch`, as a dependency of the recipes. */
 export type OpenWatch = (range: KeyRange, options: WatchOptions) => Watch;
@@ -111,6 +111,11 @@ export class Watch implements AsyncIterable<WatchBatch> {
     this.#range = range;
     this.#options = options;
     this.#ports = ports;
+  }
+
+  /** @internal Whether the watch has lost its connection and is waiting for a new one. */
+  get isInterrupted(): boolean {
+    return this.#source?.isInterrupted === true;
   }
 
   /** Ends the watch from outside its loop. Idempotent. */

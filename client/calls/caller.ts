@@ -19,6 +19,8 @@ export interface CallOptions {
 
 /** Reports the progress of all writes of a client. */
 export interface Writes {
+  /** The number of writes that the client has started. */
+  readonly begun: number;
   /** The number of writes that failed although they were or may have been applied, at an unknown revision. */
   readonly unknownOutcomes: number;
   /** Returns a promise that resolves when all currently pending writes have ended, or undefined if there are none. */

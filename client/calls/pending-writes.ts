@@ -9,6 +9,10 @@ export class PendingWrites implements Writes {
   #begun = 0;
   #unknownOutcomes = 0;
 
+  get begun(): number {
+    return this.#begun;
+  }
+
   get unknownOutcomes(): number {
     return this.#unknownOutcomes;
   }

@@ -1,7 +1,9 @@
 /** Helpers for waiting on a promise or a delay, with a timeout or an AbortSignal that ends the wait early. */
+import { backoffMs } from '../core/backoff.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
+import type { Random } from '../lib/random.js';
 import type { CallOptions } from './caller.js';
 
 /**
@@ -89,4 +91,19 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined)
       reject(new QuorateError('CANCELED', { outcome: 'notApplied', cause: signal?.reason }));
     });
   });
+}
+
+/** Backs off after an optimistic write lost `attempts` times. Throws DEADLINE_EXCEEDED if no time would be left. */
+export async function pauseAfterConflict(
+  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  attempts: number,
+  deadlineAt: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const pauseMs = backoffMs(attempts, random);
+  if (clock.now() + pauseMs >= deadlineAt) {
+    const detail = `the update conflicted with other writes ${attempts} times`;
+    throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, attempts, detail });
+  }
+  await pause(clock, pauseMs, signal);
 }

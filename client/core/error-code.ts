@@ -21,7 +21,7 @@ const applied = (meaning: string): CodeFacts => ({ outcome: 'applied', retryable
 const table = {
   // Errors that the client detects.
   INVALID_ARGUMENT: permanent('An argument is invalid, so the request was not sent. Correct the argument.'),
-  INVALID_VALUE: permanent('A value does not match the keyspace schema. Fix the issues listed in `cause`.'),
+  INVALID_VALUE: permanent('A value does not match its schema. Fix the issues listed in `cause`.'),
   CLOSED: permanent('The client is closed or closing. Create a new client with `connect`.'),
   CANCELED: ambiguous('The call was aborted by its signal. Check `outcome` before you repeat a write.', false),
   DEADLINE_EXCEEDED: ambiguous('The call timed out. Check `outcome`, then retry or raise the timeout.', false),
@@ -34,6 +34,7 @@ const table = {
   TERM_OVERRUN: permanent('A function still ran `stopTimeout` after its leadership was lost. Stop it on abort.'),
   ROLLED_BACK: permanent('The fenced database transaction was rolled back. Check `cause`, then run it again.'),
   UNSUPPORTED: permanent('The server lacks this feature, or a package is missing. Upgrade or install it.'),
+  MIRROR_TOO_LARGE: permanent('The prefix has too many keys or bytes for a mirror. Raise `maxKeys` or `maxBytes`.'),
   UNRECOGNIZED: ambiguous('The client cannot understand the response. Check the client and server versions.', false),
 
   // Invalid requests.
@@ -79,6 +80,9 @@ const table = {
   GRANT_OWNED: permanent('This owner already holds or awaits the lock, and would deadlock. Release it first.'),
   GRANT_NOT_FOUND: permanent('The lock, permit or leadership was released or lost. Acquire it again.'),
   FENCED: permanent('The fencing token is no longer current. Stop the protected work and acquire the lock again.'),
+  NOT_AN_INTEGER: permanent('The key of an addition does not hold a decimal integer. Overwrite or delete the key.'),
+  INTEGER_OVERFLOW: permanent('The sum of an addition is not a safe integer. Reset the counter.'),
+  OUT_OF_BOUNDS: permanent('An addition in the transaction would pass its `min` or `max`, so nothing was written.'),
   TOO_MANY_WRITES: permanent('The request writes too many keys or bytes. Split it into smaller requests.'),
   COMPACTED: permanent('The revision has been compacted. Read the current state and continue from there.'),
   FUTURE_REVISION: permanent('The store has not reached this revision. Use an existing revision.'),

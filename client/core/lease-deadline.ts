@@ -15,6 +15,12 @@ export interface Moment {
   readonly wall: number;
 }
 
+/** Returns the most time that can have passed on a member's clock between two moments of the client. */
+export function elapsedAtMost(from: Moment, to: Moment): number {
+  // The monotonic clock stops while the machine is suspended.
+  return Math.max(to.now - from.now, to.wall - from.wall) * (1 + CLOCK_DRIFT);
+}
+
 /**
  * Whether the client can rely on a lease.
  *

@@ -20,7 +20,7 @@ export function unknownOptionsWarning(
 
 /**
  * Options that a method tolerates even if it does not use them, because programs often pass one options object to
- * several calls. A method still rejects those that it would be misleading to ignore, such as `ttl` on a put.
+ * several calls. A method still rejects those that it would be misleading to ignore, such as `revision` on a put.
  */
 const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ...['signal', 'timeout', 'consistency', 'revision', 'limit', 'keysOnly', 'sort', 'pageSize', 'invalid'],
@@ -40,8 +40,8 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ],
 ]);
 
-/** Shared options that a write rejects, because their caller expects an expiry, a condition or a limit. */
-export const MISLEADING_IN_WRITES: readonly string[] = ['ttl', 'revision', 'limit'];
+/** Shared options that a write rejects, because their caller expects a condition or a limit. */
+export const MISLEADING_IN_WRITES: readonly string[] = ['revision', 'limit'];
 export const CALL_OPTIONS = { signal: true, timeout: true } as const;
 
 /**

@@ -22,9 +22,10 @@ export interface Granted extends Renewed {
   readonly revision: Revision;
 }
 
-/** Returns a LeaseGrant request. The TTL is rounded up to whole seconds, and the server enforces its maximum. */
-export function leaseGrant(ttlMs: number): Request<Granted> {
+/** Returns a LeaseGrant request. The TTL is rounded up to whole seconds. Without `id`, the server chooses one. */
+export function leaseGrant(ttlMs: number, id?: LeaseId): Request<Granted> {
   const message = LeaseGrantRequest.fromPartial({
+    ID: id === undefined ? 0n : leaseIdNumber(id),
     TTL: BigInt(Math.ceil(Math.min(ttlMs, Number.MAX_SAFE_INTEGER) / 1_000)),
   });
   return {

@@ -9,11 +9,11 @@ export class ResponseReader extends ByteReader {
   /** The revision in the last response header that was read, or 0 if none was read. */
   revision = 0 as Revision;
   /** The length in bytes of the client's namespace prefix, which is stripped from each key. */
-  readonly #namespaceLength: number;
+  readonly namespaceLength: number;
 
   constructor(bytes: Uint8Array, namespaceLength = 0) {
     super(bytes);
-    this.#namespaceLength = namespaceLength;
+    this.namespaceLength = namespaceLength;
   }
 
   /** Reads a ResponseHeader and keeps only its revision. */
@@ -62,7 +62,7 @@ export class ResponseReader extends ByteReader {
     }
     this.leave(outer);
     return new KeyValue(
-      this.#namespaceLength === 0 ? key : key.subarray(this.#namespaceLength),
+      this.namespaceLength === 0 ? key : key.subarray(this.namespaceLength),
       value,
       createRevision as Revision,
       modRevision as Revision,

@@ -1,10 +1,12 @@
 /** Encodes transactions and decodes their responses. Results are matched to operations by position. */
+import { AddRequest, AddResponse, AppendResponse } from '@quorate/proto/etcd/kv.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
-import type { ByteWriter } from './byte-writer.js';
-import type { Bytes } from './bytes.js';
-import { type KeyRange, type Namespace, writeRange } from './key-range.js';
+import { type ByteWriter, DELIMITED } from './byte-writer.js';
+import { type Bytes, bufferFrom, copyOf } from './bytes.js';
+import { readResponse } from './generated-message.js';
+import { boundsOf, type KeyRange, type Namespace, writeRange } from './key-range.js';
 import { readDelete, readOne, readPut, readPutWithPrev, readRange } from './kv-responses.js';
 import {
   type PutFields,
@@ -16,8 +18,18 @@ import {
 
 export type Relation = 'equal' | 'greater' | 'less' | 'notEqual';
 
+export type Condition = KeyCondition | CountCondition;
+
+/** A transaction condition on the number of keys in a range. */
+interface CountCondition {
+  readonly key: KeyRange;
+  readonly is: Relation;
+  readonly target: 'count';
+  readonly operand: number;
+}
+
 /** A transaction condition on a key's property. A missing key has version 0 and revisions 0. */
-export type Condition = { readonly key: Bytes; readonly is: Relation } & (
+type KeyCondition = { readonly key: Bytes; readonly is: Relation } & (
   | { readonly target: 'version'; readonly operand: number }
   | { readonly target: 'createRevision' | 'modRevision'; readonly operand: Revision }
   | { readonly target: 'value'; readonly operand: Bytes }
@@ -35,7 +47,33 @@ export type TxnOp =
   | { readonly kind: 'getOne'; readonly key: Bytes }
   | { readonly kind: 'getRange'; readonly range: KeyRange; readonly options: RangeFields }
   | { readonly kind: 'delete'; readonly range: KeyRange; readonly prevKv: boolean }
-  | { readonly kind: 'fence'; readonly key: Bytes; readonly token: number };
+  | { readonly kind: 'fence'; readonly key: Bytes; readonly token: number }
+  | { readonly kind: 'add'; readonly key: Bytes; readonly delta: number; readonly options: AddFields }
+  | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> };
+
+export interface AddFields extends Pick<PutFields, 'lease'> {
+  readonly min?: number | undefined;
+  readonly max?: number | undefined;
+  /** Skips the operation if the sum is beyond a bound, instead of failing the transaction. */
+  readonly reportBounds: boolean;
+}
+
+/** The result of an addition. */
+export interface AddResult {
+  /** False if the sum was beyond `min` or `max`, so that nothing was written. Always true in a transaction. */
+  readonly ok: boolean;
+  /** The key's value after the call. */
+  readonly value: number;
+  readonly revision: Revision;
+}
+
+/** The result of an append. */
+export interface AppendResult {
+  /** The new key, including the prefix, decoded as UTF-8. */
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  readonly revision: Revision;
+}
 
 const relations: Readonly<Record<Relation, number>> = { equal: 0, greater: 1, less: 2, notEqual: 3 };
 
@@ -46,7 +84,10 @@ export function writeTxnRequest(
   success: readonly TxnOp[],
   failure: readonly TxnOp[],
 ): void {
-  for (const condition of conditions) writeCondition(writer, namespace, condition);
+  for (const condition of conditions) {
+    if (condition.target === 'count') writeCount(writer, namespace, condition);
+    else writeCondition(writer, namespace, condition);
+  }
   for (const op of success) writeOp(writer, 2, namespace, op);
   for (const op of failure) writeOp(writer, 3, namespace, op);
 }
@@ -69,11 +110,14 @@ export function writeGuardedTxn(writer: ByteWriter, guards: readonly Guard[], wr
 
 /** Both the enum value `CompareTarget.GRANT` and the field number of `Compare.grant_token`. */
 const GRANT_TARGET = 1000;
+/** Both the enum value `CompareTarget.COUNT` and the field number of `Compare.count`. */
+const COUNT_TARGET = 1001;
+const RANGE_END_FIELD = 64;
 
 /** The values of the enum `CompareTarget`. The operand of a target is in field 4 plus that value. */
 const targets = { version: 0, createRevision: 1, modRevision: 2, value: 3, lease: 4 } as const;
 
-function writeCondition(writer: ByteWriter, namespace: Namespace, { key, is, target, operand }: Condition): void {
+function writeCondition(writer: ByteWriter, namespace: Namespace, { key, is, target, operand }: KeyCondition): void {
   const begun = writer.begin(1);
   writer.number(1, relations[is]);
   writer.number(2, targets[target]);
@@ -85,11 +129,28 @@ function writeCondition(writer: ByteWriter, namespace: Namespace, { key, is, tar
   writer.end(begun);
 }
 
+function writeCount(writer: ByteWriter, namespace: Namespace, { key: range, is, operand }: CountCondition): void {
+  const { key, rangeEnd } = boundsOf(namespace, range);
+  const begun = writer.begin(1);
+  writer.number(1, relations[is]);
+  writer.number(2, COUNT_TARGET);
+  writer.bytes(3, undefined, key);
+  writer.bytes(RANGE_END_FIELD, undefined, rangeEnd);
+  writer.number(COUNT_TARGET, operand);
+  writer.end(begun);
+}
+
 /** The field number of each operation in the `RequestOp.request` oneof. */
-const opFields = { getOne: 1, getRange: 1, put: 2, delete: 3, fence: 1000 } as const;
+const opFields = { getOne: 1, getRange: 1, put: 2, delete: 3, fence: 1000, add: 1001, append: 1002 } as const;
 
 function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: TxnOp): void {
   const begun = writer.begin(field);
+  if (op.kind === 'add') writer.delimited(opFields.add, undefined, addRequest(namespace, op));
+  else writeRequest(writer, namespace, op);
+  writer.end(begun);
+}
+
+function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnOp, { kind: 'add' }>): void {
   const request = writer.begin(opFields[op.kind]);
   switch (op.kind) {
     case 'put':
@@ -108,9 +169,24 @@ function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: Tx
       writer.bytes(1, namespace, op.key);
       writer.number(2, op.token);
       break;
+    case 'append':
+      // An AppendRequest has the first three fields of a PutRequest.
+      writePutRequest(writer, namespace, op.key, op.value, op.options);
+      break;
   }
   writer.end(request);
-  writer.end(begun);
+}
+
+function addRequest(namespace: Namespace, { key, delta, options }: Extract<TxnOp, { kind: 'add' }>): Uint8Array {
+  const { min, max, lease, reportBounds } = options;
+  return AddRequest.encode({
+    key: bufferFrom(boundsOf(namespace, key).key),
+    delta: BigInt(delta),
+    min: min === undefined ? min : BigInt(min),
+    max: max === undefined ? max : BigInt(max),
+    lease: lease === undefined ? 0n : leaseIdNumber(lease),
+    reportBounds,
+  }).finish();
 }
 
 export interface DecodedTxn {
@@ -190,5 +266,18 @@ function readOpResponse(reader: ResponseReader, op: TxnOp): unknown {
   if (tag === 18 && op.kind === 'put') return op.options.prevKv === true ? readPutWithPrev(reader) : readPut(reader);
   if (tag === 18 && op.kind === 'fence') return readPut(reader);
   if (tag === 26 && op.kind === 'delete') return readDelete(reader, op.prevKv);
+  if (tag === opFields.add * 8 + DELIMITED && op.kind === 'add') return readAdd(reader);
+  if (tag === opFields.append * 8 + DELIMITED && op.kind === 'append') return readAppend(reader);
   throw new MalformedMessage('response type does not match its operation');
+}
+
+function readAdd(reader: ResponseReader): AddResult {
+  const { applied, value } = readResponse(AddResponse, reader);
+  return { ok: applied, value: Number(value), revision: reader.revision };
+}
+
+function readAppend(reader: ResponseReader): AppendResult {
+  const { key } = readResponse(AppendResponse, reader);
+  const keyBytes = copyOf(key, reader.namespaceLength, key.length);
+  return { key: bufferFrom(keyBytes).toString(), keyBytes, revision: reader.revision };
 }

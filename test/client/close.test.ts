@@ -63,7 +63,9 @@ const kv: Rows<Kv> = {
   list: (client) => () => client.kv.list({ prefix: '' }),
   count: (client) => () => client.kv.count({ prefix: '' }),
   scan: (client) => () => drained(client.kv.scan({ prefix: 'scanned/' }, { pageSize: 1 })),
-  put: (client) => () => client.kv.put('a', '1'),
+  put: (client) => () => Promise.all([client.kv.put('a', '1'), client.kv.put('b', '1', { ttl: 60_000 })]),
+  add: (client) => () => client.kv.add('sum', 1, { ttl: 60_000 }),
+  append: (client) => () => client.kv.append('appended/', '1'),
   delete: (client) => () => client.kv.delete('a'),
   compareAndSwap: (client) => () => client.kv.compareAndSwap('a', 'absent', '1'),
   update: (client) => () =>
@@ -230,6 +232,20 @@ const ofClient: Rows<Client> = {
   election: elsewhere,
   cron: elsewhere,
   keyspace: elsewhere,
+  counter: (client) => () => drained(client.counter(fresh()).watch()),
+  ids: (client) => () => Promise.allSettled([1, 2].map(() => client.ids('ids').next({ timeout: Infinity }))),
+  rateLimiter: (client) => () =>
+    client.rateLimiter(fresh(), { limit: 5, window: 60_000 }).take(1, { timeout: Infinity }),
+  once: (client) => () => client.once(fresh(), () => 1),
+  transact: (client) => () => client.transact(async (tx) => tx.put('a', (await tx.get('a'))?.value ?? '')),
+  mirror: async (client) => {
+    const mirror = await client.mirror('scanned/', { value: anything });
+    return () => Promise.allSettled([mirror.waitFor(2 ** 52), client.mirror('scanned/', { value: anything })]);
+  },
+  config: (client) => async () => {
+    const { signal } = await client.config('scanned/0', anything, { default: 0 });
+    if (!signal.aborted) await aborted(signal);
+  },
   watch: (client) => () => drained(client.watch({ prefix: '' })),
   status: (client) => () => drained(client.status()),
   stats: nothing,

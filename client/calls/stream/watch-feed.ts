@@ -20,6 +20,8 @@ export interface WatchFeedHooks {
   readonly onEnd: () => void;
   /** Returns true between a change of the cluster ID, as after a restore, and the call of `resetHistory`. */
   readonly isChanging: () => boolean;
+  /** Returns true while the connection is lost and the watch has not been created again. */
+  readonly isInterrupted: () => boolean;
 }
 
 const WAITING_MAX = 64;
@@ -62,6 +64,9 @@ export class WatchFeed {
   }
   get unverifiedFrom(): number | undefined {
     return this.#unverifiedFrom;
+  }
+  get isInterrupted(): boolean {
+    return this.#hooks.isInterrupted();
   }
   get isFull(): boolean {
     return this.#isFull;

@@ -53,6 +53,8 @@ export class WatchStream {
   readonly #refused = new Map<WatchFeed, Timer>();
   /** The gRPC stream that carries the watches. It is closed and unset once there has been no watch for IDLE_MS. */
   #stream: MemberStream | undefined;
+  /** True from the loss of the stream until all watches are created on a new one. */
+  #isReconnecting = false;
   #lastMessageAt = 0;
   #silence: Timer | undefined;
   #idle: Timer | undefined;
@@ -67,6 +69,7 @@ export class WatchStream {
       onRoom: () => this.#requestWatch(feed),
       onEnd: () => this.#forget(feed),
       isChanging: () => this.#options.history.isChanging,
+      isInterrupted: () => this.#isReconnecting && this.#feeds.get(feed) === undefined,
     });
     this.#idle?.cancel();
     this.#feeds.set(feed, undefined);
@@ -76,25 +79,34 @@ export class WatchStream {
   }
 
   #begin(): void {
-    this.#stream = new MemberStream(METHOD, this.#options, {
-      onOpened: () => {
-        for (const feed of this.#feeds.keys()) this.#requestWatch(feed);
+    const onReconnect = (member: string, reason: string): void => {
+      this.#isReconnecting = true;
+      this.#options.onReconnect(member, reason);
+    };
+    this.#isReconnecting = false;
+    this.#stream = new MemberStream(
+      METHOD,
+      { ...this.#options, onReconnect },
+      {
+        onOpened: () => {
+          for (const feed of this.#feeds.keys()) this.#requestWatch(feed);
+        },
+        onMessage: (bytes) => this.#onMessage(bytes),
+        onHistory: (revision) => {
+          for (const feed of this.#feeds.keys()) feed.resetHistory(revision);
+        },
+        onLeft: () => this.#onLeft(),
+        onOver: (error) => {
+          const feeds = [...this.#feeds.keys()];
+          this.#feeds.clear();
+          this.#leave();
+          for (const feed of feeds) {
+            if (error === undefined) feed.end();
+            else feed.fail(error);
+          }
+        },
       },
-      onMessage: (bytes) => this.#onMessage(bytes),
-      onHistory: (revision) => {
-        for (const feed of this.#feeds.keys()) feed.resetHistory(revision);
-      },
-      onLeft: () => this.#onLeft(),
-      onOver: (error) => {
-        const feeds = [...this.#feeds.keys()];
-        this.#feeds.clear();
-        this.#leave();
-        for (const feed of feeds) {
-          if (error === undefined) feed.end();
-          else feed.fail(error);
-        }
-      },
-    });
+    );
     this.#stream.open();
   }
 
@@ -216,6 +228,7 @@ export class WatchStream {
     const feed = this.#pending.shift();
     if (feed === undefined) return this.#stream?.lost('unexpected watch creation response');
     this.#stream?.resetBackoff();
+    if (this.#pending.length === 0 && !response.canceled) this.#isReconnecting = false;
     const { history } = this.#options;
     if (response.clusterId !== undefined) history.observeClusterId(response.clusterId);
     const isWanted = this.#feeds.has(feed);

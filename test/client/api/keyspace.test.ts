@@ -46,7 +46,7 @@ class Setup {
       compareAndSwap: async () => ({ ok: false, revision: revision(4), current: this.stored[0] ?? null }),
       update: async (_key: string, change: (current: KeyValue | null) => Promise<unknown>) => {
         this.puts.push(await change(this.stored[0] ?? null));
-        return { revision: revision(4), isWritten: true };
+        return { revision: revision(4), isWritten: true, value: undefined };
       },
     };
     const { batches } = this;

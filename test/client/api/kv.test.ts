@@ -2,6 +2,7 @@
 import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Kv } from '../../../client/api/kv.js';
+import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
 import { Requests } from '../../../client/api/requests.js';
 import { QuorateError } from '../../../client/core/quorate-error.js';
 import { type Client, connect, del, get, type Sort, type StandardSchema } from '../../../client/index.js';
@@ -95,14 +96,18 @@ it('a scan fetches fewer keys at a time where the values are too large for more'
     const page = RangeResponse.fromPartial({ header: { revision: 7n }, kvs, more: limits.length < 6 });
     return decode(new ResponseReader(RangeResponse.encode(page).finish()));
   };
-  const writes = { unknownOutcomes: 0, settled: () => undefined };
+  const writes = { begun: 0, unknownOutcomes: 0, settled: () => undefined };
   const ports = {
+    caller: { call, writes, close: () => Promise.resolve() },
+    requests: new Requests(undefined),
+    timeoutMs: 5_000,
+    isExactlyOnce: true,
     clock: systemClock,
     random: systemRandom,
     logger: silentLogger,
     streamRange: () => expect.unreachable(),
   };
-  const kv = new Kv({ call, writes, close: () => Promise.resolve() }, new Requests(undefined), ports, 5_000);
+  const kv = new Kv({ ...ports, expiring: new ExpiringWrites(ports) });
   const keys: string[] = [];
   for await (const { key } of kv.scan({ prefix: '' }, { pageSize: 10 })) keys.push(key);
   expect([keys, limits]).toEqual([

@@ -71,7 +71,7 @@ const calls: Record<string, (options: object) => unknown> = {
 
 it.each<readonly [string, string]>([
   ...Object.keys(calls).map((method) => [method, 'timeOut'] as const),
-  ['kv.put', 'ttl'],
+  ['kv.put', 'revision'],
   ['kv.delete', 'limit'],
   ['kv.scan', 'limit'],
   ['watch', 'revision'],

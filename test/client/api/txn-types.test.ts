@@ -5,15 +5,25 @@ import type { Entry } from '../../../client/api/keyspace.js';
 import type { StandardSchema } from '../../../client/api/standard-schema.js';
 import { cmp, del, get, type Op, put, Txn } from '../../../client/api/txn.js';
 import { Requests } from '../../../client/api/requests.js';
+import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
+import { systemClock } from '../../../client/lib/clock.js';
+import { systemRandom } from '../../../client/lib/random.js';
 import type { KeyValue } from '../../../client/wire/key-value.js';
 import type { DeleteResult, PutResult, RangeResult } from '../../../client/wire/kv-responses.js';
 
 const failingCaller = {
   call: () => Promise.reject(new Error('nobody')),
-  writes: { unknownOutcomes: 0, settled: () => undefined },
+  writes: { begun: 0, unknownOutcomes: 0, settled: () => undefined },
   close: () => Promise.resolve(),
 };
-const txn = (): Txn => new Txn(failingCaller, new Requests(undefined));
+const ports = {
+  caller: failingCaller,
+  clock: systemClock,
+  random: systemRandom,
+  timeoutMs: 5_000,
+  isExactlyOnce: true,
+};
+const txn = (): Txn => new Txn({ ...ports, requests: new Requests(undefined), expiring: new ExpiringWrites(ports) });
 
 describe('a transaction', () => {
   it('has results typed by place', () => {

@@ -49,6 +49,7 @@ class Setup {
         const notifications = [...(this.sources[this.opened.length] ?? [])];
         this.opened.push(String(from));
         return {
+          isInterrupted: false,
           next: () => Promise.resolve(notifications.shift()),
           end: () => {
             this.ended += 1;
@@ -239,6 +240,7 @@ describe('a watch', () => {
         open: () => ({
           next: () => new Promise((resolve) => (wake = () => resolve(undefined))),
           end: () => wake(),
+          isInterrupted: false,
         }),
         read: () => Promise.reject(new Error('nothing is read')),
         pause: () => Promise.reject(new Error('nothing is tried again')),

@@ -26,7 +26,15 @@ type NoRecipe =
   | 'keyspace'
   | 'status'
   | 'stats'
-  | 'close';
+  | 'close'
+  // These have rows in `more`.
+  | 'counter'
+  | 'ids'
+  | 'rateLimiter'
+  | 'once'
+  | 'transact'
+  | 'mirror'
+  | 'config';
 type Recipes = {
   [Name in Exclude<keyof Client, NoRecipe | symbol>]: ReturnType<Client[Name]>;
 } & {
@@ -179,8 +187,44 @@ function contended(call: (client: Client, name: string) => Promise<Grant | null>
   };
 }
 
+const anything = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
+const ENDLESS = { timeout: Infinity };
+
 /** Scenarios that combine several calls. */
 const more: Readonly<Record<string, Scenario>> = {
+  async 'counter.watch'({ client, rival, name, begin, outageOver }) {
+    await begin;
+    void outageOver.then(() =>
+      rival
+        .counter(name)
+        .add(7, ENDLESS)
+        .catch(() => rival.counter(name).add(7)),
+    );
+    for await (const value of client.counter(name).watch()) if (value > 0) return value;
+    return undefined;
+  },
+  async 'ids.next'({ client, name, begin }) {
+    await begin;
+    return client.ids(name).next(ENDLESS);
+  },
+  async 'rateLimiter.take'({ client, name, begin }) {
+    await begin;
+    return (await client.rateLimiter(name, { limit: 5, window: 1_000 }).take(1, ENDLESS)).ok;
+  },
+  async once({ client, name, begin }) {
+    await begin;
+    return client.once(name, () => 'result');
+  },
+  async 'mirror and config'({ client, rival, name, begin, outageOver }) {
+    await begin;
+    const config = await client.config(`${name}/a`, anything, { default: 0 });
+    const mirror = await client.mirror(`${name}/`, { value: anything });
+    const changed = new Promise((resolve) => config.onChange(resolve));
+    await outageOver;
+    const write = (): ReturnType<Client['kv']['put']> => rival.kv.put(`${name}/a`, '1', ENDLESS);
+    await Promise.all([changed, mirror.waitFor((await write().catch(write)).revision)]);
+    return mirror.get('a') === 1 && config.value === 1;
+  },
   async 'a lock that a mutex keeps'({ client, name, begin }) {
     const mutex = client.mutex(name, { keepFor: 2 * HOUR_MS });
     await mutex.run(() => undefined);

@@ -30,7 +30,7 @@ class Rig {
   constructor() {
     const caller: Caller = {
       call: (request) => this.#answer(request),
-      writes: { unknownOutcomes: 0, settled: () => undefined },
+      writes: { begun: 0, unknownOutcomes: 0, settled: () => undefined },
       close: async () => undefined,
     };
     const pool = new LeasePool({ grant: async () => lease() }, this, 5_000);

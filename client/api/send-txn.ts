@@ -1,0 +1,82 @@
+/** Sends a transaction: chooses the leases of its expiring keys, and reports operations that the server lacks. */
+import type { Caller, CallOptions } from '../calls/caller.js';
+import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.js';
+import type { LeaseId } from '../core/ids.js';
+import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import type { Condition, DecodedTxn, Guard, TxnOp } from '../wire/txn-wire.js';
+import type { Requests } from './requests.js';
+
+export interface TxnPorts {
+  readonly caller: Caller;
+  readonly requests: Requests;
+  readonly expiring: ExpiringWrites;
+  /** True for Quorate, and false for etcd. */
+  readonly isExactlyOnce: boolean;
+}
+
+interface SentOp {
+  readonly wire: TxnOp;
+  readonly ttl: number | undefined;
+}
+
+interface SentTxn {
+  /** The locks that must still be held, or undefined if the transaction requires none. */
+  readonly guards: readonly Guard[] | undefined;
+  readonly conditions: readonly Condition[];
+  readonly success: readonly SentOp[];
+  readonly failure: readonly SentOp[];
+}
+
+/** Resolves with undefined if a lock in `guards` is no longer held. */
+export async function sendTxn(ports: TxnPorts, txn: SentTxn, options: CallOptions): Promise<DecodedTxn | undefined> {
+  const { caller, requests, expiring, isExactlyOnce } = ports;
+  const { guards, conditions, success, failure } = txn;
+  const ops = [...success, ...failure];
+  const extension = extensionIn(conditions, ops);
+  // etcd would treat the unknown comparison as true instead of rejecting it.
+  if (extension !== undefined && !isExactlyOnce) {
+    throw new QuorateError('UNSUPPORTED', { detail: `etcd does not support ${extension}` });
+  }
+  const build: BuildWrite<DecodedTxn | undefined> = (leaseFor) => {
+    const lists = [conditions, withLeases(success, leaseFor), withLeases(failure, leaseFor)] as const;
+    return guards === undefined ? requests.txn(...lists) : requests.guardedTxn(guards, ...lists);
+  };
+  try {
+    return await (ops.some(({ ttl }) => ttl !== undefined)
+      ? expiring.call(build, options)
+      : caller.call(build(noLease), options));
+  } catch (error) {
+    if (extension === undefined || !isQuorateError(error) || !isFromOlderRelease(error, ops)) throw error;
+    const { outcome, attempts, member } = error;
+    const why = error.code === 'UNIMPLEMENTED' ? error.detail : 'the member runs an older release';
+    const detail = `the cluster does not support ${extension} yet: ${why}`;
+    throw new QuorateError('UNSUPPORTED', { detail, outcome, attempts, member, cause: error });
+  }
+}
+
+function noLease(): never {
+  throw new TypeError('the transaction has no key with a ttl');
+}
+
+function withLeases(ops: readonly SentOp[], leaseFor: (ttl: number) => LeaseId): readonly TxnOp[] {
+  return ops.map(({ wire, ttl }) =>
+    ttl === undefined || !('options' in wire)
+      ? wire
+      : ({ ...wire, options: { ...wire.options, lease: leaseFor(ttl) } } as TxnOp),
+  );
+}
+
+/** Names the first part of a transaction that etcd and older releases lack. */
+function extensionIn(conditions: readonly Condition[], ops: readonly SentOp[]): string | undefined {
+  if (conditions.some(({ target }) => target === 'count')) return 'count comparisons';
+  const kind = ops.find(({ wire }) => wire.kind === 'add' || wire.kind === 'append')?.wire.kind;
+  return kind === undefined ? undefined : `the ${kind} operation`;
+}
+
+/** An older member rejects an unknown operation with KEY_NOT_FOUND, as etcd does, and a newer one with UNIMPLEMENTED. */
+function isFromOlderRelease({ code }: QuorateError, ops: readonly SentOp[]): boolean {
+  if (code !== 'KEY_NOT_FOUND') return code === 'UNIMPLEMENTED' || code === 'INVALID_COMPARE';
+  return !ops.some(
+    ({ wire }) => wire.kind === 'put' && (wire.options.keepLease === true || wire.options.keepValue === true),
+  );
+}

@@ -1,0 +1,152 @@
+/**
+ * Sends writes that have a `ttl`. Their keys go on ordinary leases that the client never renews or revokes, and keys
+ * with close deadlines share a lease. A key gets a lease only if that lease is certain to outlast the key's TTL.
+ */
+import { type LeaseId, leaseIdFrom } from '../core/ids.js';
+import { elapsedAtMost, type Moment } from '../core/lease-deadline.js';
+import { deadlineAfter } from '../core/numbers.js';
+import { type ErrorCode, errorCodes } from '../core/error-code.js';
+import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { BoundedMap } from '../lib/bounded-map.js';
+import type { Clock } from '../lib/clock.js';
+import { type Random, randomId } from '../lib/random.js';
+import { leaseGrant } from '../wire/lease-wire.js';
+import type { Request } from '../wire/request.js';
+import type { Caller, CallOptions } from './caller.js';
+import { momentOf } from './stream/lease-keeper.js';
+import { withTimeout } from './waiting.js';
+
+/** The longest `ttl` of a key: about 100 years. */
+export const TTL_MS_MAX = 3_000_000_000_000;
+/** Keys per lease. Members delete this many keys in one short step. */
+const LEASE_KEYS_MAX = 2_000;
+/** The leases that a client remembers for reuse. */
+const LEASES_MAX = 4_096;
+/** A lease lasts longer than its first key needs by a slack of `ttl / SLACK_DIVISOR`, within these limits. */
+const SLACK_DIVISOR = 32;
+const SLACK_MS_MIN = 1_000;
+const SLACK_MS_MAX = 64_000;
+/** The cluster counts TTLs in whole seconds. */
+const SECOND_MS = 1_000;
+/** Errors after which a lease is not reused. PERMISSION_DENIED may concern another key on the lease. */
+const UNUSABLE: readonly ErrorCode[] = ['LEASE_NOT_FOUND', 'LEASE_TOO_LARGE', 'PERMISSION_DENIED'];
+
+export interface ExpiringWritesPorts {
+  readonly caller: Caller;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly timeoutMs: number;
+  /** Whether the cluster applies this client's writes in order, so that a write can follow its lease grant at once. */
+  readonly isExactlyOnce: boolean;
+}
+
+/** Encodes a write, and calls `leaseFor` for each of its keys that has a TTL. */
+export type BuildWrite<Result> = (leaseFor: (ttl: number) => LeaseId) => Request<Result>;
+
+interface SharedLease {
+  readonly id: LeaseId;
+  readonly ttlMs: number;
+  /** A moment before the grant request was sent. The cluster starts the TTL later. */
+  readonly sent: Moment;
+  keys: number;
+  /** Resolves with the error if the grant failed. Undefined until the request is sent. */
+  granted?: Promise<QuorateError | undefined>;
+}
+
+export class ExpiringWrites {
+  readonly #ports: ExpiringWritesPorts;
+  /** The leases by slack and deadline. See `slotOf`. */
+  readonly #leases = new BoundedMap<string, SharedLease>(LEASES_MAX);
+
+  constructor(ports: ExpiringWritesPorts) {
+    this.#ports = ports;
+  }
+
+  async call<Result>(build: BuildWrite<Result>, options: CallOptions): Promise<Result> {
+    const { caller, clock, timeoutMs, isExactlyOnce } = this.#ports;
+    const { signal, timeout = timeoutMs } = options;
+    const deadlineAt = deadlineAfter(clock.now(), timeout);
+    const left = (): CallOptions => ({ signal, timeout: deadlineAt - clock.now() });
+    for (let isRetry = false; ; isRetry = true) {
+      const leases: SharedLease[] = [];
+      const request = build((ttl) => this.#take(ttl, leases));
+      // The grant does not use `signal`, because other writes may share the lease.
+      for (const lease of leases) lease.granted ??= this.#grant(lease, Math.max(timeout, timeoutMs));
+      if (!isExactlyOnce) await withTimeout(clock, left(), allGranted(leases));
+      const response = caller.call(request, left());
+      const { begun } = caller.writes;
+      try {
+        return await response;
+      } catch (error) {
+        if (!isQuorateError(error) || !UNUSABLE.includes(error.code) || error.outcome !== 'notApplied') throw error;
+        for (const lease of leases) lease.keys = LEASE_KEYS_MAX;
+        if (error.code === 'PERMISSION_DENIED') throw error;
+        await withTimeout(clock, left(), allGranted(leases));
+        // A retry would be applied after the later writes of this client, and could overwrite them.
+        if (isRetry || caller.writes.begun !== begun) throw notApplied(error, !isRetry);
+      }
+    }
+  }
+
+  /** Returns a lease that lasts `ttl` and at most the slack and one second longer, and adds it to `taken`. */
+  #take(ttl: number, taken: SharedLease[]): LeaseId {
+    const { clock, random } = this.#ports;
+    const at = momentOf(clock);
+    const slack = slackOf(ttl);
+    const fits = (lease: SharedLease | undefined): boolean => {
+      if (lease === undefined || lease.keys >= LEASE_KEYS_MAX) return false;
+      const remainingMs = lease.ttlMs - elapsedAtMost(lease.sent, at);
+      return remainingMs >= ttl && lease.sent.now + lease.ttlMs - at.now <= ttl + slack + SECOND_MS;
+    };
+    let lease: SharedLease | undefined;
+    for (let step = 0; step <= 2 && lease === undefined; step += 1) {
+      const known = this.#leases.get(slotOf(slack, at.now + ttl + step * slack));
+      if (fits(known)) lease = known;
+    }
+    if (lease === undefined) {
+      // The client chooses the ID, so that it can send the write without waiting for the grant. IDs are positive.
+      const id = leaseIdFrom(BigInt(`0x${randomId(random, 2)}`) >> 1n || 1n);
+      lease = { id, ttlMs: Math.ceil((ttl + slack) / SECOND_MS) * SECOND_MS, sent: at, keys: 0 };
+      this.#leases.set(slotOf(slack, at.now + lease.ttlMs), lease);
+    }
+    lease.keys += 1;
+    taken.push(lease);
+    return lease.id;
+  }
+
+  async #grant(lease: SharedLease, timeout: number): Promise<QuorateError | undefined> {
+    try {
+      await this.#ports.caller.call(leaseGrant(lease.ttlMs, lease.id), { timeout });
+      return undefined;
+    } catch (error) {
+      lease.keys = LEASE_KEYS_MAX;
+      return error as QuorateError;
+    }
+  }
+}
+
+/** Returns a power of two times SLACK_MS_MIN, so that similar TTLs have the same slack. */
+function slackOf(ttl: number): number {
+  let slack = SLACK_MS_MIN;
+  while (slack < SLACK_MS_MAX && 2 * slack <= ttl / SLACK_DIVISOR) slack *= 2;
+  return slack;
+}
+
+/** Names the interval of length `slack` that contains `deadline`. */
+function slotOf(slack: number, deadline: number): string {
+  return `${slack} ${Math.floor(deadline / slack)}`;
+}
+
+/** Rejects with the first error of a grant. */
+async function allGranted(leases: readonly SharedLease[]): Promise<void> {
+  for (const { granted } of leases) {
+    const error = await granted;
+    if (error !== undefined) throw notApplied(error, errorCodes[error.code].outcome === 'unknown' || error.retryable);
+  }
+}
+
+/** Returns the error of a write that had no effect because it had no lease. */
+function notApplied(cause: QuorateError, retryable: boolean): QuorateError {
+  const { code, detail, attempts, member } = cause;
+  return new QuorateError(code, { outcome: 'notApplied', retryable, detail, attempts, member, cause });
+}

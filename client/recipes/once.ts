@@ -1,0 +1,94 @@
+/** Runs a function under a lock, and stores its result in a transaction that requires that lock. */
+import type { StandardSchema } from '../api/standard-schema.js';
+import { cmp, get, put, ttlOf } from '../api/txn.js';
+import { checkSchema, type Codec, json, TypedValues } from '../api/typed-values.js';
+import type { CallOptions } from '../calls/caller.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
+import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
+import type { Grant } from '../grant/grant.js';
+import type { RecipePorts } from '../grant/range-mirror.js';
+import { commitWithRetries, timeLeft, withRetries } from '../grant/retry.js';
+import { isLoss } from '../grant/under-lease.js';
+import { assert } from '../lib/assert.js';
+import { bufferFrom } from '../wire/bytes.js';
+import type { KeyValue } from '../wire/key-value.js';
+import type { Mutex } from './mutex.js';
+
+/** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result, not a running function. */
+export interface OnceOptions<Result> extends CallOptions {
+  /** How long the result is kept, in milliseconds. After that, the function can run again. Default: forever. */
+  readonly ttl?: number;
+  /** How long a runner that died blocks the next caller, in milliseconds. Default: 10,000. */
+  readonly lockTtl?: number;
+  /** A schema that validates the result when it is stored and when it is read. Default: none. */
+  readonly value?: StandardSchema<Result, Result>;
+  /** Serializes the result. Default: JSON, which also stores undefined. */
+  readonly codec?: Codec;
+}
+
+/** The function of `client.once`. `run` has the fencing `token`, and a `signal` that aborts if the lock is lost. */
+export type OnceFunction<Result> = (run: Grant) => Result | Promise<Result>;
+
+const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
+  ttl: true,
+  lockTtl: true,
+  value: true,
+  codec: true,
+  ...CALL_OPTIONS,
+};
+
+/** JSON has no text for undefined, so it is stored as an empty value. */
+const jsonOrUndefined: Codec = {
+  encode: (value) => (value === undefined ? '' : json.encode(value)),
+  decode: (bytes) => (bytes.length === 0 ? undefined : json.decode(bytes)),
+};
+
+export async function runOnce<Result>(
+  ports: RecipePorts,
+  { key, mutex }: { readonly key: string; readonly mutex: Mutex },
+  run: OnceFunction<Result>,
+  options: OnceOptions<Result>,
+): Promise<Result> {
+  checkOptions('client.once', options, ONCE_OPTIONS, ['lease']);
+  if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
+  const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal } = options;
+  checkSchema('value', schema);
+  const ttl = ttlOf(options);
+  const values = new TypedValues(schema, codec);
+  const left = timeLeft(ports.clock, options);
+  const read = (): Promise<KeyValue | null> => withRetries(ports, left(), (attempt) => ports.kv.get(key, attempt));
+  let stored = (await read())?.value;
+  const runLocked = async (grant: Grant): Promise<void> => {
+    stored = (await read())?.value;
+    if (stored !== undefined) return;
+    grant.assertHeld();
+    const result = await values.encode(await run(grant));
+    // Without a timeout, this is retried for as long as the lock is held. The condition makes a retry harmless.
+    const store = ports
+      .txn()
+      .require(grant)
+      .if(cmp(key).absent())
+      .then(put(key, result, { ttl }))
+      .else(get(key));
+    const { ok, results } = await commitWithRetries(ports, {}, store);
+    stored = ok ? bufferFrom(result) : results[0]?.value;
+  };
+  try {
+    const acquiring = {
+      timeout: left().timeout ?? Infinity,
+      ...(signal && { signal }),
+      ...(lockTtl !== undefined && { ttl: lockTtl }),
+    };
+    if (stored === undefined) await mutex.run(runLocked, acquiring);
+  } catch (error) {
+    // The result may have been stored just before the lock was lost, or by the next runner.
+    if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read().catch(() => null))?.value;
+    if (stored === undefined) throw error;
+  }
+  assert(stored !== undefined, 'a run has stored its result');
+  return values.decode(stored, key);
+}
+
+function anyValue<Value>(): StandardSchema<Value, Value> {
+  return { '~standard': { version: 1, vendor: 'quorate', validate: (value) => ({ value: value as Value }) } };
+}
