@@ -1,4 +1,4 @@
-/** The `get`, `put`, `del` and `txn` commands. */
+/** The `get`, `put`, `add`, `append`, `del` and `txn` commands. */
 import {
   type Client,
   cmp,
@@ -6,8 +6,8 @@ import {
   del as deletion,
   type DeleteResult,
   get as read,
-  type LeaseId,
   leaseId,
+  type LeaseOptions,
   type Op,
   put as write,
   type PutResult,
@@ -19,7 +19,7 @@ import { localReadNote } from '../cluster/members.js';
 import { formatLeaseId, parseLeaseId } from '../cluster/leases.js';
 import { clientRange, isSingle, rangeFrom } from '../cluster/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
-import type { ParsedOptions } from '../core/options.js';
+import { type ParsedOptions, wholeNumber } from '../core/options.js';
 import { escapeMultiline, formatBytes, jsonText, oneLine, pluralize } from '../output/text.js';
 import { listView, type View } from '../output/view.js';
 import type { Command } from './command.js';
@@ -94,13 +94,32 @@ export const put: Command = async (call) => {
   const { args, opts, host } = call;
   const [key = '', text] = args;
   const value = text ?? (await host.readInput());
-  const options = { ...leaseFrom(opts), prevKv: opts.has('prev-kv') };
+  const options = { ...leaseFrom(opts, opts.has('keep-lease')), prevKv: opts.has('prev-kv') };
   const [revision, isAbsent] = [opts.number('if-rev', 1), opts.has('if-absent')];
   if (revision !== undefined && isAbsent) throw usageError('--if-rev and --if-absent are mutually exclusive');
   const client = await (await call.cluster()).client();
   if (revision === undefined && !isAbsent) return writtenView(await client.kv.put(key, value, options));
   const condition = revision === undefined ? cmp(key).absent() : cmp(key).modRevision.equals(revision as Revision);
   return writtenView(await commitIf(client, key, condition, write(key, value, options)));
+};
+
+export const add: Command = async ({ args, opts, cluster }) => {
+  const [key = '', text = '1'] = args;
+  const delta = wholeNumber('DELTA', text, Number.MIN_SAFE_INTEGER);
+  const [min, max] = ['min', 'max'].map((name) => opts.number(name, Number.MIN_SAFE_INTEGER));
+  const ttl = opts.duration('ttl');
+  const { ok, value, revision } = await (await (await cluster()).client()).kv.add(key, delta, { min, max, ttl });
+  if (ok) return { json: { value, revision }, text: () => `${value}`, raw: () => `${value}` };
+  const message = `nothing was written: ${JSON.stringify(key)} is ${value}, and ${value + delta} is out of bounds`;
+  throw new Failure('conditionFalse', message, { outcome: 'notApplied' });
+};
+
+export const append: Command = async ({ args, opts, host, cluster }) => {
+  const [prefix = '', text] = args;
+  const options = leaseFrom(opts, false);
+  const value = text ?? (await host.readInput());
+  const { key, revision } = await (await (await cluster()).client()).kv.append(prefix, value, options);
+  return { json: { key, revision }, text: () => oneLine(key), raw: () => key };
 };
 
 export const del: Command = async (call) => {
@@ -132,13 +151,13 @@ async function commitIf<Result>(client: Client, key: string, condition: Conditio
   });
 }
 
-function leaseFrom(opts: ParsedOptions): { readonly lease?: LeaseId; readonly keepLease?: boolean } {
-  const lease = opts.text('lease');
-  if (opts.has('keep-lease')) {
-    if (lease !== undefined) throw usageError('--lease and --keep-lease are mutually exclusive');
-    return { keepLease: true };
-  }
-  return lease === undefined ? {} : { lease: leaseId(formatLeaseId(parseLeaseId('--lease', lease))) };
+function leaseFrom(opts: ParsedOptions, keepLease: boolean): LeaseOptions {
+  const [lease, ttl] = [opts.text('lease'), opts.duration('ttl')];
+  if (keepLease && lease !== undefined) throw usageError('--lease and --keep-lease are mutually exclusive');
+  if (ttl !== undefined && (keepLease || lease !== undefined))
+    throw usageError('--ttl cannot be combined with a lease');
+  if (keepLease) return { keepLease };
+  return lease === undefined ? { ttl } : { lease: leaseId(formatLeaseId(parseLeaseId('--lease', lease))) };
 }
 
 function deletedView(result: DeleteResult): View {

@@ -3,6 +3,8 @@ import { eventsOption, localOption, rangeOptions } from './shared-options.js';
 import type { CommandSpec, OptionSpec } from './spec.js';
 
 const prevKv: OptionSpec = { name: 'prev-kv', summary: 'also show the previous value' };
+const lease: OptionSpec = { name: 'lease', value: 'LEASE', summary: 'attach the key to this lease' };
+const ttl: OptionSpec = { name: 'ttl', value: 'DURATION', summary: 'make the key expire after this time' };
 const ifRev: OptionSpec = {
   name: 'if-rev',
   value: 'REVISION',
@@ -44,11 +46,32 @@ bytes, without a trailing newline.`,
     options: [
       { name: 'if-absent', summary: 'require that the key does not exist; otherwise exit with 7' },
       ifRev,
-      { name: 'lease', value: 'LEASE', summary: 'attach the key to this lease' },
+      lease,
+      ttl,
       { name: 'keep-lease', summary: 'keep the current lease of the key', aliases: ['ignore-lease'] },
       prevKv,
     ],
     load: async () => (await import('../commands/keys.js')).put,
+  },
+  {
+    name: 'add',
+    args: 'KEY [DELTA]',
+    summary: 'atomically add DELTA (default: 1) to the integer in a key, and show the sum',
+    details: 'A missing key counts as 0. Put `--` before a negative number: quoratectl add -- KEY -5',
+    options: [
+      { name: 'min', value: 'NUMBER', summary: 'require a sum of at least this; otherwise exit with 7' },
+      { name: 'max', value: 'NUMBER', summary: 'require a sum of at most this; otherwise exit with 7' },
+      { ...ttl, summary: 'if the key is created, make it expire after this time' },
+    ],
+    load: async () => (await import('../commands/keys.js')).add,
+  },
+  {
+    name: 'append',
+    args: 'PREFIX [VALUE]',
+    summary: 'write a value under a new key that sorts after the earlier ones of PREFIX',
+    details: 'Without VALUE, the value is read from stdin.',
+    options: [lease, ttl],
+    load: async () => (await import('../commands/keys.js')).append,
   },
   {
     name: 'del',

@@ -178,6 +178,7 @@ function overview(paths: readonly string[]): string {
   return `This is a member of a Quorate cluster.
 
 GET     /kv/KEY                 a value; PUT and DELETE change it
+POST    /kv/KEY?add=1           add to an integer; ?append writes under a new key
 GET     /kv/PREFIX?list         the keys that begin with PREFIX
 GET     /watch/KEY              the changes of a key, as server-sent events
 POST    /locks/NAME             a lock for a script

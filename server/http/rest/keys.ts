@@ -8,18 +8,15 @@ import {
   type RequestOp,
   TxnRequest,
 } from '@quorate/proto/etcd/kv.js';
-import { LeaseDefinition, LeaseGrantRequest, LeaseRevokeRequest } from '@quorate/proto/etcd/lease.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
-import { CallFailed, type Calls } from './calls.js';
+import type { Calls } from './calls.js';
 import { conditionsOf, isKnown, tagOf } from './conditions.js';
 import { keyJson } from './key-json.js';
+import { withLease } from './key-lease.js';
 import { BadRequest, type Target } from './target.js';
 
 const { range, put, deleteRange, txn } = KVDefinition.methods;
-const { leaseGrant, leaseRevoke } = LeaseDefinition.methods;
-/** The maximum `ttl` in seconds, which is the maximum TTL of a lease. */
-const TTL_S_MAX = 9_000_000_000;
 
 export async function readKey(exchange: Exchange, target: Target, calls: Calls): Promise<void> {
   target.allowOnly('rev');
@@ -46,24 +43,8 @@ export async function writeKey(exchange: Exchange, target: Target, calls: Calls,
   if (exchange.request.headers['content-range'] !== undefined)
     throw new BadRequest('Content-Range: a value is written as a whole, not in parts');
   const key = keyOf(target);
-  const ttl = target.integer('ttl', 1, TTL_S_MAX);
-  const given = target.lease();
-  if (ttl !== undefined && given !== undefined) throw new BadRequest('a key has a ttl or a lease, not both');
   const compare = conditionsOf(key, exchange.request.headers);
-  if (ttl === undefined) {
-    await write(exchange, calls, PutRequest.create({ key, value, lease: given ?? 0n }), compare);
-    return;
-  }
-  const { ID: lease } = await calls.unary(LeaseDefinition, leaseGrant, LeaseGrantRequest.create({ TTL: BigInt(ttl) }));
-  let isNeeded = true;
-  try {
-    isNeeded = await write(exchange, calls, PutRequest.create({ key, value, lease }), compare);
-  } catch (error) {
-    isNeeded = !(error instanceof CallFailed && error.isRefusal);
-    throw error;
-  } finally {
-    if (!isNeeded) void revoke(calls, lease);
-  }
+  await withLease(target, calls, (lease) => write(exchange, calls, PutRequest.create({ key, value, lease }), compare));
 }
 
 /** Puts the key and sends the response. Returns false if a condition failed. */
@@ -96,14 +77,9 @@ export async function deleteKey(exchange: Exchange, target: Target, calls: Calls
     removed(exchange, done.revision, done.result.response.value.deleted);
 }
 
-function keyOf({ name }: Target): Buffer {
+export function keyOf({ name }: Target): Buffer {
   if (name.length === 0) throw new BadRequest('name a key: /kv/KEY, or /kv/?list for all of them');
   return name;
-}
-
-/** Revokes a lease and ignores errors, since the lease expires by itself. */
-async function revoke(calls: Calls, ID: bigint): Promise<void> {
-  await calls.unary(LeaseDefinition, leaseRevoke, LeaseRevokeRequest.create({ ID })).catch(() => undefined);
 }
 
 /** Applies `change` if the compares hold. Otherwise it sends a 412 response and returns undefined. */

@@ -3,6 +3,7 @@ import { BadBody, bodyOf } from '../body.js';
 import type { ApiParts } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
+import { addOrAppend } from './add-and-append.js';
 import { CallFailed, Calls, replyWithFailure } from './calls.js';
 import { deleteKey, readKey, writeKey } from './keys.js';
 import { listKeys } from './list.js';
@@ -30,8 +31,10 @@ function handlersOf({ clock, leases, messageBytesMax }: RestApiParts): ReadonlyM
     };
   const write: Serve = async (exchange, target, calls) =>
     writeKey(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, clock));
+  const post: Serve = async (exchange, target, calls) =>
+    addOrAppend(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, clock));
   return new Map<string, Record<string, Serve>>([
-    ['kv', { GET: read, HEAD: read, PUT: write, DELETE: whenComplete(deleteKey) }],
+    ['kv', { GET: read, HEAD: read, PUT: write, POST: post, DELETE: whenComplete(deleteKey) }],
     ['watch', { GET: (exchange, target, calls) => watchKeys(exchange, target, calls, clock) }],
     [
       'locks',

@@ -43,7 +43,7 @@ export class Target {
   integer(name: string, min: number, max: number): number | undefined {
     const text = this.#query.get(name)?.toString();
     if (text === undefined) return undefined;
-    const value = /^\d{1,16}$/.test(text) ? Number(text) : NaN;
+    const value = /^-?\d{1,16}$/.test(text) ? Number(text) : NaN;
     if (value >= min && value <= max) return value;
     throw new BadRequest(`${name}: "${text}" is not an integer from ${min} to ${max}`);
   }
