@@ -221,18 +221,27 @@ function differenceOf(
 type Put = Pick<PutCommand, 'key' | 'value' | 'lease'>;
 type TxnResult = Extract<CommandResult, { readonly kind: 'txn' }>;
 
-function putsOf(command: Command, { outcome }: Applied): readonly Put[] {
+function putsOf(command: Command, { outcome, events }: Applied): readonly Put[] {
   if (command.kind === 'put') return [command];
   if (command.kind !== 'txn' || !outcome.ok || outcome.result.kind !== 'txn') return [];
-  return putsOfTxn(command, outcome.result);
+  return putsOfTxn(command, outcome.result, events);
 }
 
 /** Returns the puts of the executed branch, including those of nested transactions. */
-function putsOfTxn({ success, failure }: TxnCommand, { succeeded, results }: TxnResult): readonly Put[] {
+function putsOfTxn(
+  { success, failure }: TxnCommand,
+  { succeeded, results }: TxnResult,
+  events: readonly Event[],
+): readonly Put[] {
   return (succeeded ? success : failure).flatMap((op, place) => {
-    if (op.kind === 'put') return [op];
+    const keptLease = op.kind === 'txn' ? undefined : events.find(({ kv }) => kv.key === op.key)?.prevKv?.lease;
+    if (op.kind === 'put') return [op.ignoreLease ? { ...op, lease: keptLease ?? 0n } : op];
     const result = results[place];
-    if (op.kind === 'txn') return result?.kind === 'txn' ? putsOfTxn(op, result) : [];
+    if (op.kind === 'txn') return result?.kind === 'txn' ? putsOfTxn(op, result, events) : [];
+    if (op.kind === 'append' && result?.kind === 'append') return [{ ...op, key: result.key }];
+    if (op.kind === 'add' && result?.kind === 'add' && result.applied) {
+      return [{ key: op.key, value: String(result.value), lease: keptLease ?? op.lease }];
+    }
     // A fence operation stores its token in an ordinary key.
     return op.kind === 'fence' ? [{ key: op.key, value: String(op.token), lease: 0n }] : [];
   });

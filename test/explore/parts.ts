@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
+import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
 import { shuffled, streamOf } from '../sim/plan/draws.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
 import { benchStep, drillStep, kubernetesStep, mutantStep, simulatorStep, type Step, testStep } from './steps.js';
@@ -13,10 +14,12 @@ interface Part {
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** Lower seeds lack features that were added to the simulator later. See test/sim/plan/draw-plan.ts. */
-const ALL_KINDS_FROM_SEED = 4_260_000_000;
-/** Keeps the explored seeds below the simulator's maximum of 2^32 - 1. */
-const SEED_RANGE = 30_000_000;
+/** Seeds with every kind of client, with only key-value clients and disk loss, and with recipes. See test/sim/README.md. */
+const SEED_RANGES = [
+  { from: 4_000_000_000, to: 4_250_000_000, share: 0.6 },
+  { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.2 },
+  { ...RECIPE_SEEDS, share: 0.2 },
+] as const;
 
 export const PARTS: readonly Part[] = [
   {
@@ -27,7 +30,7 @@ export const PARTS: readonly Part[] = [
   {
     name: 'simulator',
     share: 24,
-    steps: ({ seed, minutes }) => [simulatorStep(ALL_KINDS_FROM_SEED + (seed % SEED_RANGE), minutes)],
+    steps: ({ seed, minutes }) => SEED_RANGES.map(({ from, to, share }) => simulatorStep(from + (seed % (to - from)), minutes * share)),
   },
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },

@@ -1,5 +1,6 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawQuotaBytes } from '../plan/draw-quota.js';
+import { RECIPE_SEEDS } from '../plan/draw-recipes.js';
 import { type Condition, strong } from './conditions.js';
 
 /** The plan's counts of clients that a run may lack. Key-value clients are in every run. */
@@ -41,3 +42,8 @@ export const QUOTA: Focus = { from: 4_200_000_000, needs: ({ seed }) => drawQuot
 export const SLICES_WITH_LEASES: Focus = { from: 4_240_000_000, clients: 'leaseClients' };
 export const DISK_LOSS: Focus = { from: 4_250_000_000, needs: strong('diskLoss') };
 export const SLICES: Focus = { from: 4_260_000_000 };
+export const RECIPES: Focus = { from: RECIPE_SEEDS.from, isNarrow: true, needs: ({ voters }) => voters <= 3 };
+export const FAULTY_RECIPES: Focus = {
+  ...RECIPES,
+  needs: (plan) => plan.voters <= 3 && strong('pause', 'partitionSymmetric', 'messageDelay')(plan),
+};

@@ -9,6 +9,7 @@ import { MEMBERSHIP_MUTANTS } from './membership-mutants.js';
 import type { FocusedMutant, Mutant } from './mutant.js';
 import { NODE_MUTANTS } from './node-mutants.js';
 import { RAFT_MUTANTS } from './raft-mutants.js';
+import { RECIPE_MUTANTS } from './recipe-mutants.js';
 import { SDK_GRANT_MUTANTS } from './sdk-grant-mutants.js';
 import { SESSION_MUTANTS } from './session-mutants.js';
 import { SPACE_MUTANTS } from './space-mutants.js';
@@ -30,6 +31,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(GRANT_MUTANTS, FOCUS.GRANTS),
   ...focused(SDK_GRANT_MUTANTS, FOCUS.SDK_GRANTS),
   ...focused(CRON_MUTANTS, FOCUS.CRON),
+  ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),
   ...focused(USER_MUTANTS, FOCUS.USERS),
   ...focused(SPACE_MUTANTS, FOCUS.QUOTA),
   ...focused(HASH_MUTANTS, FOCUS.REPLICATION),

@@ -1,15 +1,13 @@
-/** Decides whether the members' wall clocks are synchronized. Only cron schedules depend on them. */
+/** Decides whether the members' wall clocks are synchronized. Only cron schedules and rate limiters depend on them. */
 import { between, streamOf } from './draws.js';
 import type { Plan } from './plan-types.js';
 
 /** The largest error of a synchronized wall clock. */
-const SKEW_MS = 20;
+export const SKEW_MS = 20;
 
-/**
- * Returns whether the members' wall clocks are synchronized: true in 7 of 8 runs with cron clients, and in no others.
- */
-export function areMemberClocksSynchronized({ seed, cronClients }: Plan): boolean {
-  return cronClients > 0 && streamOf(seed, 'member wall clocks').below(8) > 0;
+/** The members' wall clocks are synchronized in runs with recipe clients, and in 7 of 8 runs with cron clients. */
+export function areMemberClocksSynchronized({ seed, cronClients, recipeClients = 0 }: Plan): boolean {
+  return recipeClients > 0 || (cronClients > 0 && streamOf(seed, 'member wall clocks').below(8) > 0);
 }
 
 /** Returns how far a member's wall clock is ahead of true time, or undefined if it is not synchronized. */

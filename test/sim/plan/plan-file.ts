@@ -16,6 +16,7 @@ const SIZES: Readonly<Record<keyof Sizes, readonly [number, number]>> = {
   sessionClients: [0, 1000],
   sdkGrantClients: [0, 1000],
   cronClients: [0, 1000],
+  recipeClients: [0, 1000],
   users: [0, 1000],
   faultyMs: [0, 1e9],
   heartbeatMs: [1, 1e6],
@@ -46,7 +47,7 @@ export function parsePlan(text: string): Plan {
     if (name !== 'faults' && !(name in SIZES)) problems.push(`unknown field "${name}"`);
   }
   for (const [name, [least, most]] of Object.entries(SIZES)) {
-    const size = plan[name];
+    const size = plan[name] ?? (name === 'recipeClients' ? 0 : undefined);
     const isGood = typeof size === 'number' && Number.isFinite(size) && size >= least && size <= most;
     if (!isGood) problems.push(`${name}: ${JSON.stringify(size)} is not a number from ${least} to ${most}`);
   }

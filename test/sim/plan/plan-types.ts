@@ -60,6 +60,8 @@ export interface Plan {
   readonly sdkGrantClients: number;
   /** SDK processes that share cron schedules. */
   readonly cronClients: number;
+  /** SDK processes that use counters, mirrors and the other data recipes. They replace all other clients. */
+  readonly recipeClients?: number;
   /** Users whose permissions change constantly. They make half of the key-value calls. 0 disables authentication. */
   readonly users: number;
   /** Length of the fault phase in virtual ms. The quiet phase follows it. */
@@ -76,6 +78,6 @@ export interface Plan {
 }
 
 /** Returns the number of SDK processes that hold leases. */
-export function leaseHolders({ sdkGrantClients, cronClients }: Plan): number {
-  return sdkGrantClients + cronClients;
+export function leaseHolders({ sdkGrantClients, cronClients, recipeClients = 0 }: Plan): number {
+  return sdkGrantClients + cronClients + recipeClients;
 }

@@ -12,6 +12,7 @@ import { QuietPhase } from '../world/quiet-phase.js';
 import type { RunOptions, SeedResult } from './seed-result.js';
 import { UserChanges } from '../world/user-changes.js';
 import { describeError, World, type WorldOptions } from '../world/world.js';
+import { makeRecipeWorkload } from '../recipes/recipe-workload.js';
 import { makeWorkload } from '../workload/workload.js';
 import type { MakeWorkload, Workload } from '../world/workload-ports.js';
 
@@ -28,7 +29,8 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
   // Load the cron parser up front: a dynamic import takes real time, which virtual time does not wait for.
   if (plan.cronClients > 0) await loadParser();
   const world = new World(plan, options);
-  const workload = (options.makeWorkload ?? makeWorkload)(plan, {
+  const usual = plan.recipeClients === undefined ? makeWorkload : makeRecipeWorkload;
+  const workload = (options.makeWorkload ?? usual)(plan, {
     random: streamOf(plan.seed, 'workload'),
     clock: { now: () => world.time.nowMs, setTimer: (callback, ms) => world.time.after(ms, callback) },
     targets: () => world.targets,

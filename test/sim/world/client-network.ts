@@ -166,6 +166,8 @@ export class ClientNetwork implements SdkPorts {
       window: pick(client.random, WINDOWS),
       member: () => memberOf(memberAt() ?? 0n),
       isCutOff: () => client.cutOff.has(address),
+      // Other runs leave this to the SDK's own timeouts, which is the harder test.
+      hasPings: this.#plan.recipeClients !== undefined,
       isLost: () => this.#isLost(client),
       delayMs: () => this.#delayMs(client),
       over: (stream) => client.streams.delete(stream),

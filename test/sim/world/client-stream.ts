@@ -13,6 +13,9 @@ const LATENCY_MS = { from: 0.1, to: 2 } as const;
 /** How long a member takes to detect a client that vanished without closing the stream. */
 const KEEPALIVE_MS = { from: 1000, to: 20_000 } as const;
 
+/** The longest time that gRPC's keepalive pings take to detect a dead connection. */
+const PING_MS = 13_000;
+
 const NOT_THERE: CallStatus = { name: 'UNAVAILABLE', text: 'connection refused', wasSent: false };
 const BROKEN: CallStatus = { name: 'UNAVAILABLE', text: 'the connection broke', wasSent: true };
 const CANCELLED: CallStatus = { name: 'CANCELLED', text: 'from here', wasSent: true };
@@ -56,6 +59,8 @@ export interface ClientStreamParts {
   readonly member: () => StreamMember | undefined;
   /** Whether the address is unreachable. Opening a stream then hangs without an error. */
   readonly isCutOff: () => boolean;
+  /** Whether the client's transport detects a dead connection by itself. An idle watch has no other timeout. */
+  readonly hasPings: boolean;
   /** Randomly decides whether the stream breaks at the current frame. */
   readonly isLost: () => boolean;
   readonly delayMs: () => number;
@@ -186,6 +191,11 @@ export class ClientStream implements Stream {
     this.#parts.over(this);
     // In a third of the cases the client is not notified and must rely on its own timeout.
     if (this.#parts.random.below(3) > 0) this.#transmit('down', () => this.#notifyClient(BROKEN));
+    else this.#pingLater();
+  }
+
+  #pingLater(): void {
+    if (this.#parts.hasPings) this.#parts.time.after(PING_MS, () => this.#notifyClient(BROKEN));
   }
 
   #open(method: string, metadata: Metadata): void {
@@ -193,6 +203,7 @@ export class ClientStream implements Stream {
     if (this.#parts.isCutOff()) {
       this.#isBroken = true;
       this.#parts.over(this);
+      this.#pingLater();
       return;
     }
     const member = this.#parts.member();

@@ -1,0 +1,18 @@
+/** Turns the plans of one range of seeds into short runs that have only clients of the data recipes. */
+import { between, pick, streamOf } from './draws.js';
+import type { Plan } from './plan-types.js';
+
+export const RECIPE_SEEDS = { from: 4_270_000_000, to: 4_280_000_000 } as const;
+const FAULTY_MS = { from: 8_000, to: 20_000 } as const;
+
+export function withRecipes(plan: Plan): Plan {
+  if (plan.seed < RECIPE_SEEDS.from || plan.seed >= RECIPE_SEEDS.to) return plan;
+  const random = streamOf(plan.seed, 'recipe plan');
+  const { diskLoss: _, ...withoutDiskLoss } = plan.faults;
+  return {
+    ...plan,
+    recipeClients: pick(random, [2, 3]),
+    faultyMs: Math.round(between(random, FAULTY_MS.from, FAULTY_MS.to)),
+    faults: random.below(4) === 0 ? plan.faults : withoutDiskLoss,
+  };
+}
