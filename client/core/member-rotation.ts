@@ -23,6 +23,12 @@ export class MemberRotation {
    * connection whenever a member restarts. The advertised names may have stale DNS records at just that time.
    */
   #hasSecondTry = false;
+  /**
+   * Whether the sole endpoint last failed at once, as a load balancer without members does. It is then tried again after
+   * each advertised address, because stale addresses can take seconds each. `#resumeAfter` is the last such address.
+   */
+  #isSoleQuick = false;
+  #resumeAfter: string | undefined;
 
   /** Starts at a random endpoint, to spread clients across the members. */
   constructor(configured: readonly string[], random: Random, discovered: DiscoveredMembers = { addresses: [] }) {
@@ -35,6 +41,11 @@ export class MemberRotation {
 
   get current(): string {
     return this.#current;
+  }
+
+  /** Whether `current` is the sole endpoint between two advertised addresses. That attempt needs no backoff. */
+  get isInterleaved(): boolean {
+    return this.#resumeAfter !== undefined;
   }
 
   /** The configured endpoints, followed by the advertised ones while no configured endpoint is reachable. */
@@ -54,6 +65,8 @@ export class MemberRotation {
 
   answered(address: string): void {
     this.#reasons.clear();
+    this.#isSoleQuick = false;
+    this.#resumeAfter = undefined;
     const isConfigured = this.#configured.includes(address);
     this.#discovered.fallbackMember = isConfigured ? undefined : address;
     this.#hasSecondTry = isConfigured && this.#configured.length === 1;
@@ -62,9 +75,9 @@ export class MemberRotation {
 
   /**
    * Records that the member at `address` failed. Moves to the next member only if `address` is the current one, so that
-   * concurrent failures at one member skip no other member.
+   * concurrent failures at one member skip no other member. `isQuick` is true if the attempt failed without a long wait.
    */
-  failed(address: string, reason?: string): void {
+  failed(address: string, reason?: string, isQuick = false): void {
     if (reason !== undefined) this.#reasons.set(address, reason);
     if (address !== this.current) return;
     if (this.#hasSecondTry) {
@@ -72,7 +85,14 @@ export class MemberRotation {
       return;
     }
     const { addresses } = this;
-    this.#current = addresses[(addresses.indexOf(address) + 1) % addresses.length] ?? address;
+    const isSole = this.#configured.length === 1 && address === addresses[0];
+    if (isSole) this.#isSoleQuick = isQuick;
+    const next = addresses.indexOf(this.#resumeAfter ?? address) + 1;
+    const isInterleaved = !isSole && this.#isSoleQuick;
+    this.#resumeAfter = isInterleaved ? address : undefined;
+    // After the last advertised address and the sole endpoint, the first advertised address is next.
+    const wrapped = isSole && addresses.length > 1 ? 1 : 0;
+    this.#current = addresses[isInterleaved ? 0 : next < addresses.length ? next : wrapped] ?? address;
   }
 
   /**

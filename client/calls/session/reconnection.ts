@@ -28,10 +28,11 @@ export class Reconnection {
     this.#failures = 0;
   }
 
-  again(needsToken = false): void {
+  /** With `isImmediate`, the next attempt has no backoff. */
+  again(needsToken = false, isImmediate = false): void {
     this.stop();
     const { clock, random } = this.#parts;
-    const pauseMs = this.#failures === 0 ? 0 : backoffMs(this.#failures, random);
+    const pauseMs = this.#failures === 0 || isImmediate ? 0 : backoffMs(this.#failures, random);
     this.#failures += 1;
     const timer = clock.setTimer(() => {
       if (needsToken) void this.#withToken(timer);

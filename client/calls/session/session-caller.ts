@@ -45,6 +45,8 @@ import { PendingCalls } from '../pending-calls.js';
 const FRAME_BYTES_MAX = 512 * 1024;
 /** How long the old stream may take to finish its pending requests once a stream to the leader is open. */
 const DRAIN_MS = 1_000;
+/** A connection attempt that fails within this time was refused, as opposed to unanswered. */
+const QUICK_FAILURE_MS = 500;
 
 export interface SessionCallerOptions extends CallerOptions {
   readonly clientName: string;
@@ -209,12 +211,13 @@ export class SessionCaller implements Caller {
 
   #connect(member: string): void {
     if (this.#isClosed) return;
+    const startedAt = this.#clock.now();
     const options = { ...this.#streamOptions(member), handshakeTimeout: this.#handshakeTimeout };
     const exchange: Exchange = new Exchange(options, {
       onWelcome: (welcome) => this.#onWelcome(exchange, member, welcome),
       onReplies: (bytes) => this.#onReplies(bytes),
       onLeadership: (leadership) => this.#onLeadership(member, leadership),
-      onEnd: (end) => this.#onEnd(exchange, member, end),
+      onEnd: (end) => this.#onEnd(exchange, member, end, this.#clock.now() - startedAt < QUICK_FAILURE_MS),
       // A frame that is stuck in the send buffer counts too: even if its calls were canceled, it blocks later frames.
       expectsReply: () => this.#ledger.inFlightCount > 0 || this.#isSending,
       onSilence: () => {
@@ -261,12 +264,12 @@ export class SessionCaller implements Caller {
     this.#flush();
   }
 
-  #onEnd(exchange: Exchange, member: string, end: ExchangeEnd): void {
+  #onEnd(exchange: Exchange, member: string, end: ExchangeEnd, isQuick: boolean): void {
     const { rotation, logger, onEvent } = this.#options;
     const isExpired = end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED';
     // A member that reports an expired session is healthy, so a sole endpoint gets its second try for the new session.
     if (isExpired) rotation.answered(member);
-    rotation.failed(member, reasonOf(end));
+    rotation.failed(member, reasonOf(end), isQuick);
     if (this.#opening?.exchange === exchange) this.#opening = undefined;
     if (this.#successor?.exchange === exchange) {
       this.#drainTimer?.cancel();
@@ -291,7 +294,7 @@ export class SessionCaller implements Caller {
     const reason = reasonOf(end);
     logger.debug('connection lost', { member, reason });
     onEvent({ kind: 'reconnecting', member, reason });
-    this.#reconnection.again(isRefused);
+    this.#reconnection.again(isRefused, rotation.isInterleaved);
   }
 
   /** Handles a failed token refresh. A permanent error rejects the pending calls, but not later ones. */

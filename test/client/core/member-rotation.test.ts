@@ -62,6 +62,17 @@ describe('a sole endpoint, which may be a load balancer', () => {
     expect(turnsOf(rotation, 5)).toEqual(['service', 'service', 'a', 'b', 'service']);
   });
 
+  it('is tried after each advertised address while it refuses connections at once', () => {
+    const rotation = new MemberRotation(['service'], first);
+    rotation.learn(['a', 'b']);
+    const turns = Array.from({ length: 7 }, () => {
+      const { current, isInterleaved } = rotation;
+      rotation.failed(current, 'failed', current === 'service');
+      return isInterleaved ? `${current} at once` : current;
+    });
+    expect(turns).toEqual(['service', 'a', 'service at once', 'b', 'service at once', 'a', 'service at once']);
+  });
+
   it('is used again as soon as it answers', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
