@@ -4,14 +4,15 @@ import type { KeyValue } from '../wire/key-value.js';
 import type { AddOptions } from './txn.js';
 
 const INTEGER = /^(?:0|-?[1-9]\d*)$/;
+const VALUE_BYTES_MAX = 17;
 
 /** Returns the integer in a key, or 0 for a missing key. Throws NOT_AN_INTEGER or INTEGER_OVERFLOW. */
 export function integerIn(kv: KeyValue | null): number {
   if (kv === null) return 0;
   const text = kv.text();
-  if (INTEGER.test(text)) return safe(Number(text));
+  if (text.length <= VALUE_BYTES_MAX && INTEGER.test(text)) return safe(Number(text));
   throw new QuorateError('NOT_AN_INTEGER', {
-    detail: `the key holds ${kv.value.length} bytes that are not a decimal integer`,
+    detail: `the key holds ${kv.value.length} bytes that are not a decimal integer of at most 16 digits`,
   });
 }
 

@@ -247,6 +247,8 @@ export class Kv {
    */
   async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
     this.#checkOptions('add', options, KV_ADD_OPTIONS, MISLEADING_IN_ADD);
+    const { signal, timeout = this.#ports.timeoutMs } = options;
+    const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     try {
       return await this.#runAlone(addition(key, delta, options, true), options);
     } catch (error) {
@@ -258,7 +260,7 @@ export class Kv {
       return sum.ok ? String(sum.value) : undefined;
     };
     const update = { key, change, existing: { keepLease: true }, created: { ttl: options.ttl } };
-    const { revision } = await this.#update(update, options);
+    const { revision } = await this.#update(update, { signal, timeout: deadlineAt - this.#ports.clock.now() });
     return { ...sum, revision };
   }
 

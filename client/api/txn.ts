@@ -51,7 +51,7 @@ export interface PutOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. Default: no lease. */
   readonly lease?: LeaseLike;
   /**
-   * Makes the key expire after this many milliseconds: never earlier, and usually up to 2 s later. The key is not
+   * Makes the key expire after this many milliseconds: never earlier, and up to 3 s or 5 % later. The key is not
    * renewed, and outlives the client. Cannot be combined with `lease` or `keepLease`. Default: no expiry.
    */
   readonly ttl?: number | undefined;

@@ -22,14 +22,18 @@ export const TTL_MS_MAX = 3_000_000_000_000;
 const LEASE_KEYS_MAX = 2_000;
 /** The leases that a client remembers for reuse. */
 const LEASES_MAX = 4_096;
-/** A lease lasts longer than its first key needs by a slack of `ttl / SLACK_DIVISOR`, within these limits. */
+/**
+ * A lease lasts longer than its first key needs by a slack of `ttl / SLACK_DIVISOR`, from SLACK_MS_MIN to SLACK_MS_MAX. A
+ * client that writes steadily holds `ttl / slack` leases, so the slack of a very long TTL is `ttl / LONG_SLACK_DIVISOR`.
+ */
 const SLACK_DIVISOR = 32;
 const SLACK_MS_MIN = 1_000;
 const SLACK_MS_MAX = 64_000;
+const LONG_SLACK_DIVISOR = 1_024;
 /** The cluster counts TTLs in whole seconds. */
 const SECOND_MS = 1_000;
-/** Errors after which a lease is not reused. PERMISSION_DENIED may concern another key on the lease. */
-const UNUSABLE: readonly ErrorCode[] = ['LEASE_NOT_FOUND', 'LEASE_TOO_LARGE', 'PERMISSION_DENIED'];
+/** Errors after which a lease is not reused. */
+const UNUSABLE: readonly ErrorCode[] = ['LEASE_NOT_FOUND', 'LEASE_TOO_LARGE'];
 
 export interface ExpiringWritesPorts {
   readonly caller: Caller;
@@ -49,6 +53,8 @@ interface SharedLease {
   /** A moment before the grant request was sent. The cluster starts the TTL later. */
   readonly sent: Moment;
   keys: number;
+  /** Whether a write on this lease has succeeded. */
+  isUsed?: boolean;
   /** Resolves with the error if the grant failed. Undefined until the request is sent. */
   granted?: Promise<QuorateError | undefined>;
 }
@@ -76,11 +82,14 @@ export class ExpiringWrites {
       const response = caller.call(request, left());
       const { begun } = caller.writes;
       try {
-        return await response;
+        const result = await response;
+        for (const lease of leases) lease.isUsed = true;
+        return result;
       } catch (error) {
+        // The user may have lost the permission for another key on the lease. An unused lease cannot be the reason.
+        if (isQuorateError(error, 'PERMISSION_DENIED')) retire(leases.filter(({ isUsed }) => isUsed));
         if (!isQuorateError(error) || !UNUSABLE.includes(error.code) || error.outcome !== 'notApplied') throw error;
-        for (const lease of leases) lease.keys = LEASE_KEYS_MAX;
-        if (error.code === 'PERMISSION_DENIED') throw error;
+        retire(leases);
         await withTimeout(clock, left(), allGranted(leases));
         // A retry would be applied after the later writes of this client, and could overwrite them.
         if (isRetry || caller.writes.begun !== begun) throw notApplied(error, !isRetry);
@@ -119,16 +128,22 @@ export class ExpiringWrites {
       await this.#ports.caller.call(leaseGrant(lease.ttlMs, lease.id), { timeout });
       return undefined;
     } catch (error) {
-      lease.keys = LEASE_KEYS_MAX;
+      retire([lease]);
       return error as QuorateError;
     }
   }
 }
 
+/** Keeps later writes from using the leases. */
+function retire(leases: readonly SharedLease[]): void {
+  for (const lease of leases) lease.keys = LEASE_KEYS_MAX;
+}
+
 /** Returns a power of two times SLACK_MS_MIN, so that similar TTLs have the same slack. */
 function slackOf(ttl: number): number {
   let slack = SLACK_MS_MIN;
-  while (slack < SLACK_MS_MAX && 2 * slack <= ttl / SLACK_DIVISOR) slack *= 2;
+  const most = Math.max(Math.min(ttl / SLACK_DIVISOR, SLACK_MS_MAX), ttl / LONG_SLACK_DIVISOR);
+  while (2 * slack <= most) slack *= 2;
   return slack;
 }
 

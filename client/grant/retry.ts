@@ -18,6 +18,8 @@ type Send<Answer> = (options: CallOptions, isInDoubt: boolean) => Promise<Answer
 export interface RetryOptions extends CallOptions {
   /** Also retries after TOO_MANY_WAITING, for background work that no caller would repeat. Default: false. */
   readonly retriesWhenBusy?: boolean;
+  /** Also retries after every other retryable error, such as the loss of the lease of a `ttl`. Default: false. */
+  readonly retriesAll?: boolean;
 }
 
 /** The timeout of one attempt. */
@@ -26,7 +28,7 @@ const ATTEMPT_MS = 30_000;
 /** Retries `send` until it succeeds. Rejects with a permanent error, CANCELED, or DEADLINE_EXCEEDED after `timeout`. */
 export async function withRetries<Answer>(
   { clock, random }: RetryPorts,
-  { timeout = Infinity, signal, retriesWhenBusy = false }: RetryOptions,
+  { timeout = Infinity, signal, retriesWhenBusy = false, retriesAll = false }: RetryOptions,
   send: Send<Answer>,
 ): Promise<Answer> {
   const deadlineAt = deadlineAfter(clock.now(), timeout);
@@ -36,7 +38,10 @@ export async function withRetries<Answer>(
     try {
       return await send({ signal, timeout: Math.min(deadlineAt - sentAt, ATTEMPT_MS) }, isInDoubt);
     } catch (error) {
-      const isTransient = isUnavailable(error) || (retriesWhenBusy && isQuorateError(error, 'TOO_MANY_WAITING'));
+      const isTransient =
+        isUnavailable(error) ||
+        (retriesWhenBusy && isQuorateError(error, 'TOO_MANY_WAITING')) ||
+        (retriesAll && isQuorateError(error) && error.retryable);
       if (!isTransient) throw error;
       isInDoubt ||= error.outcome !== 'notApplied';
       // No backoff is needed after an attempt that itself took as long as the maximum backoff.

@@ -35,10 +35,11 @@ export interface ConfigPorts extends LiveViewPorts {
 
 const CONFIG_OPTIONS: NamesOf<ConfigOptions<unknown>> = { default: true, codec: true, ...CALL_OPTIONS };
 const COPY_PREFIX = 'lastValidConfig/';
-/** A copy starts with the revision of its value in this many digits, so that a newer copy compares as greater. */
+/** A copy starts with the revision of its value in this many digits. */
 const REVISION_DIGITS = 16;
 /** The most earlier versions of the key that are read. */
 const HISTORY_MAX = 100;
+const UNREADABLE = ['COMPACTED', 'FUTURE_REVISION', 'PERMISSION_DENIED'] as const;
 
 /**
  * The last valid value of a key, kept up to date.
@@ -58,6 +59,8 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   /** The entry that the snapshot in progress has delivered, and the entry that `#state` reflects. */
   #initial: KeyValue | null = null;
   #current: KeyValue | null = null;
+  /** The revision that wrote the value in use, or 0 for the default. */
+  #validRevision = 0;
   /** The newest valid entry that still has to be copied, and whether a copy is being written. */
   #unsaved: KeyValue | undefined;
   #isSaving = false;
@@ -66,7 +69,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   constructor(ports: ConfigPorts, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
     super(ports, key, `the config ${JSON.stringify(key)}`);
-    checkOptions('client.config', options, CONFIG_OPTIONS);
+    checkOptions('client.config', options, CONFIG_OPTIONS, ['ttl', 'revision', 'from']);
     checkSchema('schema', schema);
     if (!Object.hasOwn(options ?? {}, 'default')) throw invalidArgument('client.config needs the option default');
     this.#ports = ports;
@@ -110,34 +113,38 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
     const decoded = kv === null ? { value: this.#default } : await this.#decode(kv.value);
     if ('value' in decoded) {
       this.#state = { value: decoded.value, error: undefined };
+      this.#validRevision = kv?.modRevision ?? 0;
       if (kv !== null) void this.#save(kv);
-    } else {
-      const found = followsGap && kv !== null ? await this.#findLastValid(kv) : undefined;
+    } else if (kv !== null) {
       // A key that was deleted and created again starts from the default.
-      const kept = before?.createRevision === kv?.createRevision ? this.value : this.#default;
-      this.#state = { value: found === undefined ? kept : found.value, error: decoded.error };
+      const isNewKey = before?.createRevision !== kv.createRevision;
+      const kept = isNewKey ? { value: this.#default, at: 0 } : { value: this.value, at: this.#validRevision };
+      const found = followsGap ? await this.#findLastValid(kv) : undefined;
+      const { value, at: validRevision } = found !== undefined && found.at > kept.at ? found : kept;
+      this.#state = { value, error: decoded.error };
+      this.#validRevision = validRevision;
       this.#ports.logger.warn(`${decoded.error.message}; the last valid value stays in use`);
     }
     this.#current = kv;
     this.publish(at, [this.#state]);
   }
 
-  async #findLastValid(invalid: KeyValue): Promise<{ value: Value } | undefined> {
+  async #findLastValid(invalid: KeyValue): Promise<{ value: Value; at: number } | undefined> {
     let kv: KeyValue | null = invalid;
     for (let count = 0; count < HISTORY_MAX && kv !== null && kv.version > 1; count += 1) {
       kv = await this.#read(this.#key, revision(kv.modRevision - 1));
       const decoded = kv === null ? undefined : await this.#decode(kv.value);
       if (kv === null || decoded === undefined || !('value' in decoded)) continue;
       void this.#save(kv);
-      return decoded;
+      return { ...decoded, at: kv.modRevision };
     }
     const copy = await this.#read(COPY_PREFIX + this.#key);
-    if (copy === null || !(Number(copy.text().slice(0, REVISION_DIGITS)) >= invalid.createRevision)) return undefined;
+    if (copy === null || revisionOfCopy(copy) < invalid.createRevision) return undefined;
     const decoded = await this.#decode(copy.value.subarray(REVISION_DIGITS));
-    return 'value' in decoded ? decoded : undefined;
+    return 'value' in decoded ? { ...decoded, at: revisionOfCopy(copy) } : undefined;
   }
 
-  /** Reads through an outage of any length. Returns null if the revision is compacted or the key is not readable. */
+  /** Reads through an outage of any length. Returns null if the revision is gone or the key is not readable. */
   async #read(key: string, at?: Revision): Promise<KeyValue | null> {
     const consistency = at === undefined ? 'linearizable' : { revision: at };
     try {
@@ -145,7 +152,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
         this.#ports.kv.get(key, { consistency, ...attempt }),
       );
     } catch (error) {
-      if (isQuorateError(error, 'COMPACTED') || isQuorateError(error, 'PERMISSION_DENIED')) return null;
+      if (UNREADABLE.some((code) => isQuorateError(error, code))) return null;
       throw error;
     }
   }
@@ -157,15 +164,23 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
     this.#isSaving = true;
     for (let next: KeyValue | undefined = kv; next !== undefined; next = this.#unsaved) {
       this.#unsaved = undefined;
-      const key = COPY_PREFIX + this.#key;
-      const stamp = String(next.modRevision).padStart(REVISION_DIGITS, '0');
-      const copy = Buffer.concat([Buffer.from(stamp), next.value]);
-      const txn = this.#ports.txn().if(cmp(key).value.greaterThan(stamp)).else(put(key, copy));
-      await commitWithRetries(this.#ports, { signal: this.signal }, txn).catch((error: unknown) => {
-        this.#ports.logger.debug(`cannot write ${key}`, error);
-      });
+      await this.#copy(next).catch((error: unknown) => this.#ports.logger.debug(`cannot copy ${this.#key}`, error));
     }
     this.#isSaving = false;
+  }
+
+  async #copy({ modRevision, value }: KeyValue): Promise<void> {
+    const key = COPY_PREFIX + this.#key;
+    const copy = await this.#read(key);
+    if (copy !== null && revisionOfCopy(copy) >= modRevision) return;
+    const stamp = String(modRevision).padStart(REVISION_DIGITS, '0');
+    // A restore may have removed the value meanwhile.
+    const isInHistory = cmp(this.#key).modRevision.greaterThan(revision(modRevision - 1));
+    const write = put(key, Buffer.concat([Buffer.from(stamp), value]));
+    for (const isOlder of [cmp(key).absent(), cmp(key).value.lessThan(stamp)].slice(copy === null ? 0 : 1)) {
+      const txn = this.#ports.txn().if(isInHistory, isOlder).then(write);
+      if ((await commitWithRetries(this.#ports, { signal: this.signal }, txn)).ok) return;
+    }
   }
 
   async #decode(bytes: Uint8Array): Promise<{ value: Value } | { error: QuorateError }> {
@@ -176,4 +191,8 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
       return { error };
     }
   }
+}
+
+function revisionOfCopy({ value }: KeyValue): number {
+  return Number(bufferFrom(value).toString('latin1', 0, REVISION_DIGITS)) || 0;
 }

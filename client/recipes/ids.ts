@@ -1,7 +1,7 @@
 import type { CallOptions } from '../calls/caller.js';
 import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
-import { timeLeft, withRetries } from '../grant/retry.js';
+import { timeLeft, type TimeLeft, withRetries } from '../grant/retry.js';
 import type { Reservations, ReservingPorts } from './reservations.js';
 
 /** Options of `client.ids`. */
@@ -35,7 +35,7 @@ export class Ids {
 
   /** @internal */
   constructor(ports: ReservingPorts, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
-    checkOptions('client.ids', options, { block: true });
+    checkOptions('client.ids', options, { block: true }, ['ttl', 'lease']);
     const { block = BLOCK } = options;
     checkInteger('block', block, 1, BLOCK_MAX);
     this.#ports = ports;
@@ -51,7 +51,7 @@ export class Ids {
     if (id !== undefined) return id;
     const { clock, timeoutMs } = this.#ports;
     const left = timeLeft(clock, { signal: options.signal, timeout: options.timeout ?? timeoutMs });
-    return this.#blocks.queue.run(this.#key, async () => this.#take() ?? this.#reserve(left()), left());
+    return this.#blocks.queue.run(this.#key, async () => this.#take() ?? this.#reserve(left), left());
   }
 
   #take(): number | undefined {
@@ -62,11 +62,13 @@ export class Ids {
   }
 
   /** Reserves a block and takes its first ID. Repeating an addition with an unknown outcome only leaves a gap. */
-  async #reserve(options: CallOptions): Promise<number> {
-    const { kv } = this.#ports;
-    const { value: last } = await withRetries(this.#ports, options, (attempt) =>
-      kv.add(this.#key, this.#size, attempt),
-    );
+  async #reserve(left: TimeLeft): Promise<number> {
+    const add = async (delta: number): Promise<number> =>
+      (await withRetries(this.#ports, left(), (attempt) => this.#ports.kv.add(this.#key, delta, attempt))).value;
+    const issued = this.#blocks.byName.get(this.#key)?.last ?? 0;
+    let last = await add(this.#size);
+    // The counter was set back, as by a restore. Skip the IDs that this client has issued.
+    if (last - this.#size < issued) last = await add(Math.max(0, issued - last) + this.#size);
     const first = last - this.#size + 1;
     this.#blocks.byName.set(this.#key, { next: first + 1, last });
     return first;

@@ -1,5 +1,4 @@
 import { isUtf8 } from 'node:buffer';
-import { crc32 } from 'node:zlib';
 import type { StandardSchema } from '../api/standard-schema.js';
 import { checkSchema, type Codec, TypedValues } from '../api/typed-values.js';
 import type { WatchBatch } from '../api/watch.js';
@@ -9,7 +8,7 @@ import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
-import { timeLeft, withRetries } from '../grant/retry.js';
+import { timeLeft } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
 import { bufferFrom } from '../wire/bytes.js';
 import type { KeyValue } from '../wire/key-value.js';
@@ -36,8 +35,8 @@ export type MirrorChange<Value> = { readonly key: string; readonly previous: Val
   | { readonly kind: 'invalid'; readonly error: QuorateError }
 );
 
-/** A stored key, valid or not. After a restore, another value can have the same `modRevision`, but not `checksum`. */
-type Item<Value> = { readonly bytes: number; readonly modRevision: Revision; readonly checksum: number } & (
+/** A stored key, valid or not. */
+type Item<Value> = { readonly bytes: number; readonly modRevision: Revision } & (
   | { readonly value: Value; readonly error?: undefined }
   | { readonly error: QuorateError }
 );
@@ -79,13 +78,15 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
   #bytes = 0;
   /** The part of a snapshot that has arrived. It replaces the contents when it is complete. */
   #snapshot: { readonly items: Updates<Value>; bytes: number } = { items: new Map(), bytes: 0 };
-  #advanced = createDeferred<void>();
+  #isProbing = false;
+  /** Wakes each pending `waitFor`. */
+  readonly #waiters = new Set<() => void>();
 
   /** @internal */
   constructor(ports: LiveViewPorts, prefix: string, options: MirrorOptions<Value>) {
     if (typeof prefix !== 'string') throw invalidArgument('the prefix of a mirror must be a string');
     super(ports, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
-    checkOptions('client.mirror', options, MIRROR_OPTIONS, ['limit', 'from', 'revision']);
+    checkOptions('client.mirror', options, MIRROR_OPTIONS, ['limit', 'from', 'revision', 'keysOnly', 'consistency']);
     checkSchema('value', options?.value);
     const { value, codec, maxKeys = KEYS_MAX, maxBytes = BYTES_MAX } = options;
     checkInteger('maxKeys', maxKeys, 1);
@@ -141,10 +142,16 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
         const left = timeLeft(clock, { signal, timeout: options.timeout });
         for (let waitMs = PROBE_MS; this.revision < revision; waitMs = Math.min(2 * waitMs, PROBE_MS_MAX)) {
           const timeout = Math.min(waitMs, left().timeout ?? Infinity);
-          await withTimeout(clock, { signal, timeout }, this.#advanced.promise).catch((error: unknown) => {
+          const { promise, resolve } = createDeferred<void>();
+          this.#waiters.add(resolve);
+          try {
+            await withTimeout(clock, { signal, timeout }, promise);
+          } catch (error) {
             if (timeout < waitMs || signal.aborted) throw error;
-            return this.#probe(left());
-          });
+            void this.#probe();
+          } finally {
+            this.#waiters.delete(resolve);
+          }
         }
       });
     } catch (error) {
@@ -153,10 +160,16 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
   }
 
   /** Advances `revision` if the prefix has not changed: it has as many keys as the mirror, and none of them is newer. */
-  async #probe(options: CallOptions): Promise<void> {
-    const { entries, count, revision } = await withRetries(this.#ports, options, (attempt) =>
-      this.#ports.kv.list({ prefix: this.#prefix }, { ...NEWEST, ...attempt }),
-    );
+  async #probe(): Promise<void> {
+    if (this.#isProbing) return;
+    this.#isProbing = true;
+    // After a failure, a caller that still waits starts another probe.
+    const newest = await this.#ports.kv
+      .list({ prefix: this.#prefix }, { ...NEWEST, signal: this.signal })
+      .catch(() => undefined);
+    this.#isProbing = false;
+    if (newest === undefined) return;
+    const { entries, count, revision } = newest;
     const isUnchanged = count === this.#items.size && (entries[0]?.modRevision ?? 0) <= this.revision;
     if (isUnchanged && revision > this.revision && !this.stale) this.#apply(new Map(), revision);
   }
@@ -206,27 +219,26 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
       revision,
       [...updates].flatMap(([key, item]) => this.#set(key, item) ?? []),
     );
-    this.#advanced.resolve();
-    this.#advanced = createDeferred();
+    for (const wake of this.#waiters) wake();
   }
 
+  /** Returns the change to report, if any. A snapshot also contains the keys that have not changed. */
   #set(key: string, item: Item<Value> | undefined): MirrorChange<Value> | undefined {
-    const before = this.#items.get(key);
+    const isReported = item?.modRevision !== this.#items.get(key)?.modRevision;
     const previous = this.#values.get(key);
-    if (item?.modRevision === before?.modRevision && item?.checksum === before?.checksum) return undefined;
     for (const map of [this.#items, this.#values, this.#invalid]) map.delete(key);
-    if (item === undefined) return { kind: 'delete', key, previous };
+    if (item === undefined) return isReported ? { kind: 'delete', key, previous } : undefined;
     this.#items.set(key, item);
     if (item.error !== undefined) {
       this.#invalid.set(key, item.error);
-      return { kind: 'invalid', key, previous, error: item.error };
+      return isReported ? { kind: 'invalid', key, previous, error: item.error } : undefined;
     }
     this.#values.set(key, item.value);
-    return { kind: 'put', key, previous, value: item.value };
+    return isReported ? { kind: 'put', key, previous, value: item.value } : undefined;
   }
 
   async #itemOf({ key, keyBytes, value, modRevision }: KeyValue): Promise<Item<Value>> {
-    const stored = { bytes: keyBytes.length + value.length, modRevision, checksum: crc32(value) };
+    const stored = { bytes: keyBytes.length + value.length, modRevision };
     try {
       if (!isUtf8(keyBytes)) throw new QuorateError('INVALID_VALUE', { detail: `the key ${key} is not valid UTF-8` });
       return { ...stored, value: await this.#codec.decode(value, key) };

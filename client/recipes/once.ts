@@ -4,10 +4,10 @@ import { cmp, get, put, ttlOf } from '../api/txn.js';
 import { checkSchema, type Codec, json, TypedValues } from '../api/typed-values.js';
 import type { CallOptions } from '../calls/caller.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
-import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { RecipePorts } from '../grant/range-mirror.js';
-import { commitWithRetries, timeLeft, withRetries } from '../grant/retry.js';
+import { timeLeft, withRetries } from '../grant/retry.js';
 import { isLoss } from '../grant/under-lease.js';
 import { assert } from '../lib/assert.js';
 import { bufferFrom } from '../wire/bytes.js';
@@ -58,20 +58,23 @@ export async function runOnce<Result>(
   const left = timeLeft(ports.clock, options);
   const read = (): Promise<KeyValue | null> => withRetries(ports, left(), (attempt) => ports.kv.get(key, attempt));
   let stored = (await read())?.value;
+  /** Whether an attempt to store the result has an unknown outcome. */
+  let isInDoubt = false;
   const runLocked = async (grant: Grant): Promise<void> => {
     stored = (await read())?.value;
     if (stored !== undefined) return;
     grant.assertHeld();
-    const result = await values.encode(await run(grant));
-    // Without a timeout, this is retried for as long as the lock is held. The condition makes a retry harmless.
-    const store = ports
-      .txn()
-      .require(grant)
-      .if(cmp(key).absent())
-      .then(put(key, result, { ttl }))
-      .else(get(key));
-    const { ok, results } = await commitWithRetries(ports, {}, store);
-    stored = ok ? bufferFrom(result) : results[0]?.value;
+    const result = bufferFrom(await values.encode(await run(grant)));
+    // A result that cannot be read back, such as a Date for a schema of dates, would fail every later caller.
+    await values.decode(result, key);
+    const guarded = ports.txn().require(grant).if(cmp(key).absent());
+    const store = guarded.then(put(key, result, { ttl })).else(get(key));
+    // This is retried for as long as the lock is held. The condition makes a retry harmless.
+    const { ok, results } = await withRetries(ports, { retriesAll: true }, (attempt, isRepeated) => {
+      isInDoubt = isRepeated;
+      return store.commit(attempt);
+    });
+    stored = ok ? result : results[0]?.value;
   };
   try {
     const acquiring = {
@@ -83,10 +86,14 @@ export async function runOnce<Result>(
   } catch (error) {
     // The result may have been stored just before the lock was lost, or by the next runner.
     if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read().catch(() => null))?.value;
-    if (stored === undefined) throw error;
+    if (stored === undefined) throw isInDoubt && isQuorateError(error) ? inDoubt(error) : error;
   }
   assert(stored !== undefined, 'a run has stored its result');
   return values.decode(stored, key);
+}
+
+function inDoubt(cause: QuorateError): QuorateError {
+  return new QuorateError(cause.code, { detail: cause.detail, outcome: 'unknown', cause });
 }
 
 function anyValue<Value>(): StandardSchema<Value, Value> {

@@ -5,6 +5,7 @@
  */
 import type { CallOptions } from '../calls/caller.js';
 import { momentOf } from '../calls/stream/lease-keeper.js';
+import { pause } from '../calls/waiting.js';
 import { elapsedAtMost, type Moment } from '../core/lease-deadline.js';
 import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
@@ -33,8 +34,8 @@ export interface Permits {
   /** When the window starts, on the members' clock. */
   readonly start: number;
   count: number;
-  /** Whether the cluster has no more permits for this window. */
-  readonly isSpent: boolean;
+  /** The most permits that the cluster still has for this window. */
+  readonly left: number;
   /** A time that the members' clock had not reached at `sent`, just before the reservation was sent. */
   readonly memberTime: number;
   readonly sent: Moment;
@@ -50,6 +51,8 @@ const WINDOW_MS_MIN = 100;
 const WINDOW_MS_MAX = 366 * 86_400_000;
 /** A chunk is this fraction of the limit. It bounds both the writes per window and the permits that a client wastes. */
 const CHUNKS = 100;
+/** After this many reservations that arrived too late for their window, `take` refuses: the cluster is too slow. */
+const RESERVATIONS_MAX = 3;
 const GRANTED: RateDecision = { ok: true, retryAfter: 0 };
 
 /**
@@ -90,16 +93,19 @@ export class RateLimiter {
    * with DEADLINE_EXCEEDED if it needs the cluster and cannot reach it within the timeout.
    */
   async take(permits = 1, options: CallOptions = {}): Promise<RateDecision> {
-    checkOptions('rateLimiter.take', options, CALL_OPTIONS);
+    checkOptions('rateLimiter.take', options, CALL_OPTIONS, ['permits', 'weight', 'count']);
     checkInteger('permits', permits, 1, this.#limit);
     const local = this.#decide(permits);
     if (local !== undefined) return local;
     const { clock, timeoutMs } = this.#ports;
     const left = timeLeft(clock, { signal: options.signal, timeout: options.timeout ?? timeoutMs });
     const reserve = async (): Promise<RateDecision> => {
-      for (;;) {
+      for (let count = 0; ; count += 1) {
         const decision = this.#decide(permits);
         if (decision !== undefined) return decision;
+        if (count === RESERVATIONS_MAX) return { ok: false, retryAfter: this.#windowMs };
+        // The last reservation came too late in its window, so another one in that window would too.
+        if (count > 0) await pause(clock, this.#untilNextWindow(), options.signal);
         await this.#reserve(permits, left);
       }
     };
@@ -111,11 +117,17 @@ export class RateLimiter {
     const permits = this.#reserved.byName.get(this.#prefix);
     if (permits === undefined) return undefined;
     const latest = permits.memberTime + elapsedAtMost(permits.sent, momentOf(this.#ports.clock));
-    const retryAfter = Math.ceil(permits.start + this.#windowMs - latest);
-    if (latest >= permits.start + this.#windowMs) return undefined;
-    if (permits.count < wanted) return permits.isSpent ? { ok: false, retryAfter } : undefined;
+    if (latest >= permits.start + this.#windowMs || (permits.count < wanted && wanted <= permits.count + permits.left))
+      return undefined;
+    if (permits.count < wanted) return { ok: false, retryAfter: Math.max(1, this.#untilNextWindow()) };
     permits.count -= wanted;
     return GRANTED;
+  }
+
+  /** Returns the time until the window of the reserved permits ends, or 0 if it has ended. */
+  #untilNextWindow(): number {
+    const start = this.#reserved.byName.get(this.#prefix)?.start ?? -Infinity;
+    return Math.min(this.#windowMs, Math.max(0, Math.ceil(start + this.#windowMs - this.#memberTime())));
   }
 
   async #reserve(wanted: number, left: TimeLeft): Promise<void> {
@@ -123,15 +135,22 @@ export class RateLimiter {
     // Any response carries the member's time.
     if (memberTime() === undefined) await kv.get(this.#prefix, left());
     // Repeating an addition with an unknown outcome only wastes permits.
-    await withRetries(this.#ports, left(), async (attempt) => {
+    await withRetries(this.#ports, { ...left(), retriesAll: true }, async (attempt) => {
       const start = Math.floor(this.#memberTime() / this.#windowMs) * this.#windowMs;
       const before = this.#reserved.byName.get(this.#prefix);
       const kept = before?.start === start ? before : undefined;
-      const chunk = Math.max(wanted, Math.ceil(this.#limit / CHUNKS));
+      const usual = Math.ceil(this.#limit / CHUNKS);
+      const chunk = Math.max(wanted - (kept?.count ?? 0), usual);
+      // A larger chunk is taken whole or not at all, so that a refused request leaves the permits to others.
+      const max = chunk > usual ? this.#limit : undefined;
       const sent = momentOf(clock);
       // The key outlives its window by another one, in case the members' clocks differ.
-      const { value } = await kv.add(`${this.#prefix}${start}`, chunk, { ...attempt, ttl: 2 * this.#windowMs });
-      const granted = Math.max(0, Math.min(chunk, this.#limit - (value - chunk)));
+      const { ok, value } = await kv.add(`${this.#prefix}${start}`, chunk, {
+        ...attempt,
+        max,
+        ttl: 2 * this.#windowMs,
+      });
+      const granted = ok ? Math.max(0, Math.min(chunk, this.#limit - (value - chunk))) : 0;
       const now = this.#memberTime();
       // The estimate ran ahead, or the members' clock was set back. The permits must not be used early.
       if (now < start) return;
@@ -139,7 +158,7 @@ export class RateLimiter {
       const permits = {
         start,
         count: (kept?.count ?? 0) + granted,
-        isSpent: value >= this.#limit,
+        left: Math.max(0, this.#limit - value),
         memberTime: now + 1,
         sent,
       };

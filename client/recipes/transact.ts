@@ -28,6 +28,8 @@ export class Transaction {
   /** The revision of the first read, at which all others run. */
   #snapshot: Promise<Revision> | undefined;
   #isOver = false;
+  /** @internal Whether a read failed because the snapshot was compacted while the function ran. */
+  isCompacted = false;
 
   /** @internal */
   constructor(ports: TransactPorts, left: TimeLeft) {
@@ -40,7 +42,12 @@ export class Transaction {
     const id = this.#idOf(key, this.#reads);
     const written = this.#writes.get(id);
     if (written !== undefined) return written.entry;
-    const read = this.#reads.get(id) ?? this.#read(key);
+    const read =
+      this.#reads.get(id) ??
+      this.#read(key).catch((error: unknown) => {
+        this.isCompacted ||= isQuorateError(error, 'COMPACTED');
+        throw error;
+      });
     this.#reads.set(id, read);
     return read;
   }
@@ -107,7 +114,7 @@ export async function transact<Result>(
   run: (transaction: Transaction) => Result | Promise<Result>,
   options: CallOptions,
 ): Promise<Result> {
-  checkOptions('client.transact', options, CALL_OPTIONS);
+  checkOptions('client.transact', options, CALL_OPTIONS, ['ttl', 'lease', 'revision', 'consistency']);
   const { signal, timeout = ports.timeoutMs } = options;
   const deadlineAt = deadlineAfter(ports.clock.now(), timeout);
   const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - ports.clock.now()) });
@@ -120,8 +127,7 @@ export async function transact<Result>(
       );
       if (await transaction.commit()) return result;
     } catch (error) {
-      // The snapshot was compacted while the function ran.
-      if (!isQuorateError(error, 'COMPACTED')) throw error;
+      if (!transaction.isCompacted) throw error;
     }
     await pauseAfterConflict(ports, attempts, deadlineAt, signal);
   }

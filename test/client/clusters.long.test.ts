@@ -52,6 +52,19 @@ describe.each(['etcd 3.4', 'quorate'] as const)('a cluster of %s', (program) => 
     expect(await client.kv.count({ prefix: '' })).toBe(1);
   });
 
+  it('adds, expires keys, and mirrors them', async () => {
+    const value = {
+      '~standard': { version: 1, vendor: 'test', validate: (given: unknown) => ({ value: given }) },
+    } as const;
+    const mirror = await client.mirror('brief/', { value });
+    const sums = await Promise.all([1, 2, 3].map(() => client.kv.add('brief/sum', 1, { max: 2, ttl: 1_000 })));
+    expect(sums.map(({ ok }) => ok)).toEqual([true, true, false]);
+    await mirror.waitFor((await client.kv.delete('nothing')).revision);
+    await expect.poll(() => mirror.size).toBe(0);
+    expect(await client.kv.get('brief/sum')).toBeNull();
+    mirror.close();
+  });
+
   it.each(['session', 'serializable', { maxStalenessMs: 100 }] as const)('reads %j', async (consistency) => {
     await client.kv.put('read', 'v');
     if (consistency !== 'serializable') expect((await client.kv.get('read', { consistency }))?.text()).toBe('v');

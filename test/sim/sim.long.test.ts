@@ -12,6 +12,8 @@ import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
 import { failureText } from './runner/report-lines.js';
 import { runMany, simulatorProgram } from './runner/run-many.js';
+import { RECIPE_SEEDS } from './plan/draw-recipes.js';
+import { ACTIONS } from './recipes/recipe-process.js';
 import type { SeedResult } from './runner/seed-result.js';
 import { readSeeds } from './runner/seeds-file.js';
 
@@ -28,6 +30,7 @@ const BUSY_SEEDS = [
 ];
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
+const RECIPE_RUNS = [0, 7, 15, 17, 27].map((offset) => RECIPE_SEEDS.from + offset);
 const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
@@ -99,7 +102,7 @@ async function runSeeds(): Promise<void> {
   // Node.js 24 needs a third less CPU time than Node.js 20.
   const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
   await runMany({
-    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS])].map(drawPlan),
+    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS, ...RECIPE_RUNS])].map(drawPlan),
     workers: 1,
     program: {
       ...(await simulatorProgram()),
@@ -141,6 +144,13 @@ describe('the simulated cluster', () => {
     const share = COVERING_SEEDS.length / FLOORS_SEEDS;
     const below = Object.entries(FLOORS).filter(([name, floor]) => sumOf(name) < floor * share);
     expect(below.map(([name, floor]) => `${name}: ${sumOf(name)} of ${floor * share}`)).toEqual([]);
+  });
+
+  it('passes seeds that cover every data recipe', () => {
+    expect(failuresOf(RECIPE_RUNS)).toBe('');
+    const isDone = (action: string): boolean =>
+      RECIPE_RUNS.some((seed) => (resultOf(seed).counts[`recipe ${action} ok`] ?? 0) > 1);
+    expect(ACTIONS.filter((action) => !isDone(action))).toEqual([]);
   });
 
   it('is deterministic across Node.js versions, time zones, locales and heap sizes', {

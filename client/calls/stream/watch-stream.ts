@@ -53,8 +53,8 @@ export class WatchStream {
   readonly #refused = new Map<WatchFeed, Timer>();
   /** The gRPC stream that carries the watches. It is closed and unset once there has been no watch for IDLE_MS. */
   #stream: MemberStream | undefined;
-  /** True from the loss of the stream until all watches are created on a new one. */
-  #isReconnecting = false;
+  /** The watches that have lost their stream or were rejected temporarily, and have not been created again. */
+  readonly #interrupted = new WeakSet<WatchFeed>();
   #lastMessageAt = 0;
   #silence: Timer | undefined;
   #idle: Timer | undefined;
@@ -69,10 +69,11 @@ export class WatchStream {
       onRoom: () => this.#requestWatch(feed),
       onEnd: () => this.#forget(feed),
       isChanging: () => this.#options.history.isChanging,
-      isInterrupted: () => this.#isReconnecting && this.#feeds.get(feed) === undefined,
+      isInterrupted: () => this.#interrupted.has(feed),
     });
     this.#idle?.cancel();
     this.#feeds.set(feed, undefined);
+    if (this.#stream?.isOpen === false) this.#interrupted.add(feed);
     if (this.#stream === undefined) this.#begin();
     else this.#requestWatch(feed);
     return feed;
@@ -80,10 +81,9 @@ export class WatchStream {
 
   #begin(): void {
     const onReconnect = (member: string, reason: string): void => {
-      this.#isReconnecting = true;
+      for (const feed of this.#feeds.keys()) this.#interrupted.add(feed);
       this.#options.onReconnect(member, reason);
     };
-    this.#isReconnecting = false;
     this.#stream = new MemberStream(
       METHOD,
       { ...this.#options, onReconnect },
@@ -228,7 +228,6 @@ export class WatchStream {
     const feed = this.#pending.shift();
     if (feed === undefined) return this.#stream?.lost('unexpected watch creation response');
     this.#stream?.resetBackoff();
-    if (this.#pending.length === 0 && !response.canceled) this.#isReconnecting = false;
     const { history } = this.#options;
     if (response.clusterId !== undefined) history.observeClusterId(response.clusterId);
     const isWanted = this.#feeds.has(feed);
@@ -238,6 +237,7 @@ export class WatchStream {
       this.#release(feed);
       this.#feeds.set(feed, response.watchId);
       this.#byId.set(response.watchId, feed);
+      this.#interrupted.delete(feed);
       feed.began(response.revision);
       if (feed.deliveredRevision === 0 && feed.unverifiedFrom !== undefined)
         this.#verifyFrom(feed, feed.unverifiedFrom);
@@ -271,6 +271,7 @@ export class WatchStream {
   /** Retries a watch that the member rejected temporarily, after a random delay. */
   #retryLater(feed: WatchFeed): void {
     const { clock, random } = this.#options;
+    this.#interrupted.add(feed);
     const again = (): void => {
       this.#refused.delete(feed);
       this.#requestWatch(feed);

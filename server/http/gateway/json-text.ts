@@ -147,6 +147,7 @@ function valueText(field: DescField): ValueText {
 /** The JSON conversions for the scalar types that occur in etcd's responses. */
 const scalars: Partial<Record<ScalarType, ValueText>> = {
   [ScalarType.INT64]: { read: (reader) => `"${reader.int64()}"`, zero: '"0"' },
+  [ScalarType.SINT64]: { read: (reader) => `"${reader.sint64()}"`, zero: '"0"' },
   [ScalarType.UINT64]: { read: (reader) => `"${reader.uint64()}"`, zero: '"0"' },
   [ScalarType.UINT32]: { read: (reader) => String(reader.uint32()), zero: '0' },
   [ScalarType.BOOL]: { read: (reader) => String(reader.bool()), zero: 'false' },

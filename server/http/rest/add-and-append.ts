@@ -49,6 +49,7 @@ async function add(exchange: Exchange, target: Target, calls: Calls): Promise<vo
 
 async function append(exchange: Exchange, target: Target, calls: Calls, value: Buffer): Promise<void> {
   target.allowOnly('append', 'lease', 'ttl');
+  target.word('append', ['', 'true']);
   await withLease(target, calls, async (lease) => {
     const op: RequestOp = { request: { $case: 'requestAppend', value: { prefix: keyOf(target), value, lease } } };
     const { response, headers } = await run(calls, op, []);

@@ -17,6 +17,7 @@ export class WriteSize {
   readonly #prepared: PreparedKeys | undefined;
   #writes = 0;
   #bytes = 0;
+  #hasDeleted = false;
   /** The keys that the request attaches to each lease, by lease ID. Allocated lazily, because most puts have no lease. */
   #attached: Map<bigint, { keys: number; bytes: number }> | undefined;
 
@@ -44,8 +45,14 @@ export class WriteSize {
     return this.#store.leases.checkRoom(lease, load.keys, load.bytes);
   }
 
+  /** Like `attach`, unless the key exists and no earlier operation of the request can have deleted it. */
+  attachIfNew(key: ByteString, lease: bigint): Refusal | undefined {
+    return this.#hasDeleted || this.#store.live(key) === undefined ? this.attach(key, lease) : undefined;
+  }
+
   /** Counts the keys that a delete removes, and stops scanning at the limit. */
   addDelete(range: KeyRange): Refusal | undefined {
+    this.#hasDeleted = true;
     if (isSingleKey(range)) return this.addWrite(range.key.length);
     let refusal: Refusal | undefined;
     const fits = ({ key }: KeyValue): boolean => {

@@ -22,7 +22,7 @@ export const ADD: OpKind<AddOp> = {
       ? undefined
       : refuse('INTEGER_OVERFLOW', `delta ${delta}, min and max must be from ${SAFE_RANGE}`)),
   validate,
-  measure: ({ key, lease }, size) => size.addWrite(key.length + VALUE_BYTES_MAX) ?? size.attach(key, lease),
+  measure: ({ key, lease }, size) => size.addWrite(key.length + VALUE_BYTES_MAX) ?? size.attachIfNew(key, lease),
   execute(op, writer) {
     const current = writer.live(op.key);
     const value = Number(current?.value ?? 0);
@@ -36,8 +36,12 @@ export const ADD: OpKind<AddOp> = {
 function validate(op: AddOp, view: OpView): Refusal | undefined {
   const current = view.live(op.key);
   const text = current?.value ?? '0';
-  if (!INTEGER.test(text)) {
-    return refuse('NOT_AN_INTEGER', `the key holds ${text.length} bytes that are not a decimal integer`);
+  // The length comes first, so that a large value is not scanned.
+  if (text.length > VALUE_BYTES_MAX || !INTEGER.test(text)) {
+    return refuse(
+      'NOT_AN_INTEGER',
+      `the key holds ${text.length} bytes that are not a decimal integer of at most 16 digits`,
+    );
   }
   const value = Number(text);
   const sum = value + op.delta;

@@ -47,5 +47,9 @@ function stemOf(revision: number): ByteString {
 }
 
 function taken(store: Store): Refusal {
-  return refuse('DUPLICATE_KEY', `another key has the suffix that append uses in revision ${store.revision + 1}`);
+  const revision = store.revision + 1;
+  return refuse(
+    'DUPLICATE_KEY',
+    `another key has the suffix that append uses in revision ${revision}: retry after any other write`,
+  );
 }

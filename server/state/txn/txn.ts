@@ -49,7 +49,7 @@ function compareHolds(store: Store, compare: Compare): boolean {
     return isSatisfied(compare.result, store.grants.isCurrent(compare.key, compare.operand) ? 0 : 1);
   }
   if (compare.target === 'count') {
-    // One key more than the operand decides every comparison, which bounds the cost.
+    // One key more than the operand decides every comparison. `comparedKeys` bounds the deleted keys in between.
     return isSatisfied(compare.result, store.countLive(compare, compare.operand + 1) - compare.operand);
   }
   let isMissing = true;

@@ -3,8 +3,11 @@ import { once } from 'node:events';
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
+import type { DescMessage } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
+import { jsonOf } from '../../../server/http/gateway/json-text.js';
+import { gatewayMethods } from '../../../server/http/gateway/methods.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
 import { type Answered, type ClientPort, openPort } from './client-port.js';
 
@@ -25,6 +28,28 @@ async function call(path: string, body: unknown = {}, headers = {}): Promise<Ans
 function put(key: string, value: string): Promise<{ readonly json: unknown }> {
   return call('/v3/kv/put', { key: base64(key), value: base64(value) });
 }
+
+it('returns the results of add and append', async () => {
+  const success = [{ request_add: { key: base64('n'), delta: '-5' } }, { request_append: { prefix: base64('p/') } }];
+  expect((await call('/v3/kv/txn', { success })).json).toMatchObject({
+    responses: [
+      { response_add: { value: '-5', applied: true } },
+      { response_append: { key: base64('p/0000000000000002-000001') } },
+    ],
+  });
+});
+
+it('has a JSON form for every field of every response', () => {
+  const seen = new Set<DescMessage>();
+  const visit = (type: DescMessage): void => {
+    if (seen.has(type)) return;
+    seen.add(type);
+    expect(jsonOf(type, new Uint8Array())).toMatch(/^\{/);
+    for (const { message } of type.fields) if (message !== undefined) visit(message);
+  };
+  for (const { response } of gatewayMethods().values()) visit(response);
+  expect(seen.size).toBeGreaterThan(40);
+});
 
 /** A request whose answer goes on: its chunks as they come. */
 class Streamed {

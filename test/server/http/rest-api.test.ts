@@ -30,6 +30,42 @@ async function json(path: string, method = 'GET'): Promise<unknown> {
   return JSON.parse(body);
 }
 
+describe('POST on a key', () => {
+  const post = (path: string, body = '', headers = {}): Promise<Answered> =>
+    port.ask(path, { method: 'POST', body, headers });
+
+  it('adds within bounds, and gives a ttl only to a new key', async () => {
+    expect(await post('/kv/n?add=5&ttl=600')).toMatchObject({ status: 200, body: '5\n', headers: { etag: '"2"' } });
+    const { lease } = (await json('/kv/n')) as { lease: string };
+    expect(await post('/kv/n?add=-7&ttl=5')).toMatchObject({ status: 200, body: '-2\n' });
+    expect(await post('/kv/n?add=-1&min=-2')).toMatchObject({
+      status: 412,
+      headers: { 'quorate-code': 'OUT_OF_BOUNDS' },
+    });
+    expect([lease, await json('/kv/n')]).toMatchObject([expect.any(String), { value: '-2', lease }]);
+  });
+
+  it('appends under a new key', async () => {
+    const { status, body } = await post('/kv/log/?append', 'line');
+    expect([status, JSON.parse(body)]).toEqual([201, { key: 'log/0000000000000002-000000' }]);
+    expect((await port.ask('/kv/log/0000000000000002-000000')).body).toBe('line');
+  });
+
+  it.each([
+    ['/kv/n'],
+    ['/kv/n?add=1.5'],
+    ['/kv/n?add'],
+    ['/kv/n?add=1&append'],
+    ['/kv/n?append=no'],
+    ['/kv/n?add=1&lease=1'],
+    ['/kv/n?add=1', 'body'],
+    ['/kv/n?add=1', '', { 'if-match': '"2"' }],
+  ] as [string, string?, object?][])('rejects %s %s %o', async (...request) => {
+    expect((await post(...request)).status).toBe(400);
+    expect((await port.ask('/kv/n')).headers['quorate-revision']).toBe('1');
+  });
+});
+
 describe('a key', () => {
   it('is written, read and deleted as it is', async () => {
     const written = await put('/kv/app%2Fname', 'a value\n');
@@ -140,7 +176,7 @@ describe('a key', () => {
     expect((await put('/kv/a?lease=5', '1')).status).toBe(404);
     const future = await port.ask('/kv/a?rev=99');
     expect([future.status, future.headers['quorate-code']]).toEqual([400, 'FUTURE_REVISION']);
-    expect((await port.ask('/kv/a', { method: 'POST' })).headers.allow).toBe('GET, HEAD, PUT, DELETE');
+    expect((await port.ask('/kv/a', { method: 'PATCH' })).headers.allow).toBe('GET, HEAD, PUT, POST, DELETE');
     expect((await put('/kv/a', 'x'.repeat(1_600_000))).status).toBe(400);
   });
 });

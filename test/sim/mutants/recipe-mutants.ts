@@ -46,7 +46,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
       {
         file: LIMITER,
         find: 'Math.min(chunk, this.#limit - (value - chunk))',
-        replace: 'value - chunk < this.#limit ? chunk : 0',
+        replace: 'Math.min(chunk, this.#limit + 1 - (value - chunk))',
       },
     ],
   },
@@ -67,7 +67,7 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   {
     name: 'mirror advances past a pending change',
     focus: FAULTY_RECIPES,
-    hazard: '`waitFor` resolves although the event of an earlier write has not arrived.',
+    hazard: 'A call of `waitFor` resolves although the event of an earlier write has not arrived.',
     replacements: [
       { file: MIRROR, find: ' && (entries[0]?.modRevision ?? 0) <= this.revision', replace: ' && entries.length >= 0' },
     ],

@@ -245,8 +245,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'client/api/txn.ts',
-        find: 'required.length === 0 ? this.#requests.txn(',
-        replace: 'required.length >= 0 ? this.#requests.txn(',
+        find: 'required.length === 0 ? undefined',
+        replace: 'required.length >= 0 ? undefined',
       },
     ],
   },

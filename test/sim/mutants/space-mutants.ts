@@ -37,8 +37,8 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: ALARMS,
-        find: "if (action.kind === 'put') return true;",
-        replace: "if (action.kind === 'put' || action.kind === 'deleteRange') return true;",
+        find: 'return kindOf(action).needsSpace;',
+        replace: "return kindOf(action).needsSpace || action.kind === 'deleteRange';",
       },
     ],
   },

@@ -1,0 +1,88 @@
+import { describe, expect, it } from 'vitest';
+import { add, append, cmp, put } from '../../../client/index.js';
+import { plain } from '../plain-members.js';
+import { DataCluster } from '../recipes/data-cluster.js';
+
+describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
+  const open = async () => {
+    const { cluster } = await DataCluster.open();
+    return { cluster, client: await cluster.another(server === 'etcd' ? { transport: plain(cluster.quiet) } : {}) };
+  };
+
+  it('gives each concurrent caller its own sum, up to the bound', async () => {
+    const { cluster, client } = await open();
+    const results = await cluster.run(Promise.all([1, 2, 3, 4].map(() => client.kv.add('n', -1, { min: -3 }))));
+    expect(results.map(({ ok, value }) => [ok, value])).toEqual([
+      [true, -1],
+      [true, -2],
+      [true, -3],
+      [false, -3],
+    ]);
+  });
+
+  it.each([
+    ['1.0', 1, {}, 'NOT_AN_INTEGER'],
+    [String(Number.MAX_SAFE_INTEGER), 1, {}, 'INTEGER_OVERFLOW'],
+    ['1', 0.5, {}, 'INVALID_ARGUMENT'],
+    ['1', 1, { min: 2, max: 1 }, 'INVALID_ARGUMENT'],
+    ['1', 1, { max: 5, lease: 'x' }, 'INVALID_ARGUMENT'],
+  ])('rejects %s + %d with %o as %s', async (value, delta, options, code) => {
+    const { cluster, client } = await open();
+    await cluster.run(client.kv.put('n', value));
+    expect(await cluster.errorOf(client.kv.add('n', delta, options))).toMatchObject({ code, outcome: 'notApplied' });
+    expect((await cluster.run(client.kv.get('n')))?.text()).toBe(value);
+  });
+});
+
+describe('a transaction', () => {
+  it('adds and appends atomically, and returns keys without the namespace', async () => {
+    const { cluster, client } = await DataCluster.open();
+    const sell = client
+      .txn()
+      .if(cmp({ prefix: 'orders/' }).count.lessThan(5))
+      .then(add('sold', 1, { max: 1 }), append('orders/', 'lamp'));
+    const { results } = await cluster.run(sell.commit());
+    expect(results).toMatchObject([{ value: 1 }, { key: expect.stringMatching(/^orders\/\d{16}-000001$/) }]);
+    expect(await cluster.errorOf(sell.commit())).toMatchObject({ code: 'OUT_OF_BOUNDS', outcome: 'notApplied' });
+    const countIs = (count: number) =>
+      client
+        .txn()
+        .if(cmp({ start: 'orders/', end: 'p' }).count.equals(count))
+        .commit();
+    expect([(await cluster.run(countIs(0))).ok, (await cluster.run(countIs(1))).ok]).toEqual([false, true]);
+    expect(await cluster.errorOf(countIs(100_001))).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  });
+
+  it('with a new operation or comparison is not sent to etcd', async () => {
+    const { cluster } = await DataCluster.open();
+    const client = await cluster.another({ transport: plain(cluster.quiet) });
+    const { sent } = client.stats();
+    const calls = [
+      () => client.kv.append('p/', '', { ttl: 5_000 }),
+      () => client.txn().else(add('n', 1)).commit(),
+      () =>
+        client
+          .txn()
+          .if(cmp({ prefix: 'p/' }).count.equals(1))
+          .then(put('k', ''))
+          .commit(),
+    ];
+    for (const call of calls) expect(await cluster.errorOf(call())).toMatchObject({ code: 'UNSUPPORTED' });
+    expect(client.stats().sent).toBe(sent);
+  });
+});
+
+it('falls back for add and rejects append while the feature level cannot be raised', async () => {
+  const { cluster, other } = await DataCluster.open(3);
+  const { revision } = await cluster.run(other.kv.put('k', ''));
+  const follower = cluster.nodes.ids.find((id) => cluster.nodes.member(id).node.core.role !== 'leader') ?? 0n;
+  cluster.crash(follower);
+  expect(await cluster.run(other.kv.add('n', 2))).toEqual({ ok: true, value: 2, revision: revision + 1 });
+  expect(await cluster.errorOf(other.kv.append('p/', ''))).toMatchObject({
+    code: 'UNSUPPORTED',
+    message: expect.stringContaining('not connected'),
+  });
+  await cluster.start(follower);
+  await cluster.clock.advance(2_000);
+  expect(await cluster.run(other.kv.append('p/', ''))).toMatchObject({ revision: revision + 2 });
+});

@@ -1,0 +1,137 @@
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { Requests } from '../../../client/api/requests.js';
+import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
+import { type Client, leaseId, put, QuorateError } from '../../../client/index.js';
+import { systemRandom } from '../../../client/lib/random.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
+import { plain } from '../plain-members.js';
+import { DataCluster } from '../recipes/data-cluster.js';
+
+describe('a key with a ttl', () => {
+  const writes: Record<string, (client: Client, ttl: number) => Promise<unknown>> = {
+    put: (client, ttl) => client.kv.put('k', '1', { ttl }),
+    txn: (client, ttl) =>
+      client
+        .txn()
+        .then(put('k', '1', { ttl }))
+        .commit(),
+    compareAndSwap: (client, ttl) => client.kv.compareAndSwap('k', 'absent', '1', { ttl }),
+    update: (client, ttl) => client.kv.update('k', () => '1', { ttl }),
+    keyspace: (client, ttl) => client.keyspace('', { value: z.number() }).put('k', 1, { ttl }),
+    add: (client, ttl) => client.kv.add('k', 1, { ttl }),
+  };
+
+  it.each(
+    Object.keys(writes).flatMap(
+      (name) =>
+        [
+          [name, 'Quorate'],
+          [name, 'etcd'],
+        ] as const,
+    ),
+  )('from %s on %s outlives its client, and expires within 2 s after the ttl', async (name, server) => {
+    const { cluster, other } = await DataCluster.open();
+    const client = await cluster.another(server === 'etcd' ? { transport: plain(cluster.quiet) } : {});
+    const calledAt = cluster.clock.now();
+    await cluster.run(writes[name]?.(client, 2_500) ?? expect.unreachable());
+    await cluster.run(client.close());
+    await cluster.clock.advance(calledAt + 2_500 - cluster.clock.now());
+    expect(await cluster.run(other.kv.count('k'))).toBe(1);
+    await cluster.clock.advance(2_000);
+    expect(await cluster.run(other.kv.count('k'))).toBe(0);
+  });
+
+  it('shares a lease with keys of close deadlines, up to 2,000', async () => {
+    const { cluster, client } = await DataCluster.open();
+    await cluster.run(
+      Promise.all(Array.from({ length: 2_500 }, (_, key) => client.kv.put(`k/${key}`, '', { ttl: 86_400_000 + key }))),
+    );
+    const { entries } = await cluster.run(client.kv.list({ prefix: 'k/' }));
+    expect(new Set(entries.map(({ lease }) => lease)).size).toBe(2);
+  });
+
+  it('does not grant a lease for each write that is denied', async () => {
+    const kinds: string[] = [];
+    const call = async ({ kind }: { kind: string }): Promise<never> => {
+      kinds.push(kind);
+      if (kind === 'leaseGrant') return undefined as never;
+      throw new QuorateError('PERMISSION_DENIED');
+    };
+    const caller = {
+      call,
+      writes: { begun: 0, unknownOutcomes: 0, settled: () => undefined },
+      close: async () => undefined,
+    };
+    const writes = new ExpiringWrites({
+      caller,
+      clock: new VirtualClock(),
+      random: systemRandom,
+      timeoutMs: 5_000,
+      isExactlyOnce: true,
+    });
+    for (const _ of [1, 2]) {
+      const denied = writes.call((leaseFor) => new Requests(undefined).put('k', '', { lease: leaseFor(60_000) }), {});
+      await expect(denied).rejects.toMatchObject({ code: 'PERMISSION_DENIED' });
+    }
+    expect(kinds).toEqual(['leaseGrant', 'put', 'put']);
+  });
+
+  it('is written in call order, although its lease must be granted first', async () => {
+    const { cluster, client } = await DataCluster.open();
+    await cluster.run(Promise.all([client.kv.put('k', 'first', { ttl: 5_000 }), client.kv.put('k', 'second')]));
+    expect((await cluster.run(client.kv.get('k')))?.text()).toBe('second');
+  });
+
+  it('gets a new lease if the shared one is gone, unless that would overwrite a later write', async () => {
+    const { cluster, client, other } = await DataCluster.open();
+    const revoke = async (): Promise<void> =>
+      other.lease.revoke((await other.kv.get('k'))?.lease ?? expect.unreachable());
+    await cluster.run(client.kv.put('k', '1', { ttl: 3_600_000 }));
+    await cluster.run(revoke());
+    await cluster.run(client.kv.put('k', '2', { ttl: 3_600_000 }));
+    await cluster.run(revoke());
+    const [first] = await cluster.run(
+      Promise.allSettled([client.kv.put('k', '3', { ttl: 3_600_000 }), client.kv.put('k', '4')]),
+    );
+    expect(first).toMatchObject({ reason: { code: 'LEASE_NOT_FOUND', outcome: 'notApplied', retryable: true } });
+    expect((await cluster.run(client.kv.get('k')))?.text()).toBe('4');
+  });
+
+  it('counts the ttl of an operation from each commit', async () => {
+    const { cluster, client } = await DataCluster.open();
+    const txn = client.txn().then(put('k', '', { ttl: 2_000 }));
+    await cluster.run(txn.commit());
+    await cluster.clock.advance(10_000);
+    await cluster.run(txn.commit());
+    await cluster.clock.advance(1_900);
+    expect(await cluster.run(client.kv.count('k'))).toBe(1);
+  });
+
+  it('keeps its expiry through update and add', async () => {
+    const { cluster, client } = await DataCluster.open();
+    await cluster.run(client.kv.put('k', '1', { ttl: 2_000 }));
+    expect(await cluster.run(client.kv.update('k', () => '2'))).toMatchObject({ isWritten: true, value: '2' });
+    await cluster.run(client.kv.add('k', 1, { ttl: 60_000 }));
+    await cluster.clock.advance(4_000);
+    expect(await cluster.run(client.kv.count('k'))).toBe(0);
+  });
+
+  it.each([
+    { ttl: 0 },
+    { ttl: NaN },
+    { ttl: Infinity },
+    { ttl: '5' as never },
+    { ttl: 5, keepLease: true },
+    { ttl: 5, lease: leaseId('0000000000000001') },
+  ])('rejects %o without a request', async (options) => {
+    const { cluster, client } = await DataCluster.open();
+    const { sent } = client.stats();
+    for (const call of [client.kv.put('k', '', options), client.kv.update('k', () => '', options)].map((one) =>
+      cluster.errorOf(one),
+    )) {
+      expect(await call).toMatchObject({ code: 'INVALID_ARGUMENT' });
+    }
+    expect(client.stats().sent).toBe(sent);
+  });
+});
