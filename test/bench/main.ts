@@ -2,6 +2,8 @@
  * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
  * npm run bench -- lock [--seconds 0.5] [--rounds 5] [SYSTEMS]
+ * npm run bench -- recipes [--seconds 0.5] [--rounds 9]
+ * npm run bench -- expiry [--keys 1000000]
  * npm run bench -- crash [--only rocksdb|etcd]
  * npm run bench -- tls|auth [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512]
  * npm run bench -- watch [--rounds 3] [--only quorate|etcd]
@@ -30,10 +32,12 @@ import { compare, type Load, type Schedule } from './compare.js';
 import type { Contender } from './contender.js';
 import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
 import { countingReport } from './counting.js';
+import { runExpiry } from './expiry.js';
 import { runLeases } from './lease.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
 import { leaseTableOf, watchTablesOf } from './report.js';
+import { runRecipes } from './recipes.js';
 import { runRestarts } from './restart.js';
 import { runScans } from './scan.js';
 import { type KeyLoads, sdkLoads } from './sdk.js';
@@ -64,6 +68,13 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
   unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
   lock: () => compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], LOCK_LOADS, schedule(0.5, 5)),
+  async recipes() {
+    const systems = withEtcdInstalled<System>(['rocksdb', 'etcd']);
+    await withContenders(startersOf({ systems, baseline: undefined, nodeArgs }), async ([quorate, etcd]) => {
+      if (quorate !== undefined && etcd !== undefined) console.log(await runRecipes(quorate, etcd, schedule(0.5, 9)));
+    });
+  },
+  expiry: async () => console.log(await runExpiry(positive('keys', values.keys ?? '1000000'), nodeArgs)),
   async crash() {
     const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
     await withContenders(startersOf({ systems, baseline: undefined, extraArgs: [], nodeArgs }), async (contenders) => {

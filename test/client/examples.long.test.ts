@@ -122,6 +122,31 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     expect(new Set(slots).size).toBe(slots.length);
   });
 
+  it('two instances of the HTTP API charge a repeated request once, and share a rate limit', async (context) => {
+    const programs = start(context, 'http-api.js', ['a', 'b']);
+    const urls = await Promise.all(programs.map(async (program) => (await program.untilSaid(/listens on (\S+)/))[1]));
+    const post = (instance: number, customer: string, key: string): Promise<Response> =>
+      fetch(`${urls[instance % 2]}/customers/${customer}/charges`, {
+        method: 'POST',
+        headers: { 'idempotency-key': key },
+      });
+    const receipts = await Promise.all(
+      [0, 1, 2, 3].map(async (instance) => (await post(instance, 'first', 'k')).text()),
+    );
+    expect(new Set(receipts).size).toBe(1);
+    expect(JSON.parse(receipts[0] ?? '')).toMatchObject({ id: expect.any(Number) });
+    // The requests can fall into two windows, which allow 10 together.
+    const responses = await Promise.all(Array.from({ length: 12 }, (_, count) => post(count, 'second', `k${count}`)));
+    const refused = responses.filter(({ status }) => status === 429);
+    expect(refused.length).toBeGreaterThanOrEqual(2);
+    expect(responses.filter(({ status }) => status === 201).length).toBe(12 - refused.length);
+    expect(refused.length).toBeLessThanOrEqual(7);
+    expect(Number(refused[0]?.headers.get('retry-after'))).toBeGreaterThan(0);
+    for (const { child } of programs) child.kill('SIGTERM');
+    for (const program of programs) expect(await program.ended()).toEqual({ code: 0, stderr: '' });
+    expect(programs.flatMap(({ lines }) => lines.filter((line) => line.includes('charges first')))).toHaveLength(1);
+  });
+
   it.sequential('everybody finds the leader where it proclaims to be, and the next one when it has died', async (context) => {
     const programs = start(context, 'leader-address.js', ['a', 'b', 'c']);
     const seen = await Promise.all(programs.map((program) => program.untilSaid(/sees (\S+), term (\d+)/)));

@@ -358,6 +358,19 @@ it('renewing a lease once ends where nobody answers', async () => {
   expect((await runCtl(['leases', 'keep-alive', '5', '--once'], { environment })).code).toBe(4);
 });
 
+it('add, append and --ttl', async () => {
+  const text = transcript();
+  await text.all('add visits');
+  await text.one('add --min 0 -- visits -4');
+  await text.one('add visits 1.5');
+  await text.one('add greeting');
+  await text.all('append log/ line --ttl 1h');
+  await text.one('put brief value --ttl 1h');
+  await text.one('put brief value --ttl 1h --keep-lease');
+  await text.matches('add-and-append');
+  expect((await client.kv.get('brief'))?.lease).toBeDefined();
+});
+
 it('leaves no command out', () => {
   // Their own suites run them as processes.
   const others = ['locks run', 'cron run', 'backup restore', 'status', 'doctor', 'top', 'check load', 'check disk'];

@@ -30,7 +30,8 @@ export const PARTS: readonly Part[] = [
   {
     name: 'simulator',
     share: 24,
-    steps: ({ seed, minutes }) => SEED_RANGES.map(({ from, to, share }) => simulatorStep(from + (seed % (to - from)), minutes * share)),
+    steps: ({ seed, minutes }) =>
+      SEED_RANGES.map(({ from, to, share }) => simulatorStep(from + (seed % (to - from)), minutes * share)),
   },
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
