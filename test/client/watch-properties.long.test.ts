@@ -108,10 +108,10 @@ describe.skipIf(!requirePeer('quorate'))('watches of the client', () => {
     const watching = readers.map((options) => new Reader(client, options, () => compacted));
     const slow = watching.filter((_, place) => readers[place]?.slowMs !== undefined);
 
-    /** Waits until no reader is still behind an earlier compaction. */
+    /** Waits until every reader has received its start revision or initial state, and is past the last compaction. */
     const areAbreast = (some: readonly Reader[]): Promise<true> =>
       until('readers to come abreast', PATIENCE_MS, async () =>
-        some.every((reader) => reader.revision > compacted) ? true : undefined,
+        some.every((reader) => reader.revision > Math.max(compacted, 0)) ? true : undefined,
       );
     /** Writes and compacts while the readers are disconnected, so that they lose events. */
     const compactPastReaders = async (): Promise<void> => {
