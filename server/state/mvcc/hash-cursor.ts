@@ -4,8 +4,8 @@
  * hashes.
  */
 import { assert } from '../../lib/assert.js';
-import type { ByteString } from '../../lib/bytes.js';
-import { CRC32, CRC_START, crcWith } from '../../lib/crc.js';
+import { type ByteString, bytesFrom } from '../../lib/bytes.js';
+import { CRC32, CRC_START, crcOver, crcWith } from '../../lib/crc.js';
 import type { Revision } from '../model/result.js';
 import type { Pin } from './pins.js';
 import { isVisibleAt, type RevisionRecord } from './revision.js';
@@ -63,9 +63,7 @@ export class HashCursor {
 
   #addString(text: ByteString): void {
     this.#addInteger(text.length);
-    let crc = this.#crc;
-    for (let at = 0; at < text.length; at += 1) crc = crcWith(CRC32, crc, text.charCodeAt(at));
-    this.#crc = crc;
+    this.#crc = crcOver(CRC32, this.#crc, bytesFrom(text), 0, text.length);
   }
 
   /** Hashes a non-negative safe integer as eight bytes, little-endian. */
