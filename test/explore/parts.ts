@@ -60,10 +60,10 @@ function mutantSteps(seed: number): readonly Step[] {
   );
 }
 
-/** Returns one step for each long test file outside the simulator, shuffled by the seed. */
+/** Returns one step for each long test file outside the simulator and one for the recorded seeds, shuffled by the seed. */
 function processSteps(seed: number): readonly Step[] {
   const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
-    .filter((file) => file.endsWith('.long.test.ts') && !file.startsWith('sim'))
+    .filter((file) => file.endsWith('.long.test.ts') && (!file.startsWith('sim') || file.endsWith('sim.long.test.ts')))
     .map((file) => join('test', file));
   return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
 }

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { installNode } from '../harness/node-release.js';
+import { isExploring } from '../harness/seed.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
 import { failureText } from './runner/report-lines.js';
@@ -31,7 +32,10 @@ const BUSY_SEEDS = [
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
 const RECIPE_RUNS = [0, 7, 15, 17, 27].map((offset) => RECIPE_SEEDS.from + offset);
-const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
+/** Seeds that failed because of a test bug found nothing in Quorate, so they run only in `npm run explore`. */
+const RECORDED_SEEDS = readSeeds()
+  .filter(({ reason }) => isExploring || !reason.endsWith('(test bug)'))
+  .map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
   'vote answered before it is durable',
@@ -128,7 +132,7 @@ function failuresOf(seeds: readonly number[]): string {
 describe('the simulated cluster', () => {
   beforeAll(runSeeds, 20 * MINUTE_MS);
 
-  it('passes every seed that ever failed', () => {
+  it('passes the seeds that once failed', () => {
     expect(RECORDED_SEEDS.length).toBeGreaterThan(0);
     expect(failuresOf(RECORDED_SEEDS)).toBe('');
   });
