@@ -3,8 +3,8 @@ import { firstSeed, runs } from '../../harness/seed.js';
 import { shuffled, streamOf } from '../../sim/plan/draws.js';
 import { cutPoints, powerCutRun, togetherScript } from './power-cut.js';
 
-/** The number of random cut points to run. `npm run explore` runs all of them. */
-const POINTS = runs({ always: 50, exploring: Infinity });
+/** The number of random cut points, in addition to the sample of power-cut.test.ts. `npm run explore` runs all points. */
+const POINTS = runs({ always: 12, exploring: Infinity });
 
 describe('three members', () => {
   for (const scope of ['one', 'all'] as const) {

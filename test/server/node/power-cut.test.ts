@@ -14,12 +14,17 @@ import {
 const alone: PowerCutOptions = { members: 1, script: aloneScript };
 const together: PowerCutOptions = { members: 3, script: togetherScript };
 
-/** Runs with a power failure at each of `points`, and returns the problems found. */
-async function problemsAt(options: PowerCutOptions, points: readonly CutPoint[]): Promise<readonly string[]> {
+/** Runs with a power failure at each of `points`, and returns the problems found, at most `countMax`. */
+async function problemsAt(
+  options: PowerCutOptions,
+  points: readonly CutPoint[],
+  countMax = Infinity,
+): Promise<readonly string[]> {
   const problems: string[] = [];
   for (const point of points) {
     const run = await powerCutRun(options, point);
     if (run.problems.length > 0) problems.push(`${JSON.stringify(point)} ${run.problems.join(' | ')}`);
+    if (problems.length >= countMax) break;
   }
   return problems;
 }
@@ -89,7 +94,7 @@ describe('this suite can fail:', () => {
     const tearing: PowerCutOptions = { ...alone, engineOn: (disk) => new TearingEngine(disk) };
     const whole = await powerCutRun(tearing);
     expect(whole.problems).toEqual([]);
-    expect(await problemsAt(tearing, cutPoints(whole, 'one'))).not.toEqual([]);
+    expect(await problemsAt(tearing, cutPoints(whole, 'one'), 1)).not.toEqual([]);
   });
 });
 
