@@ -2,15 +2,19 @@
  * The workload of the rolling update test: writers, clients that contend for a lock, a long-held lock, and a watcher.
  * No call may fail, and `check` compares the clients' results with the store.
  */
+import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, connect, fence, type Grant, put, revision, type Watch } from '@quorate/client';
 import { expect } from 'vitest';
 import { until } from '../harness/cluster.js';
+import { isExploring } from '../harness/seed.js';
 
 const WRITERS = 3;
 const LOCKERS = 2;
 const WRITER = 'writer/';
 /** Long enough that no call times out on a busy machine. */
 const waitTimeoutMs = 120_000;
+/** The pause of each client between its operations in `throttledDuring`. */
+const throttleMs = 200;
 
 export class Load {
   readonly #clients: readonly Client[];
@@ -24,6 +28,7 @@ export class Load {
   readonly #seen: number[] = [];
   readonly #work: readonly Promise<void>[];
   #isOver = false;
+  #isThrottled = false;
 
   private constructor(clients: readonly Client[], kept: Grant, watch: Watch) {
     this.#clients = clients;
@@ -60,6 +65,16 @@ export class Load {
     await Promise.race([reached, Promise.all(this.#work)]);
   }
 
+  /** Slows the workload down while `work` runs, so that starting processes get the CPU. Exploration keeps the full speed. */
+  async throttledDuring<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.#isThrottled = !isExploring;
+    try {
+      return await work();
+    } finally {
+      this.#isThrottled = false;
+    }
+  }
+
   /** Stops the workload and checks its results against the store. */
   async check(): Promise<void> {
     this.#isOver = true;
@@ -86,6 +101,7 @@ export class Load {
     for (let value = 1; !this.#isOver; value += 1) {
       await client.kv.put(`${WRITER}${writer}`, String(value));
       this.#written[writer] = value;
+      if (this.#isThrottled) await delay(throttleMs);
     }
   }
 
@@ -104,6 +120,7 @@ export class Load {
         },
         { ttl: waitTimeoutMs },
       );
+      if (this.#isThrottled) await delay(throttleMs);
     }
   }
 

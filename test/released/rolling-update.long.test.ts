@@ -29,7 +29,9 @@ describe.runIf(requirePeer('quorate')).concurrent.each(['ab26b6b', 'febb792a'])(
         await load.more(10, 3);
         for (let time = 1; time <= times; time += 1) {
           await changeRelease(cluster, quorateMain, load);
-          if (time === 1) expect(await runReleasedProgram(endpoints, 'both')).toContain('as promised');
+          if (time === 1) {
+            expect(await load.throttledDuring(() => runReleasedProgram(endpoints, 'both'))).toContain('as promised');
+          }
           await changeRelease(cluster, oldMain, load);
         }
         await load.check();
@@ -45,7 +47,7 @@ async function changeRelease(cluster: Cluster, main: string, load: Load): Promis
     expect(await member.stop()).toEqual({ code: 0, signal: null });
     await load.more(10, 3);
     await member.start(main);
-    await cluster.untilSettled();
+    await load.throttledDuring(() => cluster.untilSettled());
     await load.more(10, 3);
   }
 }
