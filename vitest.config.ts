@@ -56,7 +56,10 @@ export default defineConfig({
     // Tests of real processes often wait for timers, and one more worker uses that time. With two more, they are flaky.
     maxWorkers: availableParallelism() + 1,
     sequence: { sequencer: SlowestFirst },
-    setupFiles: ['test/harness/fast-check-seed.ts'],
+    setupFiles: ['test/harness/setup.ts'],
+    // With NODE_EXTRA_CA_CERTS, every Node.js process spends 0.1 s of CPU time on parsing root certificates. Only npm
+    // needs the variable, and gets it from `npmEnvironment` in test/harness/package.ts.
+    env: { NODE_EXTRA_CA_CERTS: '', REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '' },
     // Timeouts only catch hangs. They are generous, because the machine may be busy.
     expect: { poll: { timeout: 60_000 } },
     testTimeout: isExploring ? 600_000 : 120_000,
@@ -79,7 +82,9 @@ export default defineConfig({
           name: 'grpc-js',
           include: ['test/conformance/**/*.long.test.ts'],
           // CI leaves the slow tests of semantics, which no transport affects, to the built-in server.
-          exclude: isExploring ? [] : ['**/*{differential,-recipes,rights}.long.test.ts'],
+          exclude: isExploring
+            ? []
+            : ['**/*{differential,-recipes,rights,delete-causes,members,kubernetes}.long.test.ts'],
           env: { QUORATE_GRPC_SERVER: 'grpc-js' },
         },
       },

@@ -6,7 +6,14 @@ import { Etcd3 } from 'etcd3';
 import { afterAll, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { Cluster, ClusterMember, until } from '../harness/cluster.js';
-import { type MemberSpec, planMembers, type Program, quorateMain, requirePeer } from '../harness/etcd.js';
+import {
+  isRepeatedOnGrpcJs,
+  type MemberSpec,
+  planMembers,
+  type Program,
+  quorateMain,
+  requirePeer,
+} from '../harness/etcd.js';
 import { startProcess } from '../harness/process.js';
 import { etcdctl } from './etcdctl.js';
 
@@ -108,6 +115,9 @@ describe.skipIf(!requirePeer('etcd 3.4', 'etcdctl', 'quorate'))('a backup', () =
       await cluster.end();
     }
   }, 240_000);
+
+  // The first test covers the snapshot stream of each gRPC server.
+  if (isRepeatedOnGrpcJs) return;
 
   it('goes from etcd to Quorate, back, and to Quorate again, with passwords, but without locks that etcd does not know', async () => {
     const cluster = await Cluster.start({ program: 'etcd 3.4', size: 1 });

@@ -4,7 +4,7 @@
  */
 import { HashKVRequest, HashKVResponse } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Program, requirePeer, targetProgram, useMembers } from '../harness/etcd.js';
+import { isRepeatedOnGrpcJs, type Program, requirePeer, targetProgram, useMembers } from '../harness/etcd.js';
 import { type RawAnswer, RawClient } from '../harness/raw-client.js';
 import { type BadRequest, badRequests, type Outcome } from './bad-requests.js';
 import { sendCall } from './call.js';
@@ -26,7 +26,9 @@ function expectOutcome(answer: RawAnswer, outcome: Outcome): void {
   else expect(answer).toMatchObject({ ok: false, code: outcome.code, text: expect.stringMatching(outcome.text) });
 }
 
-describe.each([...new Set<Program>(['etcd', targetProgram])])('bad input: %s', (program) => {
+const programs = new Set<Program>(isRepeatedOnGrpcJs ? [targetProgram] : ['etcd', targetProgram]);
+
+describe.each([...programs])('bad input: %s', (program) => {
   const rows = badRequests.filter((row) => outcomeOn(program, row) !== 'its process ends');
 
   describe.skipIf(!requirePeer(program))('one member', () => {

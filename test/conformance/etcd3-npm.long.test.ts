@@ -4,7 +4,7 @@
  */
 import { Etcd3, EtcdLeaseInvalidError, type IOptions } from 'etcd3';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { requirePeer, startMembers, targetProgram, useMembers } from '../harness/etcd.js';
+import { isRepeatedOnGrpcJs, requirePeer, startMembers, targetProgram, useMembers } from '../harness/etcd.js';
 
 const timeoutMs = 60_000;
 const parallelPuts = 100;
@@ -173,7 +173,7 @@ describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm: ${targetProgram}`,
 });
 
 describe.skipIf(!requirePeer(targetProgram))(`etcd3 from npm, a member dies: ${targetProgram}`, () => {
-  it.each([1, 2, 3])(
+  it.each(isRepeatedOnGrpcJs ? [1] : [1, 2, 3])(
     'member %i is killed: reads and writes go on at the others',
     { timeout: 180_000 },
     async (number) => {

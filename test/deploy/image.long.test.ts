@@ -13,8 +13,9 @@ import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.js';
 import { memberArguments, planMembers, untilServing } from '../harness/etcd.js';
 import { installNode } from '../harness/node-release.js';
-import { preferNpmCache } from '../harness/package.js';
+import { linkPackages, npmEnvironment, preferNpmCache } from '../harness/package.js';
 import { startProcess } from '../harness/process.js';
+import { isExploring } from '../harness/seed.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
@@ -36,6 +37,20 @@ interface Stage {
   workdir: string;
   readonly env: Record<string, string>;
   entryPoint: string[];
+}
+
+/**
+ * Executes a RUN instruction. CI installs the development packages itself, and install.long.test.ts does so on Node.js 24.
+ * So unless exploring, a plain `npm ci` is validated with a dry run, and `prepare` compiles with the checkout's packages.
+ */
+async function runScript(script: string, cwd: string, PATH: string): Promise<void> {
+  const env = { ...npmEnvironment(), ...preferNpmCache, PATH, ENGINE: 'classic-level' };
+  const reusesPackages = !isExploring && script.startsWith('npm ci &&');
+  if (reusesPackages) {
+    await run('npm', ['ci', '--dry-run', '--ignore-scripts'], { cwd, env });
+    await linkPackages('node_modules', cwd);
+  }
+  await run('sh', ['-c', reusesPackages ? script.replace('npm ci', 'npm run prepare') : script], { cwd, env });
 }
 
 /** Runs the Dockerfile and returns its last stage. Absolute paths are resolved inside the folder of their stage. */
@@ -65,8 +80,7 @@ async function build(nodeFolder: string): Promise<Stage> {
       }
     } else if (instruction === 'RUN') {
       const PATH = `${inStage('/usr/local/bin')}${delimiter}${withoutCheckout()}`;
-      const env = { ...process.env, ...preferNpmCache, PATH, ENGINE: 'classic-level' };
-      await run('sh', ['-c', words.map(relocated).join(' ')], { cwd: inStage('.'), env });
+      await runScript(words.map(relocated).join(' '), inStage('.'), PATH);
     } else if (instruction === 'ENV') {
       for (const [name = '', value = ''] of args.map((pair) => pair.split('='))) stage.env[name] = relocated(value);
     } else if (instruction === 'ENTRYPOINT') {

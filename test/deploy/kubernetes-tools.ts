@@ -4,6 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { npmEnvironment } from '../harness/package.js';
 
 const run = promisify(execFile);
 const installTimeoutMs = 300_000;
@@ -43,6 +44,7 @@ export async function installKubernetesTools(folder: string): Promise<Kubernetes
   try {
     await run('npm', ['install', ...quiet, '--prefix', folder, ...packages], {
       cwd: folder,
+      env: npmEnvironment(),
       timeout: installTimeoutMs,
     });
   } catch (error: unknown) {

@@ -21,6 +21,9 @@ export type Program = 'etcd' | 'etcd 3.4' | 'quorate';
  */
 export const targetProgram: 'etcd' | 'quorate' = process.env['QUORATE_TARGET'] === 'etcd' ? 'etcd' : 'quorate';
 
+/** Whether CI is repeating a suite in the project `grpc-js`. Tests that add nothing about the transport are left out then. */
+export const isRepeatedOnGrpcJs = process.env['QUORATE_GRPC_SERVER'] === 'grpc-js' && !isExploring;
+
 /** The bundled server entry point of the current build, as it is published. */
 export const quorateMain: string = resolve(import.meta.dirname, '../../dist/server/quorate.cjs');
 /** Node.js flags that make a member cheaper to start. Benchmarks, drills and exploration run it as it is published. */
@@ -256,6 +259,8 @@ export function useMembers(program: Program, count: number, extraArgs: readonly 
     hasFailure ||= task.result?.state === 'fail';
   });
   afterAll(async () => {
+    // A graceful shutdown of all members at once waits seconds for a leadership transfer that cannot succeed.
+    for (const member of cluster?.members ?? []) member.process.signal('SIGKILL');
     await cluster?.stop({ keep: hasFailure });
   }, startTimeoutMs);
   return () => {

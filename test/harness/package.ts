@@ -1,6 +1,6 @@
 /** Installs the package `quorate` into a project, as a user would. */
 import { execFile } from 'node:child_process';
-import { copyFile, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, cp, mkdir, readdir, readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { cacheFolder, checkoutCache } from './cached-folder.js';
@@ -10,6 +10,22 @@ const root = resolve(import.meta.dirname, '../..');
 
 /** Environment that lets npm use the registry responses that the checkout's `npm ci` has cached. */
 export const preferNpmCache = { npm_config_prefer_offline: 'true' } as const;
+
+/** Returns the environment for npm commands that use the registry. It restores the CAs that vitest.config.ts removes. */
+export function npmEnvironment(): NodeJS.ProcessEnv {
+  const { REGISTRY_CA_CERTS, NODE_EXTRA_CA_CERTS } = process.env;
+  return { ...process.env, NODE_EXTRA_CA_CERTS: REGISTRY_CA_CERTS ?? NODE_EXTRA_CA_CERTS };
+}
+
+/** Links the packages of one `node_modules` folder of the checkout into the same folder of `copy`, a copy of the sources. */
+export async function linkPackages(folder: string, copy: string): Promise<void> {
+  await mkdir(join(copy, folder), { recursive: true });
+  for (const name of await readdir(join(root, folder))) {
+    const [from, to] = [join(root, folder, name), join(copy, folder, name)];
+    // The links to our own workspaces are relative, so their copies point into `copy`.
+    await (name === '@quorate' ? cp(from, to, { recursive: true, verbatimSymlinks: true }) : symlink(from, to));
+  }
+}
 
 /**
  * Writes the tarball into `destination` and returns its path. `npm pack` is slow, so it runs once per build. It does not
@@ -32,7 +48,7 @@ export async function installPackage(source: string, project: string, env: NodeJ
   await mkdir(project, { recursive: true });
   await writeFile(join(project, 'package.json'), '{ "type": "module" }');
   const args = ['install', '--no-audit', '--no-fund', source, 'node-cron@4'];
-  await run('npm', args, { cwd: project, env: { ...process.env, ...preferNpmCache, ...env } });
+  await run('npm', args, { cwd: project, env: { ...npmEnvironment(), ...preferNpmCache, ...env } });
 }
 
 /**

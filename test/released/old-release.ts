@@ -8,6 +8,7 @@ import { homedir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { cacheFolder } from '../harness/cached-folder.js';
+import { npmEnvironment } from '../harness/package.js';
 
 const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../..');
@@ -21,7 +22,7 @@ export async function buildRelease(commit: string): Promise<string> {
     await checkOut(commit, folder);
     const workspaces = ['--workspace', 'server', '--workspace', 'proto'];
     const options = ['--omit=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
-    await run('npm', ['ci', ...options, ...workspaces], { cwd: folder });
+    await run('npm', ['ci', ...options, ...workspaces], { cwd: folder, env: npmEnvironment() });
     // The release runs with its own dependencies. Its development tools are large, so this checkout's compiler builds it.
     await run(join(repository, 'node_modules/.bin/tsc'), ['-b', '--noCheck', 'server'], { cwd: folder });
   });

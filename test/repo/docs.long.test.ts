@@ -11,13 +11,14 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
+import { linkPackages } from '../harness/package.js';
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -70,14 +71,7 @@ async function copyCheckout(target: string): Promise<void> {
   const options = { recursive: true, preserveTimestamps: true, verbatimSymlinks: true };
   await Promise.all([...sources, ...built].map((path) => cp(join(root, path), join(target, path), options)));
 
-  for (const folder of ignored.filter((path) => path.endsWith('node_modules/'))) {
-    await mkdir(join(target, folder), { recursive: true });
-    for (const name of await readdir(join(root, folder))) {
-      const [from, to] = [join(root, folder, name), join(target, folder, name)];
-      // The links to our own workspaces are relative, so their copies point into `target`.
-      await (name === '@quorate' ? cp(from, to, options) : symlink(from, to));
-    }
-  }
+  for (const folder of ignored.filter((path) => path.endsWith('node_modules/'))) await linkPackages(folder, target);
   await run('git', ['init', '--quiet'], { cwd: target });
   await run('git', ['add', '--all'], { cwd: target });
 }

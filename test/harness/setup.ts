@@ -1,8 +1,12 @@
-/** A setup file that gives fast-check the same seed as all other random tests. */
+/** Runs before each test file. */
 import fc from 'fast-check';
+import { disableAsyncStorages } from './async-storages.js';
 import { firstSeed, runs } from './seed.js';
 import './worker-end.js';
 
+disableAsyncStorages();
+
+// fast-check uses the same seed as all other random tests.
 fc.configureGlobal({
   ...fc.readConfigureGlobal(),
   seed: firstSeed(),
