@@ -24,12 +24,12 @@ describeLeases('a lease never ends early', [
     bad: { 'an answered one does': 'was promised until 6000 ms' },
   },
   {
-    good: 'a renewal that was answered after the end of its time was kept all the same',
+    good: 'a slow renewal counts from one election timeout before its response',
     history: `
-      lease 7 of 5 s: granted 100, expired {7000|6900} in term 1
+      lease 7 of 5 s: granted 100, expired {11500|7000} in term 1
       50-110 grant 7 for 5 -> 7 for 5
       2000-7500 renew 7 -> 5`,
-    bad: { 'nor is it excused by that': 'was promised until 7000 ms' },
+    bad: { 'a stale response confirms an expired lease': 'was promised until 11500 ms' },
   },
   {
     good: 'the clock of the leader that ends it may be fast',
@@ -55,6 +55,18 @@ describeLeases('a lease never ends early', [
       900-1010 grant 7 for 11 -> 7 for 11
       rate 2 is 1.1`,
     bad: { 'none of its leaders has a fast clock': 'was promised until 12000 ms' },
+  },
+  {
+    good: 'a checkpoint covers the renewals before it, and is cleared before a later renewal is acknowledged',
+    history: `
+      lease 7 of 5 s: granted 100, note {4000|3900} at 2000 in term 1, note 0 at {3005|3005|3020} in term 1
+      50-110 grant 7 for 5 -> 7 for 5
+      1000-1010 renew 7 -> 5
+      3000-3010 renew 7 -> 5`,
+    bad: {
+      'a checkpoint shortens an earlier renewal': 'leaves lease 7 only 3900 of 5000 ms',
+      'a renewal is acknowledged before the checkpoint is cleared': 'leaves lease 7 only 4000 of 5000 ms',
+    },
   },
   {
     good: 'what is left is promised from when it was asked for',

@@ -10,9 +10,11 @@
  * lease, which runs `rate` times as fast as real time. If earlier leaders checkpointed the remaining TTL, the fastest
  * of all their clocks counts. A client whose own clock drifts has to allow for both drifts.
  *
- * The remaining TTL in a TimeToLive response is a guarantee too. It counts from the invocation, or from one election
- * timeout before the response if that is later, because a response cannot be older than that. A grant or renewal
- * without a response guarantees nothing.
+ * The remaining TTL in a TimeToLive response is a guarantee too. Both it and a renewal count from the invocation, or
+ * from one election timeout before the response if that is later, because a response cannot be older than that. A grant
+ * or renewal without a response guarantees nothing.
+ *
+ * A checkpoint must not shorten an acknowledged renewal either, even if no leader change follows that would use it.
  *
  * lease-lateness.ts checks for leases that expire too late.
  */
@@ -235,18 +237,51 @@ function tooEarly(history: LeaseHistory, lives: Lives): readonly string[] {
     answers.set(life, [...(answers.get(life) ?? []), operation]);
   }
   return history.lives.flatMap((life) => {
-    const { ended, granted, ttlMs, id } = life;
     const rate = fastestOf(life, history);
-    if (ended?.cause !== 'expired' || rate === undefined) return [];
-    const all: Promised[] = [
-      { untilMs: granted.atMs + ttlMs / rate, by: `its grant at ${granted.atMs} ms` },
-      ...(answers.get(life) ?? []).flatMap((operation) => promisedBy(operation, life, rate, history.answerAgeMs)),
-    ];
-    const broken = all.find(({ untilMs }) => ended.atMs < untilMs - ROUNDING_MS);
-    if (broken === undefined) return [];
-    const end = `lease ${id} of ${ttlMs} ms ran out at ${ended.atMs} ms, in term ${ended.term}`;
-    return [`${end}, and was promised until ${broken.untilMs} ms by ${broken.by}`];
+    if (rate === undefined) return [];
+    const answered = answers.get(life) ?? [];
+    return earlyExpiry(life, answered, rate, history.answerAgeMs) ?? shortCheckpoint(life, answered, rate) ?? [];
   });
+}
+
+function earlyExpiry(
+  life: LeaseLife,
+  answered: readonly AnsweredLeaseOperation[],
+  rate: number,
+  answerAgeMs: number,
+): string | undefined {
+  const { ended, granted, ttlMs, id } = life;
+  if (ended?.cause !== 'expired') return undefined;
+  const all: Promised[] = [
+    { untilMs: granted.atMs + ttlMs / rate, by: `its grant at ${granted.atMs} ms` },
+    ...answered.flatMap((operation) => promisedBy(operation, life, rate, answerAgeMs)),
+  ];
+  const broken = all.find(({ untilMs }) => ended.atMs < untilMs - ROUNDING_MS);
+  if (broken === undefined) return undefined;
+  const end = `lease ${id} of ${ttlMs} ms ran out at ${ended.atMs} ms, in term ${ended.term}`;
+  return `${end}, and was promised until ${broken.untilMs} ms by ${broken.by}`;
+}
+
+/**
+ * Finds a checkpoint from which a new leader could expire the lease early. That leader could start counting as soon as
+ * the checkpoint is committed, so the checkpoint must cover every renewal acknowledged before the next one replaces it.
+ */
+function shortCheckpoint(
+  { id, ttlMs, checkpoints }: LeaseLife,
+  answered: readonly AnsweredLeaseOperation[],
+  rate: number,
+): string | undefined {
+  const renewals = answered.filter(({ outcome: { answer } }) => answer.kind === 'keepAlive' && answer.ttl > 0);
+  for (const [place, { remainingMs, atMs }] of checkpoints.entries()) {
+    if (remainingMs === 0) continue;
+    const replacedMs = checkpoints[place + 1]?.atMs ?? Infinity;
+    const coveredToMs = atMs - (ttlMs - remainingMs) / rate + ROUNDING_MS;
+    const lost = renewals.find(({ startMs, endMs }) => startMs > coveredToMs && endMs < replacedMs);
+    if (lost === undefined) continue;
+    const checkpoint = `the checkpoint at ${atMs} ms leaves lease ${id} only ${remainingMs} of ${ttlMs} ms`;
+    return `${checkpoint}, despite ${describeLeaseOperation(lost)}`;
+  }
+  return undefined;
 }
 
 function promisedBy(
@@ -258,11 +293,11 @@ function promisedBy(
   const { call, startMs, endMs, outcome } = operation;
   const { answer } = outcome;
   const by = describeLeaseOperation(operation);
-  if (answer.kind === 'keepAlive' && answer.ttl > 0) return [{ untilMs: startMs + ttlMs / rate, by }];
-  if (answer.kind !== 'timeToLive' || answer.ttl <= 0) return [];
+  if ((answer.kind !== 'keepAlive' && answer.kind !== 'timeToLive') || answer.ttl <= 0) return [];
   // With `keys`, the keys are read after the leader reports the TTL, so the TTL may be as old as the call.
   const toldMs = call.kind === 'timeToLive' && call.keys ? startMs : Math.max(startMs, endMs - answerAgeMs);
-  return [{ untilMs: toldMs + (answer.ttl * 1000) / rate, by }];
+  const leftMs = answer.kind === 'keepAlive' ? ttlMs : answer.ttl * 1000;
+  return [{ untilMs: toldMs + leftMs / rate, by }];
 }
 
 /** Returns the fastest rate among the leaders' clocks that counted down this lease, or undefined if one is unknown. */

@@ -14,6 +14,8 @@ export class ElectionChecks {
   readonly #committed: Committed;
   readonly #leaders = new Map<Term, NodeId>();
   readonly #votes = new Map<string, NodeId>();
+  /** The votes that have reached their candidate. Like `#votes`, it maps `voter/term` to the candidate. */
+  readonly #receivedVotes = new Map<string, NodeId>();
 
   constructor(report: Report, committed: Committed) {
     this.#report = report;
@@ -25,9 +27,10 @@ export class ElectionChecks {
     return this.#leaders.size;
   }
 
+  /** Checks a member that has just become leader. It has usually sent its first appends already. */
   leads(id: NodeId, core: CoreView, startIndex: number): void {
     const { term } = core;
-    if (!this.#claims(id, term)) return;
+    this.#claims(id, term);
     this.#checkElected(id, core);
     // A leader need not have entries that were committed in its own or a later term.
     for (let index = startIndex; index <= this.#committed.index; index += 1) {
@@ -38,11 +41,19 @@ export class ElectionChecks {
     }
   }
 
-  /** Checks that a majority voted for the leader: its own vote plus the granted votes that were sent to it. */
+  /** Checks that a majority voted for the leader: its own vote plus the granted votes that it has received. */
   #checkElected(id: NodeId, { term, conf: { voters } }: CoreView): void {
-    const granted = voters.filter((voter) => voter === id || this.#votes.get(`${voter}/${term}`) === id);
+    const granted = voters.filter((voter) => voter === id || this.#receivedVotes.get(`${voter}/${term}`) === id);
     if (2 * granted.length > voters.length) return;
-    this.#report('elected', `m${id} leads term ${term}; of ${voters.join(' ')} only ${granted.join(' ')} voted for it`);
+    this.#report(
+      'elected',
+      `m${id} leads term ${term} with only the votes ${granted.join(' ')} of ${voters.join(' ')}`,
+    );
+  }
+
+  received(message: Message): void {
+    if (message.type !== 'voteResponse' || message.pre || !message.granted) return;
+    this.#receivedVotes.set(`${message.from}/${message.term}`, message.to);
   }
 
   sent(message: Message, image: DurableImage): void {
@@ -53,13 +64,12 @@ export class ElectionChecks {
     }
   }
 
-  /** Records that `id` leads `term`. Returns false if that was already known. */
-  #claims(id: NodeId, term: Term): boolean {
+  /** Records that `id` leads `term`. */
+  #claims(id: NodeId, term: Term): void {
     const known = this.#leaders.get(term);
-    if (known === id) return false;
+    if (known === id) return;
     if (known !== undefined) this.#report('election-safety', `m${known} and m${id} both lead term ${term}`);
     this.#leaders.set(term, id);
-    return true;
   }
 
   #voted(message: VoteRequest | VoteResponse, to: NodeId, image: DurableImage): void {

@@ -104,6 +104,7 @@ export class StepChecks {
 
   /** Checks a member that has loaded its disk and has not yet started its node. */
   starting(id: NodeId, node: RaftNode): void {
+    this.answers.starts(id);
     const image = this.#images(id);
     if (image === undefined) return;
     this.#logs.checkPointers(id, image);
@@ -192,6 +193,7 @@ export class StepChecks {
     const image = this.#images(message.from);
     if (image === undefined) return;
     this.#elections.sent(message, image);
+    this.answers.sent(message);
     if (message.type === 'appendRequest') {
       for (const entry of message.entries) if (entry.kind === 'conf') this.confsSent.push(entry);
     }
@@ -199,6 +201,7 @@ export class StepChecks {
   }
 
   received({ node }: Watched, message: Message): void {
+    this.#elections.received(message);
     if (message.type !== 'appendResponse' || !message.accepted || node.core.role !== 'leader') return;
     const peer = node.status().peers.find(({ id }) => id === message.from);
     const image = this.#images(message.from);

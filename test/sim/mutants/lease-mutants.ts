@@ -226,8 +226,8 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stale TTL response accepted',
-    focus: NARROW.PAUSED_TTL_QUERIES,
-    hazard: 'A member reports a remaining TTL that it received before a process pause.',
+    focus: NARROW.PAUSED_RENEWALS,
+    hazard: 'A member reports a renewed or remaining TTL that the leader sent before a process pause.',
     replacements: [
       {
         file: 'node/lease/lease-requests.ts',

@@ -3,7 +3,9 @@
  * at least one seed in 3,000.
  */
 import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.js';
+import { hasRequestPauses, REQUEST_PAUSE_SEEDS } from '../plan/draw-request-pauses.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
+import { hasSnapshotReplay, SNAPSHOT_REPLAY_SEEDS } from '../plan/draw-snapshot-replay.js';
 import * as is from './conditions.js';
 import { CRON, DISK_LOSS, type Focus, GRANTS, LEASES, SDK_GRANTS, SESSIONS, WATCHES } from './focus.js';
 
@@ -28,7 +30,7 @@ const impatient = is.kvMix((mix) => mix.timeoutMs.includes(200) && mix.endlessPe
 export const DUPLICATE_VOTES = narrow(
   WRITERS,
   ({ voters }) => voters === 5,
-  is.strong('messageDuplication', 'messageLoss', 'leaderTransfer'),
+  is.strong('messageDuplication', 'leaderTransfer'),
 );
 /** A new member catches up slowly from the first log entry, so a periodic check sees it before its own entry. */
 export const JOIN_THROUGH_LOG = writers(
@@ -43,8 +45,8 @@ export const TRUNCATED_LOG = writers(
   (plan) => plan.snapshotCount >= 20 && plan.appendBytesMax <= 4000,
   is.busy,
 );
-/** A follower receives entries but its responses are lost, so the leader sends a snapshot that the follower has. */
-export const NEEDLESS_SNAPSHOTS = writers(is.strong('partitionOneWay', 'snapshotCut'), is.shortLog);
+/** A follower receives a snapshot again after it has applied later entries. */
+export const REPLAYED_SNAPSHOTS = within({ from: SNAPSHOT_REPLAY_SEEDS.from })(hasSnapshotReplay, is.shortLog, is.busy);
 /** Other faults are rare, because a leader change would restart the transfer. */
 export const FAILED_SNAPSHOTS = writers(is.strong('snapshotCut', 'diskLoss'), is.shortLog, is.faultsUpTo(3));
 export const SLOW_SNAPSHOTS = writers(is.strong('snapshotCut', 'messageLoss'), is.shortLog, is.busy);
@@ -69,8 +71,10 @@ export const RENEWALS_DURING_EXPIRY = leases(
   is.faultsUpTo(4),
   is.leaseMix(({ upkeeps }) => upkeeps.includes('edge')),
 );
+/** A slow disk keeps the first checkpoint after a renewal uncommitted until the next renewal arrives. */
 export const RENEWALS_DURING_CHECKPOINT = leases(
-  is.strong('diskLatency', 'leaderTransfer'),
+  is.strong('diskLatency'),
+  is.faultsUpTo(4),
   ({ seed }) => drawLeaseCheckpointMs(seed) <= 600,
   renewals,
 );
@@ -80,10 +84,12 @@ export const FAILED_TRANSFERS = leases(
   is.strong('messageLoss'),
   is.faultsUpTo(5),
 );
-/** A member is paused while the leader's response is on its way, and the client outwaits the pause. */
-export const PAUSED_TTL_QUERIES = leases(
-  is.strong('pause', 'slowLink'),
-  is.leaseMix((mix) => is.weightOf(mix.actions, 'timeToLive') >= 4 && mix.timeoutMs.includes(5000)),
+/** A follower is paused while the leader's response is on its way, and the client outwaits the pause. */
+export const PAUSED_RENEWALS = within({ ...LEASES, from: REQUEST_PAUSE_SEEDS.from })(
+  hasRequestPauses,
+  is.faultsUpTo(2),
+  is.fastElections,
+  is.leaseMix(({ timeoutMs }) => timeoutMs.includes(5000)),
 );
 export const REUSED_LEASE_IDS = leases(
   is.strong('diskLatency'),
@@ -151,13 +157,12 @@ export const SNAPSHOT_DURING_READ = watches(
   diskHistory,
   prevKvs,
 );
-/** Every watcher of the member must be behind, because any other watcher wakes them all. */
+/** Slow reads keep every watcher of the member behind. Any other watcher would wake them all. */
 export const SNAPSHOT_WHILE_BEHIND = watches(
-  is.strong('partitionSymmetric'),
+  is.strong('diskReadReorder', 'partitionSymmetric'),
   is.shortLog,
   is.busy,
-  diskHistory,
-  smallStreams,
+  is.watchLimits(({ sliceRevisionsMax }) => sliceRevisionsMax <= 8),
 );
 export const SNAPSHOT_WITH_CACHE = watches(
   is.strong('partitionSymmetric'),
@@ -205,8 +210,11 @@ export const CONSECUTIVE_TOKENS = grants(
   is.faultsUpTo(1.5),
   is.grantMix((mix) => mix.locks === 1 && mix.holdMs <= 300 && mix.forgetPercent === 5),
 );
-export const OVERLOADED_LEADER = grants(
-  is.strong('diskLatency'),
+/** With two voters, one slow link delays every commit. Frequent lease checkpoints then keep the proposal limit full. */
+export const OVERLOADED_LEADER = narrow(
+  GRANTS,
+  ({ voters, faults }) => voters === 2 && faults.slowLink !== undefined,
+  ({ seed }) => drawLeaseCheckpointMs(seed) === 150,
   is.smallProposalLimit,
   is.grantMix(({ lockDelaysMs }) => lockDelaysMs.length > 1),
 );

@@ -339,7 +339,7 @@ const readMutants: readonly Mutant[] = [
 const snapshotMutants: readonly Mutant[] = [
   {
     name: 'outdated snapshot accepted',
-    focus: NARROW.NEEDLESS_SNAPSHOTS,
+    focus: NARROW.REPLAYED_SNAPSHOTS,
     hazard:
       'A snapshot replaces the log even if later entries are committed. ' +
       'The assertions in the log and the store are removed.',

@@ -5,7 +5,8 @@
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
-import { between, longTail, pick, shuffled, streamOf } from '../plan/draws.js';
+import { hasRequestPauses } from '../plan/draw-request-pauses.js';
+import { between, chance, longTail, pick, shuffled, streamOf } from '../plan/draws.js';
 import type { CrashMoment, Incarnation, Host } from './host.js';
 import { Operator } from './operator.js';
 import type { FaultKind } from '../plan/plan-types.js';
@@ -48,6 +49,8 @@ const MOMENT_WAIT_MS = 500;
 const DOWN_MS_MAX = [200, 2000, 10_000, 60_000] as const;
 const PARTITION_MS_MAX = [1000, 5000, 15_000] as const;
 const PAUSE_MS_MAX = [500, 3000, 30_000] as const;
+/** The probability that a follower is paused after it sends a lease request, in runs that have such pauses. */
+const REQUEST_PAUSE_SHARE = 0.2;
 /** Limits the fault rate, so that one kind of fault keeps at most this fraction of the members down on average. */
 const OUT_SHARE_MAX = 0.3;
 const LONG_TAIL_MEAN = 0.2;
@@ -83,6 +86,7 @@ export class Faults {
   start(): void {
     const world = this.#world;
     world.onEnded = (host) => this.#restartLater(host);
+    if (hasRequestPauses(world.plan)) this.#pauseAfterLeaseRequests();
     const members = world.plan.faults.diskLoss === undefined ? this.#operator : this.#repairs;
     const actions: Readonly<Record<keyof typeof EVERY_MS, Action>> = {
       partitionSymmetric: (random) => this.#partition('partitionSymmetric', random, splitIn(this.#sides(random))),
@@ -93,7 +97,7 @@ export class Faults {
       crash: (random) => this.#crash(random),
       crashAll: (random) => this.#crashAll(random),
       gracefulStop: (random) => this.#withRandomMember(random, (incarnation) => world.stop(incarnation)),
-      pause: (random) => this.#pause(random),
+      pause: (random) => this.#withRandomMember(random, (incarnation) => this.#pause(incarnation, random)),
       diskWriteError: (random) => world.conditions.failNextWrite(pick(random, this.#ids)),
       diskSyncError: (random) => world.conditions.failNextSync(pick(random, this.#ids)),
       diskFull: (random) => this.#fillDisk(random),
@@ -280,19 +284,25 @@ export class Faults {
     }
   }
 
-  #pause(random: Random): void {
-    this.#withRandomMember(random, ({ host, process }) => {
-      if (process.isPaused) return;
-      const { faults, trace } = this.#world;
-      const ms = this.#outageOf(random, this.#pauseMsMax);
-      faults.add('pause');
-      trace.event(() => `m${host.id} is paused for ${Math.round(ms)} ms`, Number(host.id), 6);
-      process.pause();
-      this.#undoAfter(ms, () => {
-        trace.event(() => `m${host.id} resumes`, Number(host.id), 7);
-        process.resume();
-      });
+  #pause({ host, process }: Incarnation, random: Random): void {
+    if (process.isPaused) return;
+    const { faults, trace } = this.#world;
+    const ms = this.#outageOf(random, this.#pauseMsMax);
+    faults.add('pause');
+    trace.event(() => `m${host.id} is paused for ${Math.round(ms)} ms`, Number(host.id), 6);
+    process.pause();
+    this.#undoAfter(ms, () => {
+      trace.event(() => `m${host.id} resumes`, Number(host.id), 7);
+      process.resume();
     });
+  }
+
+  /** Makes the leader's response wait in a paused follower. A pause at a random time rarely hits that round trip. */
+  #pauseAfterLeaseRequests(): void {
+    const random = streamOf(this.#world.plan.seed, 'request pauses');
+    this.#world.onLeaseRequest = (incarnation) => {
+      if (this.#world.isFaulty && chance(random, REQUEST_PAUSE_SHARE)) this.#pause(incarnation, random);
+    };
   }
 
   // Disk and clock faults

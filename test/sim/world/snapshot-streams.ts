@@ -19,6 +19,8 @@ export interface StreamPorts {
   /** Called before a chunk arrives. The transfer may be cut here, and the receiver may crash. */
   chunkDue(from: Incarnation, to: Incarnation): 'arrives' | 'cut';
   installed(from: NodeId, to: NodeId, index: number): void;
+  /** Called after a successful transfer. Calling `replay` later delivers the same snapshot again. */
+  completed(replay: () => void): void;
 }
 
 interface Stream {
@@ -50,6 +52,7 @@ export class SnapshotStreams {
     let stall = this.#armStall(stream);
     try {
       const answer = createDeferred<number>();
+      const copy = new ChunkInbox();
       let isFirst = true;
       for (;;) {
         const chunk = await Promise.race([snapshot.nextChunk(), stream.broken.promise]);
@@ -61,8 +64,12 @@ export class SnapshotStreams {
         stall.cancel();
         stall = this.#armStall(stream);
         if (chunk === undefined) break;
+        copy.push(Buffer.from(chunk));
       }
-      return await Promise.race([answer.promise, stream.broken.promise]);
+      const index = await Promise.race([answer.promise, stream.broken.promise]);
+      copy.end();
+      this.#ports.completed(() => this.#replay(stream, snapshot.term, copy));
+      return index;
     } finally {
       stall.cancel();
       this.#streams.delete(stream);
@@ -120,6 +127,14 @@ export class SnapshotStreams {
       (error: unknown) => reply(() => answer.reject(error instanceof Error ? error : new Error(String(error)))),
     );
     answer.promise.catch(() => undefined);
+  }
+
+  /** Delivers a snapshot again, all at once. The sender receives no response. */
+  #replay({ from, to }: Stream, term: number, chunks: ChunkInbox): void {
+    if (this.#isCut(from, to)) return;
+    to.process.run(() => {
+      to.receiver?.receiveSnapshot({ from: from.host.id, term, chunks }).catch(() => undefined);
+    });
   }
 
   #later(stream: Stream, work: () => void): void {

@@ -1,6 +1,6 @@
 /**
  * The watch API of a running member, as simulated clients use it. It checks that no response reveals an uncommitted
- * revision and that no stream buffers more than its limit.
+ * revision, that no stream buffers more than its limit, and that lagging watchers keep catching up.
  */
 import { MEMBER } from '../../../server/state/model/caller.js';
 import type { Random } from '../../../server/lib/random.js';
@@ -36,6 +36,7 @@ export interface WatchEndpointParts {
 export class WatchEndpoint implements WatchTarget {
   readonly #parts: WatchEndpointParts;
   readonly #streams = new Set<SimWatchStream>();
+  readonly #sources = new Set<CheckedStream>();
 
   constructor(parts: WatchEndpointParts) {
     this.#parts = parts;
@@ -72,9 +73,21 @@ export class WatchEndpoint implements WatchTarget {
     this.#streams.clear();
   }
 
+  /**
+   * Detects a lost wakeup: a watcher is behind and its stream is empty, but the member reads no history. Call it only
+   * when no deferred callback is pending, because the member catches up in such callbacks.
+   */
+  checkWakeups(): void {
+    const { kv, process, report, id } = this.#parts;
+    if (kv.watchersBehind === 0 || kv.openReads > 0 || !kv.isReady || process.isPaused) return;
+    if ([...this.#sources].some(({ needsHistory }) => needsHistory))
+      report('watch-wakes', `m${id} reads no history for a lagging watcher whose stream is empty`);
+  }
+
   #serve(outlet: Outlet, options: SimWatchOptions): ServedWatch {
     const { process, random } = this.#parts;
     const stream = new CheckedStream(this.#parts);
+    this.#sources.add(stream);
     const served = options.isWire
       ? new GrpcWatch({ source: stream, outlet, process, random, options })
       : new DirectWatch(stream, outlet);
@@ -87,7 +100,10 @@ export class WatchEndpoint implements WatchTarget {
         stream.check();
         served.drained();
       },
-      gone: () => served.gone(),
+      gone: () => {
+        this.#sources.delete(stream);
+        served.gone();
+      },
       stopped: () => served.stopped(),
     };
   }
@@ -120,6 +136,11 @@ class CheckedStream implements WatchSource {
 
   constructor(parts: WatchEndpointParts) {
     this.#parts = parts;
+  }
+
+  /** Whether a watcher is behind and the buffer is empty. It avoids `takesHistory`, which can change the stream. */
+  get needsHistory(): boolean {
+    return this.#stream !== undefined && this.#stream.behind.size > 0 && this.#stream.queued.outputs === 0;
   }
 
   watch(reader: StreamReader): WatchStream {

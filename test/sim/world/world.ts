@@ -33,6 +33,7 @@ import { addressOfMember, ClientNetwork } from './client-network.js';
 import { DiskConditions } from './disk-conditions.js';
 import { KvEndpoint } from './kv-endpoint.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
+import { hasSnapshotReplay } from '../plan/draw-snapshot-replay.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
 import { drawDeletionSliceKeys } from '../plan/draw-deletion-slices.js';
@@ -107,6 +108,8 @@ export class World {
   violation: Violation | undefined;
   /** Called after a member has crashed, stopped or failed, so that a restart can be scheduled. */
   onEnded: (host: Host) => void = () => undefined;
+  /** Called after a follower has sent a lease request to the leader. */
+  onLeaseRequest: (incarnation: Incarnation) => void = () => undefined;
   events = 0;
   readonly #options: WorldOptions;
   readonly #random: Random;
@@ -154,6 +157,7 @@ export class World {
       latencyMs: (from, to) => this.network.latencyMs(from, to) + this.#chunkDelayMs(),
       chunkDue: (from, to) => this.#chunkDue(from, to),
       installed: (from, to, index) => this.#snapshotInstalled(from, to, index),
+      completed: (replay) => this.#replaySnapshotLater(replay),
     });
     this.releases = new Releases(this);
     for (const id of voters) this.addHost(id);
@@ -596,6 +600,7 @@ export class World {
         if (process.isEnded) return;
         if (message.kind === 'raft') this.checks.sent(message.message);
         this.network.send(host.id, to, message);
+        if (message.kind === 'leaseQuestions') this.onLeaseRequest(incarnation);
         this.reached(host.id, 'afterSend');
       },
       levelOf: (to) => {
@@ -676,6 +681,16 @@ export class World {
     this.trace.event(() => `m${to} has installed a snapshot from m${from} at index ${index}`, Number(to), index);
   }
 
+  #replaySnapshotLater(replay: () => void): void {
+    if (!hasSnapshotReplay(this.plan)) return;
+    this.time.after(longTail(this.#random, 0, SLOW_CHUNK_MS), () => {
+      if (!this.isFaulty) return;
+      this.faults.add('messageReplay');
+      this.trace.event(() => 'a snapshot is replayed', 9);
+      replay();
+    });
+  }
+
   /** Randomly decides whether a client request or response is lost. It follows the strength of `messageLoss`. */
   #isCallLost(): boolean {
     const strength = this.plan.faults.messageLoss;
@@ -713,6 +728,8 @@ export class World {
     if (this.time.now !== this.#lastNow) {
       this.#lastNow = this.time.now;
       this.#eventsAtOnce = 0;
+      // Time has advanced, so every deferred callback has run.
+      for (const { incarnation } of this.hosts.values()) incarnation?.running?.watches.checkWakeups();
       return;
     }
     this.#eventsAtOnce += 1;
