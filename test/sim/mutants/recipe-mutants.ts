@@ -28,7 +28,6 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'result of once stored unconditionally',
-    focus: FAULTY_RECIPES,
     hazard: 'A runner that lost its lock overwrites the result that other callers have received.',
     replacements: [
       { file: ONCE, find: '.require(grant).if(cmp(key).absent())', replace: '.if(cmp(key).version.lessThan(9))' },

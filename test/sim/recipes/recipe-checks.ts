@@ -77,7 +77,7 @@ export class RecipeChecks {
       this.#findings.add('recipe-once', `${key} returned ${result}, and the log has ${stored.join()}`);
   }
 
-  /** Near the boundary of a window, members disagree about the window by their clock skew. */
+  /** A permit must be used in the window of its reservation. Near a boundary, members disagree by their clock skew. */
   gotPermits(permits: number): void {
     const { limit, window } = this.#rate;
     const now = WALL_START + this.#ports.clock.now();
@@ -85,8 +85,10 @@ export class RecipeChecks {
     if (now < start + SKEW_MS || now >= start + window - SKEW_MS) return;
     const sum = (this.#permits.get(start) ?? 0) + permits;
     this.#permits.set(start, sum);
-    if (sum > limit)
-      this.#findings.add('recipe-rate', `${sum} permits in the window at ${start - WALL_START}, limit ${limit}`);
+    const additions = this.#ports.history().events.filter(({ type, kv }) => type === 'put' && kv.key.endsWith(`/${window}/${start}`));
+    const reserved = additions.reduce((total, event) => total + changeOf(event), 0);
+    if (sum <= Math.min(limit, reserved)) return;
+    this.#findings.add('recipe-rate', `${sum} permits in the window at ${start - WALL_START}: ${reserved} reserved, limit ${limit}`);
   }
 
   mirrors(mirror: Mirror<number>): void {

@@ -5,6 +5,7 @@ import {
   type Client,
   cmp,
   type ErrorCode,
+  type Grant,
   isQuorateError,
   type Mirror,
   type RateLimiterOptions,
@@ -167,8 +168,10 @@ export class RecipeProcess {
   async once(options: CallOptions): Promise<void> {
     const { client, checks, random, ports } = this.#parts;
     const key = `task${Math.floor(ports.clock.now() / 3_000)}`;
-    const run = async (): Promise<number> => {
+    const run = async (grant: Grant): Promise<number> => {
       checks.runs(key);
+      // Faults rarely end a lock within one run. After a release, the next runner overtakes this one in the same way.
+      if (chance(random, 15)) await grant.release(options);
       await this.#pause(random.below(1_500));
       // oxlint-disable-next-line typescript/only-throw-error -- a function may throw any value
       if (chance(random, 20)) throw 'failed run';
