@@ -43,7 +43,7 @@ export abstract class LiveView<Change> implements AsyncDisposable {
     return !this.#isSynced || this.#watch.isInterrupted || this.#ended.signal.aborted;
   }
 
-  /** Aborts when updates end for good: with CLOSED after `close`, or with an error such as PERMISSION_DENIED. */
+  /** Aborts when updates end permanently: with CLOSED after `close`, or with an error such as PERMISSION_DENIED. */
   get signal(): AbortSignal {
     return this.#ended.signal;
   }

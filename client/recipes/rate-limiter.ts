@@ -112,7 +112,7 @@ export class RateLimiter {
     return this.#reserved.queue.run(this.#prefix, reserve, left());
   }
 
-  /** Decides from the reserved permits. Returns undefined if the cluster must be asked. */
+  /** Decides from the reserved permits. Returns undefined if more must be reserved first. */
   #decide(wanted: number): RateDecision | undefined {
     const permits = this.#reserved.byName.get(this.#prefix);
     if (permits === undefined) return undefined;

@@ -102,14 +102,12 @@ function opFromWire({ op }: wire.TxnOp): TxnOp {
   }
 }
 
-/** Also converts a client's AddRequest, which has the same fields. Validation rejects a number that is not safe. */
-export function addFromWire({ key, delta, min, max, lease, reportBounds }: wire.AddCommand): AddOp {
+function addFromWire({ key, delta, min, max, lease, reportBounds }: wire.AddCommand): AddOp {
   const bounds = { min: min === undefined ? min : Number(min), max: max === undefined ? max : Number(max) };
   return { kind: 'add', key: byteStringFrom(key), delta: Number(delta), ...bounds, lease, reportBounds };
 }
 
-/** Also converts a client's AppendRequest, which has the same fields. */
-export function appendFromWire({ prefix, value, lease }: wire.AppendCommand): AppendOp {
+function appendFromWire({ prefix, value, lease }: wire.AppendCommand): AppendOp {
   return { kind: 'append', key: byteStringFrom(prefix), value: byteStringFrom(value), lease };
 }
 

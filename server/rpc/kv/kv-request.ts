@@ -3,6 +3,8 @@
  * pass, so that a request with two faults fails with the error that etcd finds first. Throws QuorateError.
  */
 import type {
+  AddRequest,
+  AppendRequest,
   CompactionRequest,
   DeleteRangeRequest,
   PutRequest,
@@ -34,7 +36,6 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import { addFromWire, appendFromWire } from '../../node/codec/op-codec.js';
 import { throwIfRefused } from '../call/errors.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
@@ -148,9 +149,9 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
         token: clampedInteger(request.value.token),
       };
     case 'requestAdd':
-      return addFromWire(request.value);
+      return addOf(request.value);
     case 'requestAppend':
-      return appendFromWire(request.value);
+      return appendOf(request.value);
     case undefined:
       // The operation is empty or of a kind that this release does not know. etcd uses this error code for it.
       throw new QuorateError('KEY_NOT_FOUND', 'an operation of the transaction holds no known request');
@@ -188,4 +189,14 @@ function operandOf({ target, targetUnion: given }: WireCompare) {
     default:
       throw new QuorateError('INVALID_COMPARE', `target ${target}`);
   }
+}
+
+/** A number that is not a safe integer stays unsafe, so that `checkTxn` rejects it. */
+function addOf({ key, delta, min, max, lease, reportBounds }: AddRequest): TxnOp {
+  const bounds = { min: min === undefined ? min : Number(min), max: max === undefined ? max : Number(max) };
+  return { kind: 'add', key: byteStringFrom(key), delta: Number(delta), ...bounds, lease, reportBounds };
+}
+
+function appendOf({ prefix, value, lease }: AppendRequest): TxnOp {
+  return { kind: 'append', key: byteStringFrom(prefix), value: byteStringFrom(value), lease };
 }

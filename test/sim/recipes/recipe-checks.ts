@@ -85,10 +85,15 @@ export class RecipeChecks {
     if (now < start + SKEW_MS || now >= start + window - SKEW_MS) return;
     const sum = (this.#permits.get(start) ?? 0) + permits;
     this.#permits.set(start, sum);
-    const additions = this.#ports.history().events.filter(({ type, kv }) => type === 'put' && kv.key.endsWith(`/${window}/${start}`));
+    const additions = this.#ports
+      .history()
+      .events.filter(({ type, kv }) => type === 'put' && kv.key.endsWith(`/${window}/${start}`));
     const reserved = additions.reduce((total, event) => total + changeOf(event), 0);
     if (sum <= Math.min(limit, reserved)) return;
-    this.#findings.add('recipe-rate', `${sum} permits in the window at ${start - WALL_START}: ${reserved} reserved, limit ${limit}`);
+    this.#findings.add(
+      'recipe-rate',
+      `${sum} permits in the window at ${start - WALL_START}: ${reserved} reserved, limit ${limit}`,
+    );
   }
 
   mirrors(mirror: Mirror<number>): void {
