@@ -83,6 +83,31 @@ describe('a cluster that is restored', () => {
     await client.close();
   });
 
+  it('continues counters and appended keys, and expires the keys that had a TTL', async () => {
+    const former = await start('primitives');
+    const client = await connect(former);
+    await client.kv.add('sum', 5);
+    const appended = await client.kv.append('log/', 'first');
+    await client.once('task', () => 'first result');
+    await client.kv.put('brief', 'x', { ttl: 3_000 });
+    const file = join(folder, 'primitives.db');
+    await writeFile(file, await backUp(former));
+    await client.close();
+    await former.stop();
+    const result = await runRestore(file, '--data-dir', join(folder, 'primitives-restored'));
+    expect(result).toMatchObject({ reason: 'stopped', error: '' });
+
+    const next = await connect(await start('primitives-restored'));
+    expect((await next.kv.get('brief'))?.lease).toBeDefined();
+    expect((await next.kv.add('sum', 1)).value).toBe(6);
+    const later = await next.kv.append('log/', 'second');
+    const { entries } = await next.kv.list({ prefix: 'log/' });
+    expect(entries.map(({ key }) => key.toString())).toEqual([appended.key, later.key].map(String));
+    expect(await next.once('task', () => 'second result')).toBe('first result');
+    await expect.poll(() => next.kv.get('brief'), { timeout: 20_000 }).toBeNull();
+    await next.close();
+  }, 60_000);
+
   it('never overwrites the data of a member', async () => {
     const result = await runRestore(backupFile(), '--data-dir', join(folder, 'former'));
     expect(result.reason).toBe('badDataDir');
