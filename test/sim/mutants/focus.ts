@@ -1,6 +1,6 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawQuotaBytes } from '../plan/draw-quota.js';
-import { RECIPE_SEEDS } from '../plan/draw-recipes.js';
+import { MIRROR_SEEDS_FROM, RECIPE_SEEDS } from '../plan/draw-recipes.js';
 import { type Condition, strong } from './conditions.js';
 
 /** The plan's counts of clients that a run may lack. Key-value clients are in every run. */
@@ -46,4 +46,9 @@ export const RECIPES: Focus = { from: RECIPE_SEEDS.from, isNarrow: true, needs: 
 export const FAULTY_RECIPES: Focus = {
   ...RECIPES,
   needs: (plan) => plan.voters <= 3 && strong('pause', 'partitionSymmetric', 'messageDelay')(plan),
+};
+export const MIRRORS: Focus = {
+  ...RECIPES,
+  from: MIRROR_SEEDS_FROM,
+  needs: strong('partitionSymmetric', 'messageDelay'),
 };

@@ -1,5 +1,5 @@
 /** Mutants of the primitives and the data recipes. */
-import { FAULTY_RECIPES } from './focus.js';
+import { FAULTY_RECIPES, MIRRORS } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 const LIMITER = 'client/recipes/rate-limiter.ts';
@@ -59,13 +59,13 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mirror keeps deleted keys after a resync',
-    focus: FAULTY_RECIPES,
+    focus: MIRRORS,
     hazard: 'A key that was deleted and compacted during an outage stays in the mirror.',
     replacements: [{ file: MIRROR, find: 'if (!snapshot.items.has(key))', replace: "if (key === '')" }],
   },
   {
     name: 'mirror advances past a pending change',
-    focus: FAULTY_RECIPES,
+    focus: MIRRORS,
     hazard: 'A call of `waitFor` resolves although the event of an earlier write has not arrived.',
     replacements: [
       { file: MIRROR, find: ' && (entries[0]?.modRevision ?? 0) <= this.revision', replace: ' && entries.length >= 0' },

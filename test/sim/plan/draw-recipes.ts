@@ -3,6 +3,8 @@ import { between, pick, streamOf } from './draws.js';
 import type { Plan } from './plan-types.js';
 
 export const RECIPE_SEEDS = { from: 4_270_000_000, to: 4_280_000_000 } as const;
+/** From this recipe seed on, the clients only use mirrors, and are busier. */
+export const MIRROR_SEEDS_FROM = 4_279_000_000;
 const FAULTY_MS = { from: 8_000, to: 20_000 } as const;
 
 export function withRecipes(plan: Plan): Plan {

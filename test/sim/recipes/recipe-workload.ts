@@ -3,6 +3,7 @@
  * are replaced by new ones from time to time. recipe-checks.ts compares what they saw with the committed log.
  */
 import { type Random, seededRandom } from '../../../server/lib/random.js';
+import { MIRROR_SEEDS_FROM } from '../plan/draw-recipes.js';
 import type { Plan } from '../plan/plan-types.js';
 import { between, chance, pick, pickSome } from '../workload/draw.js';
 import { Findings } from '../workload/findings.js';
@@ -36,6 +37,7 @@ class RecipeWorkload implements Workload {
       timeoutsMs: pickSome(random, [200, 1_000, 5_000, Infinity], 2),
       lifeMs: pick(random, [5_000, 15_000, 60_000]),
       rate: { limit: pick(random, [3, 10, 300]), window: pick(random, [300, 1_000, 2_000]) },
+      ...(plan.seed >= MIRROR_SEEDS_FROM && { actions: ['mirror'], thinkMs: 100 }),
     };
     this.#checks = new RecipeChecks(plan, ports, this.#findings, this.#mix.rate);
   }
