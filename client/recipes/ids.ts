@@ -50,8 +50,9 @@ export class Ids {
     const id = this.#take();
     if (id !== undefined) return id;
     const { clock, timeoutMs } = this.#ports;
-    const left = timeLeft(clock, { signal: options.signal, timeout: options.timeout ?? timeoutMs });
-    return this.#blocks.queue.run(this.#key, async () => this.#take() ?? this.#reserve(left), left());
+    const whole = { signal: options.signal, timeout: options.timeout ?? timeoutMs };
+    const left = timeLeft(clock, whole);
+    return this.#blocks.queue.run(this.#key, async () => this.#take() ?? this.#reserve(left), whole);
   }
 
   #take(): number | undefined {

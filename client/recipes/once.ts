@@ -78,7 +78,8 @@ export async function runOnce<Result>(
   };
   try {
     const acquiring = {
-      timeout: left().timeout ?? Infinity,
+      // The read may have used up the timeout, and a mutex accepts only a positive one.
+      timeout: Math.max(1, left().timeout ?? Infinity),
       ...(signal && { signal }),
       ...(lockTtl !== undefined && { ttl: lockTtl }),
     };

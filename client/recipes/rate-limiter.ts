@@ -98,7 +98,8 @@ export class RateLimiter {
     const local = this.#decide(permits);
     if (local !== undefined) return local;
     const { clock, timeoutMs } = this.#ports;
-    const left = timeLeft(clock, { signal: options.signal, timeout: options.timeout ?? timeoutMs });
+    const whole = { signal: options.signal, timeout: options.timeout ?? timeoutMs };
+    const left = timeLeft(clock, whole);
     const reserve = async (): Promise<RateDecision> => {
       for (let count = 0; ; count += 1) {
         const decision = this.#decide(permits);
@@ -109,7 +110,7 @@ export class RateLimiter {
         await this.#reserve(permits, left);
       }
     };
-    return this.#reserved.queue.run(this.#prefix, reserve, left());
+    return this.#reserved.queue.run(this.#prefix, reserve, whole);
   }
 
   /** Decides from the reserved permits. Returns undefined if more must be reserved first. */

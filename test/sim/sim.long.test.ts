@@ -31,7 +31,7 @@ const BUSY_SEEDS = [
 ];
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
-const RECIPE_RUNS = [0, 7, 15, 17, 27].map((offset) => RECIPE_SEEDS.from + offset);
+const RECIPE_RUNS = [0, 3, 7, 17, 27].map((offset) => RECIPE_SEEDS.from + offset);
 /** Seeds that failed because of a test bug found nothing in Quorate, so they run only in `npm run explore`. */
 const RECORDED_SEEDS = readSeeds()
   .filter(({ reason }) => isExploring || !reason.endsWith('(test bug)'))
