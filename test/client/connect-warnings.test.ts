@@ -54,7 +54,7 @@ it('a client accepts one options object for several methods, and warns once of a
     await client.cron('c', { rule: '0 3 * * *', timezone: 'UTC', ...{ timeZone: 'UTC' } }, ignore);
   });
   const ignored = [
-    'client.kv.put ignores "consistency": its options are lease',
+    'client.kv.put ignores "consistency": its options are prevKv, lease',
     'client.mutex ignores "ttl"',
     'the mutex ignores "queue"',
     'client.cron ignores "timeZone"',

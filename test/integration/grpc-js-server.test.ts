@@ -71,7 +71,8 @@ it('members with different gRPC servers replicate, transfer snapshots and serve 
       await running.get(name)?.stop();
       // The leader keeps its log for a follower that was active within the last two election timeouts.
       await delay(round * 1_000);
-      await Promise.all(Array.from({ length: 20 }, () => writer.kv.put('filler', name)));
+      // Concurrent puts would share log entries, and could stay below the snapshot count.
+      for (let count = 0; count < 20; count += 1) await writer.kv.put('filler', name);
       await writer.kv.put('last', name);
       await start(name);
       const reader = await connectTo(name);

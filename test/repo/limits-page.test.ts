@@ -49,6 +49,7 @@ const expected: Record<string, () => number[]> = {
   'Size of a write request': () => [defaults['max-request-bytes']],
   'Operations in a transaction': () => [defaults['max-txn-ops']],
   "Keys that a transaction's comparisons examine": () => [LIMITS.comparedKeysMax],
+  'Operand of a count comparison': () => [constant('state/check-request', 'COUNT_COMPARE_MAX')],
   'Transaction nesting': () => [constant('state/check-request', 'TXN_DEPTH_MAX')],
   'Requests in flight per member': () => [LIMITS.proposalsMax, LIMITS.readsMax],
   'Keys written by one request': () => [REQUEST_WRITES_MAX, REQUEST_WRITE_BYTES_MAX],

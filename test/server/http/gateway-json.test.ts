@@ -125,6 +125,7 @@ describe('requests that follow each other', () => {
 describe('an answer', () => {
   const scalars: Partial<Record<ScalarType, fc.Arbitrary<unknown>>> = {
     [ScalarType.INT64]: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
+    [ScalarType.SINT64]: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
     [ScalarType.UINT64]: fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }),
     [ScalarType.UINT32]: fc.nat(),
     [ScalarType.BOOL]: fc.boolean(),
@@ -137,7 +138,10 @@ describe('an answer', () => {
     if (field.enum !== undefined) return fc.constantFrom(...field.enum.values.map(({ number }) => number), 77);
     const any = scalars[field.scalar ?? ScalarType.DOUBLE];
     if (any === undefined) throw new Error(`no values for ${field.name}`);
-    return fc.oneof(any, fc.constant(field.scalar === ScalarType.INT64 ? 0n : undefined));
+    return fc.oneof(
+      any,
+      fc.constant(field.scalar === ScalarType.INT64 || field.scalar === ScalarType.SINT64 ? 0n : undefined),
+    );
   }
 
   function message(type: DescMessage, depth = 0): fc.Arbitrary<unknown> {
