@@ -51,8 +51,9 @@ export interface PutOptions {
   /** Attaches the key to this lease, so that the key is deleted when the lease ends. Default: no lease. */
   readonly lease?: LeaseLike;
   /**
-   * Makes the key expire after this many milliseconds: never earlier, and up to 3 s or 5 % later. The key is not
-   * renewed, and outlives the client. Cannot be combined with `lease` or `keepLease`. Default: no expiry.
+   * Makes the key expire after this many milliseconds: never earlier, and under a stable leader up to 3 s plus 1/32 of
+   * the TTL later. The key is not renewed, and outlives the client. Cannot be combined with `lease` or `keepLease`.
+   * Default: no expiry.
    */
   readonly ttl?: number | undefined;
   /** Returns the previous entry in the result. Default: false. */

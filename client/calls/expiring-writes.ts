@@ -1,6 +1,6 @@
 /**
- * Sends writes that have a `ttl`. Their keys go on ordinary leases that the client never renews or revokes, and keys
- * with close deadlines share a lease. A key gets a lease only if that lease is certain to outlast the key's TTL.
+ * Sends writes that have a `ttl`. Each key is attached to a lease that the client never renews or revokes. Keys with
+ * close deadlines share a lease, but only if that lease is certain to outlast the TTL of each key.
  */
 import { type LeaseId, leaseIdFrom } from '../core/ids.js';
 import { elapsedAtMost, type Moment } from '../core/lease-deadline.js';
