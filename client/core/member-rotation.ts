@@ -24,10 +24,11 @@ export class MemberRotation {
    */
   #hasSecondTry = false;
   /**
-   * Whether the sole endpoint last failed at once, as a load balancer without members does. It is then tried again after
-   * each advertised address, because stale addresses can take seconds each. `#resumeAfter` is the last such address.
+   * Whether the sole endpoint has failed at once during this outage, as a load balancer without members does. It is then
+   * tried again after each advertised address, because stale addresses can take seconds each.
    */
   #isSoleQuick = false;
+  /** While the sole endpoint is tried between two advertised addresses, the first of the two. */
   #resumeAfter: string | undefined;
 
   /** Starts at a random endpoint, to spread clients across the members. */
@@ -86,13 +87,16 @@ export class MemberRotation {
     }
     const { addresses } = this;
     const isSole = this.#configured.length === 1 && address === addresses[0];
-    if (isSole) this.#isSoleQuick = isQuick;
-    const next = addresses.indexOf(this.#resumeAfter ?? address) + 1;
-    const isInterleaved = !isSole && this.#isSoleQuick;
-    this.#resumeAfter = isInterleaved ? address : undefined;
+    if (isSole) this.#isSoleQuick ||= isQuick;
+    if (!isSole && this.#isSoleQuick) {
+      this.#resumeAfter = address;
+      this.#current = addresses[0] ?? address;
+      return;
+    }
+    const next = addresses[addresses.indexOf(this.#resumeAfter ?? address) + 1];
+    this.#resumeAfter = undefined;
     // After the last advertised address and the sole endpoint, the first advertised address is next.
-    const wrapped = isSole && addresses.length > 1 ? 1 : 0;
-    this.#current = addresses[isInterleaved ? 0 : next < addresses.length ? next : wrapped] ?? address;
+    this.#current = next ?? addresses[isSole ? 1 : 0] ?? address;
   }
 
   /**

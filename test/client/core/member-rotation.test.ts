@@ -73,6 +73,16 @@ describe('a sole endpoint, which may be a load balancer', () => {
     expect(turns).toEqual(['service', 'a', 'service at once', 'b', 'service at once', 'a', 'service at once']);
   });
 
+  it('is still tried after each advertised address when one attempt times out between refusals', () => {
+    const rotation = new MemberRotation(['service'], first);
+    rotation.learn(['a', 'b', 'c']);
+    const turns = [true, false, false, false, false].map((isQuick) => {
+      rotation.failed(rotation.current, 'failed', isQuick);
+      return rotation.current;
+    });
+    expect(turns).toEqual(['a', 'service', 'b', 'service', 'c']);
+  });
+
   it('is used again as soon as it answers', () => {
     const rotation = new MemberRotation(['service'], first);
     rotation.learn(['a', 'b']);
