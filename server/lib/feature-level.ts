@@ -7,7 +7,7 @@
  *   2   membership changes: ChangeMemberCommand, also inside Raft configuration entries
  *   3   users and roles: ChangeAuthCommand, and the caller of every command; members with https peer URLs
  *   4   alarms: ChangeAlarmCommand
- *   5   the transaction operations `add` and `append`, and the comparison `count`
+ *   5   the transaction operations `add`, `append`, `enqueue` and `claim`, and the comparison `count`
  */
 export const FEATURE_LEVEL = 5;
 

@@ -20,6 +20,7 @@ export type ErrorCode =
   | 'INVALID_LEASE'
   | 'INVALID_SESSION'
   | 'INVALID_GRANT'
+  | 'INVALID_QUEUE'
   // A session write has no valid sequence number, or a read has one.
   | 'INVALID_SEQUENCE'
   // An unexpected frame on a stream, or a protocol version or request that this member does not support.
@@ -62,6 +63,7 @@ export type ErrorCode =
   | 'NOT_AN_INTEGER'
   | 'INTEGER_OVERFLOW'
   | 'OUT_OF_BOUNDS'
+  | 'QUEUE_FULL'
   // Rejected because of an alarm or the alarm limit, an unavailable revision, or an unknown command.
   | 'NO_SPACE'
   | 'CORRUPT'

@@ -55,6 +55,7 @@ import {
   type MemberRecord,
   type Revision,
   type StateWrite,
+  KeyValue,
 } from './model/result.js';
 import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
 
@@ -293,6 +294,14 @@ export class StateMachine {
     if (refusal !== undefined) return refusal;
     const point = afterAllOf(query.revision > 0 ? query.revision : this.revision);
     return { ok: true, cursor: new RangeCursor(this.#store, query, point, maxKeys) };
+  }
+
+  /** Visits the existing keys among the next `max` from `from` on. Returns the key at which to resume, if any is left. */
+  visitKeys(from: ByteString, max: number, visit: (kv: KeyValue) => void): ByteString | undefined {
+    return this.#store.keys.scan(from, undefined, max, ({ live }) => {
+      if (live !== undefined) visit(live);
+      return true;
+    });
   }
 
   /** Returns the key before which the first chunk of a streamed range ends, or undefined if it is the only chunk. */

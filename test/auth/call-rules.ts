@@ -91,13 +91,17 @@ function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): bool
       return caller.rights.writes(text(request.value.key)) && caller.rights.reads(text(request.value.key));
     case 'requestAdd':
       return mayPut(caller, { ...request.value, prevKv: true }, holdings);
-    case 'requestAppend': {
+    case 'requestAppend':
+    case 'requestEnqueue':
+    case 'requestClaim': {
       const prefix = text(request.value.prefix);
       const span = {
         key: prefix,
         rangeEnd: prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1),
       };
-      return caller.rights.writesSpan(span) && caller.rights.writesAttached(attachedTo(holdings, request.value.lease));
+      const lease = 'lease' in request.value ? request.value.lease : 0n;
+      if (request.$case !== 'requestAppend' && !caller.rights.readsSpan(span)) return false;
+      return caller.rights.writesSpan(span) && caller.rights.writesAttached(attachedTo(holdings, lease));
     }
     case undefined:
       return true;

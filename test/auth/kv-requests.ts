@@ -3,6 +3,8 @@
  */
 import {
   AddRequest,
+  ClaimRequest,
+  EnqueueRequest,
   type Compare,
   Compare_CompareResult as Result,
   Compare_CompareTarget as Target,
@@ -64,7 +66,7 @@ function branch(draw: Draw, operation: RequestOp): TxnRequest {
 }
 
 function operation(draw: Draw): RequestOp {
-  switch (draw.below(6)) {
+  switch (draw.below(7)) {
     case 0:
       return { request: { $case: 'requestRange', value: range(draw) } };
     case 1:
@@ -78,6 +80,12 @@ function operation(draw: Draw): RequestOp {
     case 4: {
       const { key: prefix, value, lease } = put(draw);
       return { request: { $case: 'requestAppend', value: { prefix, value, lease } } };
+    }
+    case 5: {
+      const { key: prefix, lease } = put(draw);
+      return draw.flag()
+        ? { request: { $case: 'requestEnqueue', value: EnqueueRequest.create({ prefix }) } }
+        : { request: { $case: 'requestClaim', value: ClaimRequest.create({ prefix, lease }) } };
     }
     default:
       return { request: { $case: 'requestPut', value: put(draw) } };

@@ -27,6 +27,8 @@ const SAMPLES: Readonly<Record<string, JsonObject>> = {
   FenceRequest: { key: KEY, token: 1 },
   AddRequest: { key: KEY },
   AppendRequest: { prefix: KEY },
+  EnqueueRequest: { prefix: KEY },
+  ClaimRequest: { prefix: KEY },
   AuthUserAddRequest: { name: 'a' },
   AuthRoleGrantPermissionRequest: { perm: { key: KEY } },
   AlarmRequest: { action: 'ACTIVATE', alarm: 'NOSPACE' },

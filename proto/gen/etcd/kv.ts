@@ -199,6 +199,12 @@ export interface RequestOp {
     | //
     /** Quorate extension: writes a value under a new key that the server chooses. */
     { $case: "requestAppend"; value: AppendRequest }
+    | //
+    /** Quorate extension: puts a job into a work queue. Its response is an AddResponse with the depth of the queue. */
+    { $case: "requestEnqueue"; value: EnqueueRequest }
+    | //
+    /** Quorate extension: takes the next job from a work queue. Its response is an AddResponse with the depth of the queue. */
+    { $case: "requestClaim"; value: ClaimRequest }
     | undefined;
 }
 
@@ -266,6 +272,38 @@ export interface AppendResponse {
     | undefined;
   /** The new key, including the prefix. */
   key: Buffer;
+}
+
+/** Quorate extension: gives a job to a free slot of a consumer, or else stores it at the end of a work queue. */
+export interface EnqueueRequest {
+  /** The prefix of all keys of the queue. Never empty. */
+  prefix: Buffer;
+  /** The job. */
+  value: Buffer;
+  /** Where the job waits, relative to the prefix. A place that starts with `ready/` lets a consumer take the job. */
+  place: Buffer;
+  /** If not empty, a new job is dropped while the queue has an unfinished job with this ID. */
+  id: Buffer;
+  /** A new job fails the transaction if the queue has this many jobs. 0 moves a job that the queue already counts. */
+  maxDepth: number;
+}
+
+/** Quorate extension: ends the attempt in a consumer's slot, and gives the slot the oldest job or marks it as free. */
+export interface ClaimRequest {
+  /** The prefix of all keys of the queue. Never empty. */
+  prefix: Buffer;
+  /** The name of the consumer. */
+  consumer: Buffer;
+  /** The number of the consumer's slot, from 0 to 9,999. */
+  slot: number;
+  /** The consumer's lease, or 0 to take no further job. */
+  lease: bigint;
+  /** The fencing token of the attempt that ends, or 0 for a new slot. The transaction fails if the token is outdated. */
+  token: bigint;
+  /** Whether the job of that attempt leaves the queue. Otherwise the same transaction must move the job. */
+  done: boolean;
+  /** The ID of that job. */
+  id: Buffer;
 }
 
 /** The response to the operation at the same position in the branch that ran. */
@@ -1201,6 +1239,12 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestAppend":
         AppendRequest.encode(message.request.value, writer.uint32(8018).fork()).join();
         break;
+      case "requestEnqueue":
+        EnqueueRequest.encode(message.request.value, writer.uint32(8026).fork()).join();
+        break;
+      case "requestClaim":
+        ClaimRequest.encode(message.request.value, writer.uint32(8034).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1277,6 +1321,22 @@ export const RequestOp: MessageFns<RequestOp> = {
             message.request = { $case: "requestAppend", value: AppendRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 1003: {
+            if (tag !== 8026) {
+              break;
+            }
+
+            message.request = { $case: "requestEnqueue", value: EnqueueRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 1004: {
+            if (tag !== 8034) {
+              break;
+            }
+
+            message.request = { $case: "requestClaim", value: ClaimRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1337,6 +1397,18 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestAppend": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "requestAppend", value: AppendRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "requestEnqueue": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "requestEnqueue", value: EnqueueRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "requestClaim": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "requestClaim", value: ClaimRequest.fromPartial(object.request.value) };
         }
         break;
       }
@@ -1773,6 +1845,250 @@ export const AppendResponse: MessageFns<AppendResponse> = {
       ? ResponseHeader.fromPartial(object.header)
       : undefined;
     message.key = object.key ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
+function createBaseEnqueueRequest(): EnqueueRequest {
+  return { prefix: Buffer.alloc(0), value: Buffer.alloc(0), place: Buffer.alloc(0), id: Buffer.alloc(0), maxDepth: 0 };
+}
+
+export const EnqueueRequest: MessageFns<EnqueueRequest> = {
+  encode(message: EnqueueRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.place.length !== 0) {
+      writer.uint32(26).bytes(message.place);
+    }
+    if (message.id.length !== 0) {
+      writer.uint32(34).bytes(message.id);
+    }
+    if (message.maxDepth !== 0) {
+      writer.uint32(40).uint32(message.maxDepth);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EnqueueRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEnqueueRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.place = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.id = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.maxDepth = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<EnqueueRequest>): EnqueueRequest {
+    return EnqueueRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<EnqueueRequest>): EnqueueRequest {
+    const message = createBaseEnqueueRequest();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.value = object.value ?? Buffer.alloc(0);
+    message.place = object.place ?? Buffer.alloc(0);
+    message.id = object.id ?? Buffer.alloc(0);
+    message.maxDepth = object.maxDepth ?? 0;
+    return message;
+  },
+};
+
+function createBaseClaimRequest(): ClaimRequest {
+  return {
+    prefix: Buffer.alloc(0),
+    consumer: Buffer.alloc(0),
+    slot: 0,
+    lease: 0n,
+    token: 0n,
+    done: false,
+    id: Buffer.alloc(0),
+  };
+}
+
+export const ClaimRequest: MessageFns<ClaimRequest> = {
+  encode(message: ClaimRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.consumer.length !== 0) {
+      writer.uint32(18).bytes(message.consumer);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(24).uint32(message.slot);
+    }
+    if (message.lease !== 0n) {
+      if (BigInt.asIntN(64, message.lease) !== message.lease) {
+        throw new globalThis.Error("value provided for field message.lease of type int64 too large");
+      }
+      writer.uint32(32).int64(message.lease);
+    }
+    if (message.token !== 0n) {
+      if (BigInt.asIntN(64, message.token) !== message.token) {
+        throw new globalThis.Error("value provided for field message.token of type int64 too large");
+      }
+      writer.uint32(40).int64(message.token);
+    }
+    if (message.done !== false) {
+      writer.uint32(48).bool(message.done);
+    }
+    if (message.id.length !== 0) {
+      writer.uint32(58).bytes(message.id);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClaimRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClaimRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.consumer = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.slot = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lease = reader.int64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.token = reader.int64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.done = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.id = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ClaimRequest>): ClaimRequest {
+    return ClaimRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClaimRequest>): ClaimRequest {
+    const message = createBaseClaimRequest();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.consumer = object.consumer ?? Buffer.alloc(0);
+    message.slot = object.slot ?? 0;
+    message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : 0n;
+    message.done = object.done ?? false;
+    message.id = object.id ?? Buffer.alloc(0);
     return message;
   },
 };

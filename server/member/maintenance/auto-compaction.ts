@@ -1,6 +1,7 @@
 /**
  * Compacts history automatically, by age or by number of revisions, if retention is configured. Every member samples
- * its revision over time, so that whichever member is the leader can compact.
+ * its revision over time, so that whichever member is the leader can compact. The cursor of a change feed holds the
+ * compaction back, until the history is HOLD_FACTOR times as long as configured.
  */
 import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
@@ -8,6 +9,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type Member, AS_MEMBER } from '../member.js';
 import { PeriodicTask } from '../periodic-task.js';
+import { lowestFeedCursor } from './feed-cursors.js';
 
 /** How much history to keep: by age in `ms`, or as a number of `revisions`. If both are 0, all history is kept. */
 export interface Retention {
@@ -20,6 +22,8 @@ const CHECKS_PER_PERIOD = 10;
 const INTERVAL_MS_MIN = 1_000;
 /** How often to check whether to compact, when auto-compaction retains a fixed number of revisions. */
 const INTERVAL_MS = 60_000;
+
+const HOLD_FACTOR = 4;
 
 interface Sample {
   readonly at: number;
@@ -36,7 +40,7 @@ export interface AutoCompactionParts {
 export class AutoCompaction extends PeriodicTask {
   readonly #parts: AutoCompactionParts;
   readonly #retention: Retention;
-  /** Revision samples, oldest first. Only the first can be older than the retention period. */
+  /** Revision samples, oldest first. Only the first can be older than the longest hold. */
   #samples: Sample[] = [];
 
   constructor(parts: AutoCompactionParts, retention: Retention) {
@@ -47,14 +51,25 @@ export class AutoCompaction extends PeriodicTask {
   }
 
   protected check(): Promise<void> | undefined {
-    const { node } = this.#parts;
-    const revision = this.#target();
-    const isDue = node.leader === node.id && revision > Math.max(node.machine.compactedRevision, 0);
-    return isDue ? this.#compact(revision) : undefined;
+    const { node, clock } = this.#parts;
+    if (this.#retention.revisions === 0) {
+      this.#samples.push({ at: clock.now(), revision: node.machine.revision });
+      this.#samples = this.#samples.slice(Math.max(0, this.#lastSampleBefore(HOLD_FACTOR)));
+    }
+    return this.#isDue(this.#target(1)) ? this.#compact() : undefined;
   }
 
-  async #compact(revision: number): Promise<void> {
-    const { member, logger } = this.#parts;
+  #isDue(revision: number): boolean {
+    const { node } = this.#parts;
+    return node.leader === node.id && revision > Math.max(node.machine.compactedRevision, 0);
+  }
+
+  async #compact(): Promise<void> {
+    const { node, member, clock, logger } = this.#parts;
+    const [wanted, forced] = [this.#target(1), this.#target(HOLD_FACTOR)];
+    const held = await lowestFeedCursor(node, clock, forced);
+    const revision = Math.min(wanted, held);
+    if (!this.#isDue(revision)) return;
     try {
       await member.compact({ kind: 'compact', revision }, false, AS_MEMBER);
       logger.info('old history compacted', { revision });
@@ -65,16 +80,15 @@ export class AutoCompaction extends PeriodicTask {
     }
   }
 
-  /** Returns the revision to compact to, or a value of 0 or less if all history must be kept. */
-  #target(): number {
-    const { clock, node } = this.#parts;
-    const { revision } = node.machine;
-    if (this.#retention.revisions > 0) return revision - this.#retention.revisions;
-    const at = clock.now();
-    const before = at - this.#retention.ms;
-    this.#samples.push({ at, revision });
-    const last = this.#samples.findLastIndex((sample) => sample.at <= before);
-    if (last > 0) this.#samples = this.#samples.slice(last);
-    return last === -1 ? 0 : (this.#samples[0]?.revision ?? 0);
+  /** Returns the revision that keeps `factor` times the configured history, or 0 or less if all must be kept. */
+  #target(factor: number): number {
+    const { revisions } = this.#retention;
+    if (revisions > 0) return this.#parts.node.machine.revision - factor * revisions;
+    return this.#samples[this.#lastSampleBefore(factor)]?.revision ?? 0;
+  }
+
+  #lastSampleBefore(factor: number): number {
+    const before = this.#parts.clock.now() - factor * this.#retention.ms;
+    return this.#samples.findLastIndex((sample) => sample.at <= before);
   }
 }

@@ -4,8 +4,6 @@ import { InvariantError, assertNever } from '../../lib/assert.js';
 import { byteStringFrom, bytesFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
 import type {
-  AddOp,
-  AppendOp,
   Compare,
   CompareResult,
   DeleteRangeCommand,
@@ -13,6 +11,7 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
+import { addFromWire, appendFromWire, claimFromWire, enqueueFromWire } from '../../state/model/op-messages.js';
 import { enumValueAt, queryFromWire, queryToWire } from '../../storage/codec/query-codec.js';
 
 export function putToWire(put: PutCommand): wire.PutCommand {
@@ -74,6 +73,20 @@ function opToWire(op: TxnOp): wire.TxnOp {
       return {
         op: { $case: 'append', value: { prefix: bytesFrom(op.key), value: bytesFrom(op.value), lease: op.lease } },
       };
+    case 'enqueue': {
+      const texts = {
+        prefix: bytesFrom(op.key),
+        value: bytesFrom(op.value),
+        place: bytesFrom(op.place),
+        id: bytesFrom(op.id),
+      };
+      return { op: { $case: 'enqueue', value: { ...texts, maxDepth: op.maxDepth } } };
+    }
+    case 'claim': {
+      const { slot, lease, token, isDone: done } = op;
+      const texts = { prefix: bytesFrom(op.key), consumer: bytesFrom(op.consumer), id: bytesFrom(op.id) };
+      return { op: { $case: 'claim', value: { ...texts, slot, lease, token: BigInt(token), done } } };
+    }
     default:
       return assertNever(op);
   }
@@ -95,20 +108,15 @@ function opFromWire({ op }: wire.TxnOp): TxnOp {
       return addFromWire(op.value);
     case 'append':
       return appendFromWire(op.value);
+    case 'enqueue':
+      return enqueueFromWire(op.value);
+    case 'claim':
+      return claimFromWire(op.value);
     case undefined:
       throw new InvariantError('a txn op without a kind in the log');
     default:
       return assertNever(op);
   }
-}
-
-function addFromWire({ key, delta, min, max, lease, reportBounds }: wire.AddCommand): AddOp {
-  const bounds = { min: min === undefined ? min : Number(min), max: max === undefined ? max : Number(max) };
-  return { kind: 'add', key: byteStringFrom(key), delta: Number(delta), ...bounds, lease, reportBounds };
-}
-
-function appendFromWire({ prefix, value, lease }: wire.AppendCommand): AppendOp {
-  return { kind: 'append', key: byteStringFrom(prefix), value: byteStringFrom(value), lease };
 }
 
 /** The array index of each result is its protobuf enum value. */

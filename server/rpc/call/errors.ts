@@ -61,6 +61,8 @@ export const wireErrors: Readonly<Record<ErrorCode, WireError>> = {
   NOT_AN_INTEGER: permanent(status.FAILED_PRECONDITION, 'quorate: the value is not an integer'),
   INTEGER_OVERFLOW: permanent(status.OUT_OF_RANGE, 'quorate: integer overflow'),
   OUT_OF_BOUNDS: permanent(status.FAILED_PRECONDITION, 'quorate: the sum is out of bounds'),
+  QUEUE_FULL: permanent(status.RESOURCE_EXHAUSTED, 'quorate: the queue is full'),
+  INVALID_QUEUE: permanent(status.INVALID_ARGUMENT, 'quorate: the queue operation is invalid'),
   INVALID_SESSION: permanent(status.INVALID_ARGUMENT, 'quorate: invalid session'),
   INVALID_SEQUENCE: permanent(status.INVALID_ARGUMENT, 'quorate: invalid sequence number'),
   INVALID_FRAME: permanent(status.INVALID_ARGUMENT, 'quorate: invalid frame'),

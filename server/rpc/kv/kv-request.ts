@@ -3,8 +3,6 @@
  * pass, so that a request with two faults fails with the error that etcd finds first. Throws QuorateError.
  */
 import type {
-  AddRequest,
-  AppendRequest,
   CompactionRequest,
   DeleteRangeRequest,
   PutRequest,
@@ -36,6 +34,7 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
+import { addFromWire, appendFromWire, claimFromWire, enqueueFromWire } from '../../state/model/op-messages.js';
 import { throwIfRefused } from '../call/errors.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
@@ -149,9 +148,13 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
         token: clampedInteger(request.value.token),
       };
     case 'requestAdd':
-      return addOf(request.value);
+      return addFromWire(request.value);
     case 'requestAppend':
-      return appendOf(request.value);
+      return appendFromWire(request.value);
+    case 'requestEnqueue':
+      return enqueueFromWire(request.value);
+    case 'requestClaim':
+      return claimFromWire(request.value);
     case undefined:
       // The operation is empty or of a kind that this release does not know. etcd uses this error code for it.
       throw new QuorateError('KEY_NOT_FOUND', 'an operation of the transaction holds no known request');
@@ -189,14 +192,4 @@ function operandOf({ target, targetUnion: given }: WireCompare) {
     default:
       throw new QuorateError('INVALID_COMPARE', `target ${target}`);
   }
-}
-
-/** A number that is not a safe integer stays unsafe, so that `checkTxn` rejects it. */
-function addOf({ key, delta, min, max, lease, reportBounds }: AddRequest): TxnOp {
-  const bounds = { min: min === undefined ? min : Number(min), max: max === undefined ? max : Number(max) };
-  return { kind: 'add', key: byteStringFrom(key), delta: Number(delta), ...bounds, lease, reportBounds };
-}
-
-function appendOf({ prefix, value, lease }: AppendRequest): TxnOp {
-  return { kind: 'append', key: byteStringFrom(prefix), value: byteStringFrom(value), lease };
 }

@@ -63,7 +63,16 @@ export interface TxnCommand {
   readonly failure: readonly TxnOp[];
 }
 
-export type TxnOp = RangeQuery | PutCommand | DeleteRangeCommand | TxnCommand | FenceOp | AddOp | AppendOp;
+export type TxnOp =
+  | RangeQuery
+  | PutCommand
+  | DeleteRangeCommand
+  | TxnCommand
+  | FenceOp
+  | AddOp
+  | AppendOp
+  | EnqueueOp
+  | ClaimOp;
 
 /** A transaction operation other than a nested transaction. state/txn/op-kinds.ts defines the behavior of each. */
 export type PlainOp = Exclude<TxnOp, TxnCommand>;
@@ -89,6 +98,30 @@ export interface AppendOp {
   readonly key: ByteString;
   readonly value: ByteString;
   readonly lease: bigint;
+}
+
+/** Gives a job to a free slot of a consumer, or else stores it. See EnqueueRequest in proto/etcd/kv.proto. */
+export interface EnqueueOp {
+  readonly kind: 'enqueue';
+  /** The prefix of the queue. */
+  readonly key: ByteString;
+  readonly value: ByteString;
+  readonly place: ByteString;
+  readonly id: ByteString;
+  readonly maxDepth: number;
+}
+
+/** Ends the attempt in a consumer's slot, and takes the next job. See ClaimRequest in proto/etcd/kv.proto. */
+export interface ClaimOp {
+  readonly kind: 'claim';
+  /** The prefix of the queue. */
+  readonly key: ByteString;
+  readonly consumer: ByteString;
+  readonly slot: number;
+  readonly lease: bigint;
+  readonly token: number;
+  readonly isDone: boolean;
+  readonly id: ByteString;
 }
 
 /** Stores the fencing token at `key` in decimal. Fails the transaction if the key holds a higher token. */

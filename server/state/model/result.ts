@@ -137,7 +137,10 @@ export type TxnOpResult =
       readonly deleted: number;
       readonly prevKvs: readonly KeyValue[];
     }
-  /** `value` is the key's value afterward. `applied` is false if the sum was beyond a bound. */
+  /**
+   * `value` is the key's value afterward. `applied` is false if the sum was beyond a bound. The queue operations report
+   * the depth of the queue, and whether they had an effect.
+   */
   | { readonly kind: 'add'; readonly revision: number; readonly value: number; readonly applied: boolean }
   | { readonly kind: 'append'; readonly revision: number; readonly key: ByteString }
   | PendingRange

@@ -79,6 +79,17 @@ export class RevisionWriter {
     return this.#store.live(key);
   }
 
+  /** Returns the first key that `matches` accepts among the first `max` existing keys of the range. */
+  find(range: KeyRange, matches: (kv: KeyValue) => boolean, max: number): KeyValue | undefined {
+    let left = max;
+    let found: KeyValue | undefined;
+    this.#store.everyLive(range, (kv) => {
+      if (matches(kv)) found = kv;
+      return found === undefined && (left -= 1) > 0;
+    });
+    return found;
+  }
+
   /** Writes a key and returns its previous version, if it existed. */
   put(command: PutCommand): KeyValue | undefined {
     const { key } = command;
@@ -93,10 +104,10 @@ export class RevisionWriter {
       version: prevKv === undefined ? 1 : prevKv.version + 1,
       lease: command.ignoreLease && prevKv !== undefined ? prevKv.lease : command.lease,
     };
-    if (history === undefined) {
-      history = new KeyHistory(kv, revision.sub);
-      this.#store.keys.set(key, history);
-    } else history.append(kv, revision.sub);
+    if (history === undefined) history = new KeyHistory(kv, revision.sub);
+    else history.append(kv, revision.sub);
+    // A deleted key is set again too, because `everyLive` may be skipping its part of the index.
+    if (prevKv === undefined) this.#store.keys.set(key, history);
     if (this.#prepared !== undefined && prevKv === undefined) (this.#created ??= new SortedKeys()).set(key, history);
     this.#record({ type: 'put', kv, revision, prevKv }, { kind: 'putRevision', revision, tombstone: false, kv });
     return prevKv;
@@ -105,6 +116,12 @@ export class RevisionWriter {
   /** Writes a key whose value or name an operation has computed. */
   set(key: ByteString, value: ByteString, lease: bigint): void {
     this.put({ kind: 'put', key, value, lease, prevKv: false, ignoreValue: false, ignoreLease: false });
+  }
+
+  /** Deletes a key if it exists. */
+  delete(key: ByteString): void {
+    const history = this.#store.keys.get(key);
+    if (history?.live !== undefined) this.#delete(allocateDeletion(history, this.#cause));
   }
 
   /** Deletes a range and returns the deleted versions in key order. */

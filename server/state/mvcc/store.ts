@@ -20,6 +20,8 @@ export interface StorePoint {
   readonly compactedRevision: number;
 }
 
+const liveOf = (history: KeyHistory): KeyValue | undefined => history.live;
+
 export class Store {
   /** The history of every key. Deleted keys remain until compaction removes their tombstones. */
   readonly keys = new SortedKeys<KeyHistory>();
@@ -102,10 +104,7 @@ export class Store {
       if (history?.live !== undefined) visit(history.live, history);
       return;
     }
-    this.keys.scan(range.key, endOf(range), Infinity, (history) => {
-      const kv = history.live;
-      return kv === undefined || visit(kv, history);
-    });
+    this.keys.scanLive(range.key, endOf(range), liveOf, visit);
   }
 
   /** Counts the keys of the range that exist now, and stops at `max`. */

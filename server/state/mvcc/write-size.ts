@@ -65,9 +65,9 @@ export class WriteSize {
     return refusal;
   }
 
-  /** Counts the write of one key, whose key and value have `bytes` in total. */
-  addWrite(bytes: number): Refusal | undefined {
-    this.#writes += 1;
+  /** Counts the writes of `count` keys, whose keys and values have `bytes` in total. */
+  addWrite(bytes: number, count = 1): Refusal | undefined {
+    this.#writes += count;
     this.#bytes += bytes;
     if (this.#writes > REQUEST_WRITES_MAX) {
       return refuse('TOO_MANY_WRITES', `more than ${REQUEST_WRITES_MAX} keys in one request`);

@@ -6,6 +6,7 @@ import type { ByteString } from '../../lib/bytes.js';
 import type { AppendOp } from '../model/command.js';
 import { prefixOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
+import type { Revision } from '../model/result.js';
 import type { Store } from '../mvcc/store.js';
 import { checkKey, checkLease, type OpKind } from './op-kind.js';
 
@@ -29,10 +30,9 @@ export const APPEND: OpKind<AppendOp> = {
   measure: ({ key, value, lease }, size) =>
     size.addWrite(key.length + SUFFIX_BYTES + value.length) ?? size.attach(key + '0'.repeat(SUFFIX_BYTES), lease),
   execute({ key: prefix, value, lease }, writer) {
-    const { main, sub } = writer.next;
-    const key = prefix + stemOf(main) + String(sub).padStart(POSITION_DIGITS, '0');
+    const key = prefix + positionOf(writer.next);
     writer.set(key, value, lease);
-    return { kind: 'append', revision: main, key };
+    return { kind: 'append', revision: writer.headerRevision, key };
   },
 };
 
@@ -40,6 +40,11 @@ export const APPEND: OpKind<AppendOp> = {
 export function checkBesideAppend(store: Store, keys: readonly ByteString[]): Refusal | undefined {
   const stem = stemOf(store.revision + 1);
   return keys.some((key) => key.endsWith(stem, key.length - POSITION_DIGITS)) ? taken(store) : undefined;
+}
+
+/** Returns a text that sorts like the position of a write in the history. */
+export function positionOf({ main, sub }: Revision): ByteString {
+  return stemOf(main) + String(sub).padStart(POSITION_DIGITS, '0');
 }
 
 function stemOf(revision: number): ByteString {

@@ -11,6 +11,8 @@ import type { WriteSize } from '../mvcc/write-size.js';
 export interface OpView {
   readonly store: Store;
   live(key: ByteString): KeyValue | undefined;
+  /** Returns how often earlier operations of the transaction have called this method with `key`. */
+  countRepeats(key: ByteString): number;
 }
 
 export interface OpKind<Op> {

@@ -8,6 +8,7 @@ import { APPEND } from './append.js';
 import { DELETE_RANGE, PUT, RANGE } from './etcd-ops.js';
 import { FENCE } from './fence.js';
 import type { OpKind } from './op-kind.js';
+import { CLAIM, ENQUEUE } from './queue.js';
 
 const OP_KINDS: { readonly [Op in PlainOp as Op['kind']]: OpKind<Op> } = {
   range: RANGE,
@@ -16,6 +17,8 @@ const OP_KINDS: { readonly [Op in PlainOp as Op['kind']]: OpKind<Op> } = {
   fence: FENCE,
   add: ADD,
   append: APPEND,
+  enqueue: ENQUEUE,
+  claim: CLAIM,
 };
 
 export function kindOf({ kind }: PlainOp): OpKind<PlainOp> {

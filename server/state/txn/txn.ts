@@ -15,6 +15,7 @@ import { WriteSize } from '../mvcc/write-size.js';
 import { checkBesideAppend } from './append.js';
 import type { OpView } from './op-kind.js';
 import { kindOf } from './op-kinds.js';
+import { checkBesideQueues } from './queue.js';
 
 /** The branch that a transaction takes, with its nested transactions resolved in the same way. */
 export interface TakenPath {
@@ -119,9 +120,15 @@ function validateWrites(store: Store, ops: readonly PlainOp[]): Refusal | undefi
   // The lowest start key of the earlier deletes that have no upper bound. Only such a delete may cover the key of a put
   // in the same transaction: duplicate-key.ts rejects every other overlap.
   let deletedFrom: ByteString | undefined;
+  let repeats: Map<ByteString, number> | undefined;
   const view: OpView = {
     store,
     live: (key) => (deletedFrom !== undefined && key >= deletedFrom ? undefined : store.live(key)),
+    countRepeats(key) {
+      const count = (repeats ??= new Map<ByteString, number>()).get(key) ?? 0;
+      repeats.set(key, count + 1);
+      return count;
+    },
   };
   for (const op of ops) {
     const refusal = kindOf(op).validate?.(op, view);
@@ -129,11 +136,10 @@ function validateWrites(store: Store, ops: readonly PlainOp[]): Refusal | undefi
     const isOpenEnded = op.kind === 'deleteRange' && op.rangeEnd === FROM_KEY_ON;
     if (isOpenEnded && (deletedFrom === undefined || op.key < deletedFrom)) deletedFrom = op.key;
   }
-  if (!ops.some(({ kind }) => kind === 'append')) return undefined;
-  return checkBesideAppend(
-    store,
-    ops.flatMap((op) => (kindOf(op).putsKey ? [op.key] : [])),
-  );
+  const written = ops.flatMap((op) => (kindOf(op).putsKey ? [op.key] : []));
+  if (written.length === 0 || written.length === ops.length) return undefined;
+  const appends = ops.some(({ kind }) => kind === 'append');
+  return (appends ? checkBesideAppend(store, written) : undefined) ?? checkBesideQueues(ops, written);
 }
 
 function validateSize(store: Store, ops: readonly PlainOp[], prepared?: PreparedKeys): Refusal | undefined {

@@ -124,6 +124,8 @@ function allows(permissions: readonly Permission[], request: CheckedRequest): bo
       return may('write', { key: request.key, rangeEnd: '' });
     case 'add':
     case 'append':
+    case 'enqueue':
+    case 'claim':
       throw new Error(`runs with users have no ${request.kind} operations`);
     case 'txn':
       return (

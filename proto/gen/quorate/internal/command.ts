@@ -344,7 +344,45 @@ export interface TxnOp {
     | //
     /** Writes a value under a new, sequential key. Requires feature level 5. */
     { $case: "append"; value: AppendCommand }
+    | //
+    /** Puts a job into a work queue. Requires feature level 5. */
+    { $case: "enqueue"; value: EnqueueCommand }
+    | //
+    /** Takes the next job from a work queue. Requires feature level 5. */
+    { $case: "claim"; value: ClaimCommand }
     | undefined;
+}
+
+/** Gives a job to a free slot of a consumer, or else stores it at the end of a work queue. */
+export interface EnqueueCommand {
+  /** The prefix of all keys of the queue. Never empty. */
+  prefix: Buffer;
+  /** The job. */
+  value: Buffer;
+  /** Where the job waits, relative to the prefix. A place that starts with `ready/` lets a consumer take the job. */
+  place: Buffer;
+  /** If not empty, a new job is dropped while the queue has an unfinished job with this ID. */
+  id: Buffer;
+  /** A new job fails the transaction if the queue has this many jobs. 0 moves a job that the queue already counts. */
+  maxDepth: number;
+}
+
+/** Ends the attempt in a consumer's slot, and gives the slot the oldest job or marks it as free. */
+export interface ClaimCommand {
+  /** The prefix of all keys of the queue. Never empty. */
+  prefix: Buffer;
+  /** The name of the consumer. */
+  consumer: Buffer;
+  /** The number of the consumer's slot, from 0 to 9,999. */
+  slot: number;
+  /** The consumer's lease, or 0 to take no further job. */
+  lease: bigint;
+  /** The fencing token of the attempt that ends, or 0 for a new slot. The transaction fails if the token is outdated. */
+  token: bigint;
+  /** Whether the job of that attempt leaves the queue. Otherwise the same transaction must move the job. */
+  done: boolean;
+  /** The ID of that job. */
+  id: Buffer;
 }
 
 /** Adds to the integer that a key holds as decimal text. A missing key counts as 0. */
@@ -1734,6 +1772,12 @@ export const TxnOp: MessageFns<TxnOp> = {
       case "append":
         AppendCommand.encode(message.op.value, writer.uint32(58).fork()).join();
         break;
+      case "enqueue":
+        EnqueueCommand.encode(message.op.value, writer.uint32(66).fork()).join();
+        break;
+      case "claim":
+        ClaimCommand.encode(message.op.value, writer.uint32(74).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1807,6 +1851,22 @@ export const TxnOp: MessageFns<TxnOp> = {
             message.op = { $case: "append", value: AppendCommand.decode(reader, reader.uint32()) };
             continue;
           }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.op = { $case: "enqueue", value: EnqueueCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.op = { $case: "claim", value: ClaimCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1867,7 +1927,263 @@ export const TxnOp: MessageFns<TxnOp> = {
         }
         break;
       }
+      case "enqueue": {
+        if (object.op?.value !== undefined && object.op?.value !== null) {
+          message.op = { $case: "enqueue", value: EnqueueCommand.fromPartial(object.op.value) };
+        }
+        break;
+      }
+      case "claim": {
+        if (object.op?.value !== undefined && object.op?.value !== null) {
+          message.op = { $case: "claim", value: ClaimCommand.fromPartial(object.op.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseEnqueueCommand(): EnqueueCommand {
+  return { prefix: Buffer.alloc(0), value: Buffer.alloc(0), place: Buffer.alloc(0), id: Buffer.alloc(0), maxDepth: 0 };
+}
+
+export const EnqueueCommand: MessageFns<EnqueueCommand> = {
+  encode(message: EnqueueCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    if (message.place.length !== 0) {
+      writer.uint32(26).bytes(message.place);
+    }
+    if (message.id.length !== 0) {
+      writer.uint32(34).bytes(message.id);
+    }
+    if (message.maxDepth !== 0) {
+      writer.uint32(40).uint32(message.maxDepth);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): EnqueueCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseEnqueueCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.place = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.id = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.maxDepth = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<EnqueueCommand>): EnqueueCommand {
+    return EnqueueCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<EnqueueCommand>): EnqueueCommand {
+    const message = createBaseEnqueueCommand();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.value = object.value ?? Buffer.alloc(0);
+    message.place = object.place ?? Buffer.alloc(0);
+    message.id = object.id ?? Buffer.alloc(0);
+    message.maxDepth = object.maxDepth ?? 0;
+    return message;
+  },
+};
+
+function createBaseClaimCommand(): ClaimCommand {
+  return {
+    prefix: Buffer.alloc(0),
+    consumer: Buffer.alloc(0),
+    slot: 0,
+    lease: 0n,
+    token: 0n,
+    done: false,
+    id: Buffer.alloc(0),
+  };
+}
+
+export const ClaimCommand: MessageFns<ClaimCommand> = {
+  encode(message: ClaimCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.prefix.length !== 0) {
+      writer.uint32(10).bytes(message.prefix);
+    }
+    if (message.consumer.length !== 0) {
+      writer.uint32(18).bytes(message.consumer);
+    }
+    if (message.slot !== 0) {
+      writer.uint32(24).uint32(message.slot);
+    }
+    if (message.lease !== 0n) {
+      if (BigInt.asIntN(64, message.lease) !== message.lease) {
+        throw new globalThis.Error("value provided for field message.lease of type int64 too large");
+      }
+      writer.uint32(32).int64(message.lease);
+    }
+    if (message.token !== 0n) {
+      if (BigInt.asIntN(64, message.token) !== message.token) {
+        throw new globalThis.Error("value provided for field message.token of type int64 too large");
+      }
+      writer.uint32(40).int64(message.token);
+    }
+    if (message.done !== false) {
+      writer.uint32(48).bool(message.done);
+    }
+    if (message.id.length !== 0) {
+      writer.uint32(58).bytes(message.id);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClaimCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClaimCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.prefix = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.consumer = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.slot = reader.uint32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.lease = reader.int64() as bigint;
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.token = reader.int64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.done = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.id = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ClaimCommand>): ClaimCommand {
+    return ClaimCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ClaimCommand>): ClaimCommand {
+    const message = createBaseClaimCommand();
+    message.prefix = object.prefix ?? Buffer.alloc(0);
+    message.consumer = object.consumer ?? Buffer.alloc(0);
+    message.slot = object.slot ?? 0;
+    message.lease = (object.lease !== undefined && object.lease !== null) ? BigInt(object.lease) : 0n;
+    message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : 0n;
+    message.done = object.done ?? false;
+    message.id = object.id ?? Buffer.alloc(0);
     return message;
   },
 };

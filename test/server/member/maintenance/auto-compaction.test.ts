@@ -18,7 +18,8 @@ async function compactions(
   {
     leads = () => true,
     fails = () => false,
-  }: { leads?: (minute: number) => boolean; fails?: (minute: number) => boolean } = {},
+    keys = {},
+  }: { leads?: (minute: number) => boolean; fails?: (minute: number) => boolean; keys?: Record<string, string> } = {},
 ): Promise<readonly (readonly [second: number, revision: number])[]> {
   const clock = new VirtualClock();
   const startedAt = clock.now();
@@ -30,6 +31,11 @@ async function compactions(
     },
     get compactedRevision() {
       return done.at(-1)?.[1] ?? -1;
+    },
+    visitKeys(from: string, _max: number, visit: (kv: object) => void) {
+      const [first, next] = Object.entries(keys).filter(([key]) => key >= from);
+      if (first !== undefined) visit({ key: first[0], value: first[1] });
+      return next?.[0];
     },
   };
   const compaction = new AutoCompaction(
@@ -59,6 +65,20 @@ async function compactions(
   await clock.advance(minutes * MINUTE);
   return done;
 }
+
+it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])("stops at a feed's cursor for four times %j", async (kept) => {
+  const keys = {
+    'a/cursor': '{"revision":5,',
+    'app/feed/f/cursor': '{"revision":300,"synced":true}',
+    'feed/g/cursor': 'x',
+  };
+  const done = await compactions(kept, 47, { keys });
+  expect(done.filter(([second]) => second >= 840).slice(0, 3)).toEqual([
+    [840, 241],
+    [900, 300],
+    [2_700, 2_101],
+  ]);
+});
 
 it('keeps history for the time that was asked for, and at most a tenth more', async () => {
   const done = await compactions({ ms: 10 * MINUTE }, 60);

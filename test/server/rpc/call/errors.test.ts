@@ -67,6 +67,8 @@ const promised: Readonly<Record<ErrorCode, readonly [code: number, text: string]
   NOT_AN_INTEGER: [9, 'quorate: the value is not an integer'],
   INTEGER_OVERFLOW: [11, 'quorate: integer overflow'],
   OUT_OF_BOUNDS: [9, 'quorate: the sum is out of bounds'],
+  QUEUE_FULL: [8, 'quorate: the queue is full'],
+  INVALID_QUEUE: [3, 'quorate: the queue operation is invalid'],
   FENCED: [9, 'quorate: the fencing token is stale'],
   INVALID_SEQUENCE: [3, 'quorate: invalid sequence number'],
   INVALID_FRAME: [3, 'quorate: invalid frame'],

@@ -1,0 +1,26 @@
+/**
+ * Finds the cursors of change feeds. A cursor is an ordinary key behind any namespace, so that a feed needs no permission
+ * outside its own prefix. The search therefore visits all keys, as the compaction after it does.
+ */
+import type { ByteString } from '../../lib/bytes.js';
+import type { Clock } from '../../lib/clock.js';
+import type { RaftNode } from '../../node/raft-node.js';
+
+const SLICE_KEYS = 4_096;
+const CURSOR_KEY = /feed\/[^/]{1,128}\/cursor$/;
+const CURSOR_VALUE = /^\{"revision":(\d{1,16}),/;
+
+/** Returns the lowest cursor from `floor` on whose later events are not compacted yet, or Infinity if there is none. */
+export async function lowestFeedCursor(node: Pick<RaftNode, 'machine'>, clock: Clock, floor: number): Promise<number> {
+  const least = Math.max(floor, node.machine.compactedRevision - 1, 1);
+  let lowest = Infinity;
+  for (let next: ByteString | undefined = ''; ; ) {
+    next = node.machine.visitKeys(next, SLICE_KEYS, ({ key, value }) => {
+      if (!key.endsWith('/cursor') || !CURSOR_KEY.test(key)) return;
+      const cursor = Number(CURSOR_VALUE.exec(value)?.[1]);
+      if (cursor >= least) lowest = Math.min(lowest, cursor);
+    });
+    if (next === undefined) return lowest;
+    await new Promise<void>((resolve) => void clock.setTimer(resolve, 0));
+  }
+}

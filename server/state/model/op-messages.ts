@@ -1,0 +1,51 @@
+/**
+ * Builds Quorate's own transaction operations from their messages, which have the same fields in the API and in the log.
+ * A number that is not a safe integer stays unsafe, so that the operation is rejected.
+ */
+import { byteStringFrom } from '../../lib/bytes.js';
+import type { AddOp, AppendOp, ClaimOp, EnqueueOp } from './command.js';
+
+type Message<Bytes extends string, Others> = Readonly<Record<Bytes, Uint8Array> & Others>;
+type Bounds = { min?: bigint | undefined; max?: bigint | undefined };
+
+export function addFromWire(
+  message: Message<'key', Bounds & { delta: bigint; lease: bigint; reportBounds: boolean }>,
+): AddOp {
+  const { key, delta, min, max, lease, reportBounds } = message;
+  const bounds = { min: min === undefined ? min : Number(min), max: max === undefined ? max : Number(max) };
+  return { kind: 'add', key: byteStringFrom(key), delta: Number(delta), ...bounds, lease, reportBounds };
+}
+
+export function appendFromWire({ prefix, value, lease }: Message<'prefix' | 'value', { lease: bigint }>): AppendOp {
+  return { kind: 'append', key: byteStringFrom(prefix), value: byteStringFrom(value), lease };
+}
+
+export function enqueueFromWire(
+  message: Message<'prefix' | 'value' | 'place' | 'id', { maxDepth: number }>,
+): EnqueueOp {
+  const { prefix, value, place, id, maxDepth } = message;
+  return {
+    kind: 'enqueue',
+    key: byteStringFrom(prefix),
+    value: byteStringFrom(value),
+    place: byteStringFrom(place),
+    id: byteStringFrom(id),
+    maxDepth,
+  };
+}
+
+export function claimFromWire(
+  message: Message<'prefix' | 'consumer' | 'id', { slot: number; lease: bigint; token: bigint; done: boolean }>,
+): ClaimOp {
+  const { prefix, consumer, slot, lease, token, done, id } = message;
+  return {
+    kind: 'claim',
+    key: byteStringFrom(prefix),
+    consumer: byteStringFrom(consumer),
+    slot,
+    lease,
+    token: Number(token),
+    isDone: done,
+    id: byteStringFrom(id),
+  };
+}

@@ -1,0 +1,119 @@
+import { describe, expect, it } from 'vitest';
+import { seededRandom } from '../../../server/lib/random.js';
+import { decodeCommand, encodeCommand } from '../../../server/node/codec/command-codec.js';
+import { levelOf } from '../../../server/state/command-level.js';
+import type { ClaimOp, Command, EnqueueOp, TxnOp } from '../../../server/state/model/command.js';
+import { JOB_BYTES_MAX } from '../../../server/state/txn/queue.js';
+import { del, grant, put, range, txn } from './commands.js';
+import { MachineOnDisk } from './machine-on-disk.js';
+
+function enqueue(value: string, rest: Partial<EnqueueOp> = {}): EnqueueOp {
+  return { kind: 'enqueue', key: 'q/', value, place: 'ready/', id: '', maxDepth: 10, ...rest };
+}
+function claim(consumer: string, rest: Partial<ClaimOp> = {}): ClaimOp {
+  return { kind: 'claim', key: 'q/', consumer, slot: 0, lease: 1n, token: 0, isDone: false, id: '', ...rest };
+}
+function storeWith(...ops: readonly TxnOp[]): MachineOnDisk {
+  const store = new MachineOnDisk();
+  for (const command of [grant(1n), ...ops.map((op) => txn([op]))])
+    expect(store.apply(command).outcome).toMatchObject({ ok: true });
+  return store;
+}
+const kvsOf = (store: MachineOnDisk) => store.range(range('q/', 'q0'), 10_000).kvs;
+const contents = (store: MachineOnDisk): string[] =>
+  kvsOf(store).map(({ key, value }) => `${key.slice(2).replace(/\d{16}-\d{6}/, '#')}=${value.slice(0, 10)}`);
+const ack = (store: MachineOnDisk, consumer: string, rest: Partial<ClaimOp> = {}): ClaimOp => {
+  const token = kvsOf(store).find(({ key }) => key === `q/active/${consumer}/0000`)?.modRevision ?? 0;
+  return claim(consumer, { token, isDone: true, ...rest });
+};
+
+describe('the queue operations', () => {
+  it('give a slot the oldest job, and mark it free when none is left', () => {
+    const store = storeWith(enqueue('1', { id: 'x' }), enqueue('2'), claim('a'));
+    expect(contents(store)).toEqual(['active/a/0000=1', 'depth=2', 'ids/x=', 'ready/#=2']);
+    store.apply(txn([ack(store, 'a', { id: 'x' })]));
+    expect(contents(store)).toEqual(['active/a/0000=2', 'depth=1']);
+    store.apply(txn([ack(store, 'a')]));
+    expect(contents(store)).toEqual(['depth=0', 'idle/0000/a=a/0000']);
+  });
+
+  it('give every consumer one job before any gets a second, and no delayed job', () => {
+    const slots = [claim('a'), claim('a', { slot: 1 }), claim('b')];
+    const store = storeWith(...slots, enqueue('1'), enqueue('2'), enqueue('3', { place: 'delayed/9/' }));
+    expect(contents(store)).toEqual([
+      'active/a/0000=1',
+      'active/b/0000=2',
+      'delayed/9/#=3',
+      'depth=3',
+      'idle/0001/a=a/0001',
+    ]);
+  });
+
+  it('drop a duplicate ID, also in a full queue', () => {
+    const store = storeWith(enqueue('1', { id: 'x' }));
+    const { outcome } = store.apply(txn([enqueue('2', { id: 'x', maxDepth: 1 })]));
+    expect(outcome).toMatchObject({ result: { results: [{ applied: false, value: 1 }] } });
+  });
+
+  it('do not acknowledge the next job when a transaction repeats an acknowledgement or opens a used slot', () => {
+    const store = storeWith(enqueue('1'), enqueue('2'), enqueue('3'), claim('a'));
+    store.apply(txn([ack(store, 'a'), ack(store, 'a'), claim('a')]));
+    expect(contents(store)).toEqual(['active/a/0000=2', 'depth=2', 'ready/#=3']);
+  });
+
+  const add = { kind: 'add', delta: 1, min: undefined, max: undefined, lease: 0n, reportBounds: false } as const;
+  it.each<readonly [string, readonly TxnOp[]]>([
+    ['QUEUE_FULL', [enqueue('2', { maxDepth: 1 })]],
+    ['QUEUE_FULL', [enqueue('2', { maxDepth: 2 }), enqueue('3', { maxDepth: 2 })]],
+    ['FENCED', [claim('a', { token: 2 })]],
+    ['FENCED', [claim('a', { token: 3, lease: 9n })]],
+    ['LEASE_NOT_FOUND', [claim('b', { lease: 9n })]],
+    ['EMPTY_KEY', [enqueue('2', { key: '' })]],
+    ['INVALID_QUEUE', [enqueue('x'.repeat(JOB_BYTES_MAX + 1))]],
+    ['INVALID_QUEUE', [claim('b', { slot: 10_000 })]],
+    ['INVALID_QUEUE', [claim('b', { token: 2 ** 53 })]],
+    ['DUPLICATE_KEY', [claim('b'), { ...add, key: 'q/active/b/0000' }]],
+  ])('fail the whole transaction with %s, case %#', (code, ops) => {
+    const store = storeWith(enqueue('1'), claim('a'));
+    expect(store.apply(txn([put('other'), ...ops])).outcome).toMatchObject({ ok: false, code });
+    expect(contents(store)).toEqual(['active/a/0000=1', 'depth=1']);
+  });
+
+  it('overwrite and lose nothing when keys were written by hand', () => {
+    const foreign = [
+      put('q/ready/!', 'x'.repeat(JOB_BYTES_MAX + 1)),
+      put('q/depth', 'many'),
+      put('q/idle/!', 'a/0000'),
+    ];
+    const store = storeWith(enqueue('1'), ...foreign, claim('a'), enqueue('2'));
+    expect(contents(store)).toEqual(['active/a/0000=1', 'depth=1', 'idle/!=a/0000', 'ready/!=xxxxxxxxxx', 'ready/#=2']);
+  });
+
+  it('keep the order of jobs among thousands of deleted keys, and find a key that is written again', () => {
+    const random = seededRandom(1);
+    const store = storeWith(claim('a'), enqueue('0'));
+    const tokenOf = () => store.range(range('q/active/a/0000'), 1).kvs[0];
+    const finish = () => store.apply(txn([claim('a', { token: tokenOf()?.modRevision ?? 0, isDone: true })]));
+    let added = 0;
+    for (let done = 0; done < 2_000; done += 1) {
+      expect(tokenOf()?.value).toBe(String(done));
+      for (let count = added === done ? 1 : random.below(3); count > 0; count -= 1)
+        store.apply(txn([enqueue(String((added += 1)), { maxDepth: 9_999 })]));
+      finish();
+    }
+    store.apply(put('q/ready/0000000000001500-000001', 'again'));
+    finish();
+    expect(tokenOf()?.value).toBe('again');
+  });
+
+  it('need feature level 5, and survive the log codec', () => {
+    const commands: Command[] = [
+      txn([enqueue('\xff', { id: 'x' }), del('a')]),
+      txn([claim('a', { slot: 7, token: 9, isDone: true, id: 'x' })]),
+    ];
+    expect(commands.map(levelOf)).toEqual([5, 5]);
+    expect(
+      commands.map((command) => decodeCommand(encodeCommand({ member: 1n, boot: 1, seq: 1 }, command)).command),
+    ).toEqual(commands);
+  });
+});
