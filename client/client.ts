@@ -43,8 +43,12 @@ import type { StandardSchema } from './api/standard-schema.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
 import { type OpenWatch, Watch, WATCH_OPTIONS, type WatchOptions, type WatchPorts } from './api/watch.js';
-import type { RecipePorts } from './grant/range-mirror.js';
 import { invalidArgument } from './core/quorate-error.js';
+import { Feed, type FeedOptions } from './work/feed.js';
+import { Partitions, type PartitionsOptions } from './work/partitions.js';
+import { Queue, type QueueOptions } from './work/queue.js';
+import { Registry } from './work/registry.js';
+import type { WorkPorts } from './work/worker.js';
 
 /** The dependencies of a `Client`, which connect.ts assembles. */
 export interface ClientParts {
@@ -86,6 +90,8 @@ export interface ClientStats extends CallerStats {
 const CLOSE_MS = 5_000;
 /** Minimum time that `close` allows for revoking leases, even if running jobs used up its timeout. */
 const LEAVE_MS = 1_000;
+/** The most services whose registry one client uses. Each that it reads keeps a watch open. */
+const REGISTRIES_MAX = 1_000;
 
 /** A connection to a Quorate or etcd cluster, created by `connect`. Share one client in a process, and `close` it. */
 export class Client implements AsyncDisposable {
@@ -103,7 +109,8 @@ export class Client implements AsyncDisposable {
   readonly #txnPorts: TxnPorts;
   readonly #pool: LeasePool;
   readonly #grants: GrantPorts;
-  readonly #recipePorts: RecipePorts & ClientParts;
+  readonly #recipePorts: WorkPorts & ClientParts;
+  readonly #registries = new Map<string, Registry>();
   readonly #idBlocks: Reservations<IdBlock>;
   readonly #permits: Reservations<Permits>;
   readonly #watches = new Set<Watch>();
@@ -123,11 +130,19 @@ export class Client implements AsyncDisposable {
     this.#pool = new LeasePool(this.lease, parts, timeoutMs);
     this.#grants = { ...parts, pool: this.#pool, kept: { count: 0 }, bodies: new Map(), terms: new ActiveTerms() };
     const watch: OpenWatch = (range, options) => this.watch(range, options);
-    this.#recipePorts = { ...parts, kv: this.kv, txn: () => this.txn(), watch, pool: this.#pool };
+    this.#recipePorts = {
+      ...parts,
+      kv: this.kv,
+      txn: () => this.txn(),
+      watch,
+      pool: this.#pool,
+      leases: this.lease,
+      terms: this.#grants.terms,
+    };
     this.#idBlocks = new Reservations(parts.clock);
     this.#permits = new Reservations(parts.clock);
     const lock = (name: string): Mutex => new Mutex(this.#grants, [this.#nameOf('cron', name)], {}, 'cron');
-    this.schedules = new Schedules({ ...parts, ...this.#recipePorts, leases: this.lease, lock });
+    this.schedules = new Schedules({ ...this.#recipePorts, lock });
     this.#watchPorts = {
       open: parts.openWatch,
       read: (range, options) => this.kv.list(range, options),
@@ -258,6 +273,34 @@ export class Client implements AsyncDisposable {
     return new Config(this.#recipePorts, key, schema, options).start(options);
   }
 
+  /** Returns the registry of a service, in which instances register and clients find them. Each name has one object. */
+  registry(service: string): Registry {
+    const known = this.#registries.get(service);
+    if (known !== undefined) return known;
+    if (this.#registries.size >= REGISTRIES_MAX)
+      throw invalidArgument(`a client can use at most ${REGISTRIES_MAX} registries`);
+    const registry = new Registry(this.#recipePorts, service);
+    this.#registries.set(service, registry);
+    return registry;
+  }
+
+  /** Returns a set of numbered partitions, which `run` splits evenly over all workers of that name. */
+  partitions(name: string, options: PartitionsOptions): Partitions {
+    return new Partitions(this.#recipePorts, name, options);
+  }
+
+  /** Returns a work queue whose jobs are validated against the schema `options.value`. Throws UNSUPPORTED on etcd. */
+  queue<Input, Output>(name: string, options: QueueOptions<Input, Output>): Queue<Input, Output> {
+    return new Queue(this.#recipePorts, name, options);
+  }
+
+  /** Returns a change feed: the changes under a prefix, with a cursor that outlives its consumers. */
+  feed(name: string, options: FeedOptions): Feed {
+    const stored = this.#nameOf('feed', name);
+    const lock = (): Mutex => new Mutex(this.#grants, [stored], {}, 'feed');
+    return new Feed(this.#recipePorts, { name, sinkName: stored.toString() }, lock, options);
+  }
+
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
@@ -290,9 +333,9 @@ export class Client implements AsyncDisposable {
    * Closes the client. It revokes the client's leases, which releases its locks, and closes the session. Watch,
    * `observe` and `status` loops end. Admin calls and calls that wait for other clients reject with CLOSED.
    *
-   * Other pending calls, cron jobs and `run` and `lead` callbacks get `timeout` ms (default 5,000) to finish, and the
-   * signal of `lead` is aborted. If they use all of that time, revoking the leases takes at most one more second. A job
-   * or callback that makes the first `close` call is not waited for. `close` is idempotent and never rejects.
+   * Other pending calls, jobs and callbacks get `timeout` ms (default 5,000) to finish, and the signals of `lead` and
+   * of partitions are aborted. If they use all of that time, revoking the leases takes at most one more second. A cron
+   * job or a callback of a lock or election that makes the first `close` call is not waited for. `close` is idempotent and never rejects.
    */
   close({ timeout = CLOSE_MS }: { readonly timeout?: number } = {}): Promise<void> {
     this.#closing ??= this.#close(Math.max(0, Number(timeout) || 0));

@@ -46,7 +46,7 @@ export type {
 export type { GrantOptions, Lease, Leases } from './api/lease.js';
 export type { SchemaIssue, SchemaResult, StandardSchema } from './api/standard-schema.js';
 export type { Status } from './api/status.js';
-export type { RequestTrace, WatchTrace } from './api/tracing.js';
+export type { RequestTrace, WatchTrace, WorkTrace } from './api/tracing.js';
 export type { Codec } from './api/typed-values.js';
 export {
   add,
@@ -132,3 +132,12 @@ export type { Consistency, RequestKind } from './wire/request.js';
 export type { RequestOperation } from './wire/request-subject.js';
 export type { AddResult, AppendResult } from './wire/txn-wire.js';
 export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';
+export type { Assignment } from './work/assignment.js';
+export type { Feed, FeedBatch, FeedOptions, FeedSink } from './work/feed.js';
+export { type GrpcModule, registerResolver } from './work/grpc-resolver.js';
+export type { Partition, Partitions, PartitionsOptions } from './work/partitions.js';
+export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './work/queue.js';
+export type { Job } from './work/queue-consumer.js';
+export type { InstanceState, RegisterOptions, Registration } from './work/registration.js';
+export type { Instance, InstanceList, Registry } from './work/registry.js';
+export type { WorkerOptions } from './work/worker.js';

@@ -111,7 +111,9 @@ export class Requests {
   ): Request<DecodedTxn | undefined> {
     checkTxn(conditions, success, failure);
     const body = this.#written((writer) =>
-      writeGuardedTxn(writer, guards, () => writeTxnRequest(writer, this.namespace, conditions, success, failure)),
+      writeGuardedTxn(writer, this.namespace, guards, () =>
+        writeTxnRequest(writer, this.namespace, conditions, success, failure),
+      ),
     );
     return { kind: 'txn', isWrite: true, body, decode: (reader) => readGuardedTxn(reader, success, failure) };
   }
@@ -162,6 +164,8 @@ function checkOp(op: TxnOp): void {
       checkKey(op.key);
       return checkBytes('value', op.value);
     case 'add':
+    case 'enqueue':
+    case 'claim':
     case 'getOne':
       return checkKey(op.key);
     case 'fence':

@@ -27,6 +27,8 @@ interface SentTxn {
   readonly failure: readonly SentOp[];
 }
 
+const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueue', 'claim']);
+
 /** Resolves with undefined if a lock in `guards` is no longer held. */
 export async function sendTxn(ports: TxnPorts, txn: SentTxn, options: CallOptions): Promise<DecodedTxn | undefined> {
   const { caller, requests, expiring, isExactlyOnce } = ports;
@@ -69,7 +71,7 @@ function withLeases(ops: readonly SentOp[], leaseFor: (ttl: number) => LeaseId):
 /** Names the first part of a transaction that etcd and older releases lack. */
 function extensionIn(conditions: readonly Condition[], ops: readonly SentOp[]): string | undefined {
   if (conditions.some(({ target }) => target === 'count')) return 'count comparisons';
-  const kind = ops.find(({ wire }) => wire.kind === 'add' || wire.kind === 'append')?.wire.kind;
+  const kind = ops.find(({ wire }) => EXTENSIONS.has(wire.kind))?.wire.kind;
   return kind === undefined ? undefined : `the ${kind} operation`;
 }
 

@@ -1,6 +1,6 @@
 /**
  * Publishes to Node's diagnostics channels: `tracing:quorate:request:*` around every request, and single events on
- * `quorate:retry`, `quorate:lease`, `quorate:history` and `quorate:watch`. For `quorate:grant`, see grant-trace.ts.
+ * `quorate:retry`, `quorate:lease`, `quorate:history`, `quorate:watch` and `quorate:work`. For `quorate:grant`, see grant-trace.ts.
  * Messages contain no keys or values.
  */
 import { channel, tracingChannel } from 'node:diagnostics_channel';
@@ -40,11 +40,29 @@ export interface WatchTrace {
   readonly revision: Revision;
 }
 
+/** The message of the `quorate:work` diagnostics channel: one measurement of a registry, partition set, queue or feed. */
+export interface WorkTrace {
+  readonly metric:
+    | 'registry.instances'
+    | 'partitions.owned'
+    | 'queue.jobs'
+    | 'queue.depth'
+    | 'feed.events'
+    | 'feed.snapshots'
+    | 'feed.lag';
+  /** The name of the service, partition set, queue or feed. */
+  readonly name: string;
+  readonly value: number;
+  /** For `queue.jobs`: added, completed, retried, recovered or dead. */
+  readonly outcome: string | undefined;
+}
+
 const requests = tracingChannel<unknown, RequestTrace>('quorate:request');
 export const retryChannel = channel('quorate:retry');
 export const leaseChannel = channel('quorate:lease');
 export const historyChannel = channel('quorate:history');
 const watches = channel('quorate:watch');
+const work = channel('quorate:work');
 
 export class TracedCaller implements Caller {
   readonly #caller: Caller;
@@ -79,4 +97,8 @@ function traceOf(request: Request<unknown>): RequestTrace {
 
 export function traceWatch(kind: WatchTrace['kind'], watch: number, revision: Revision): void {
   if (watches.hasSubscribers) watches.publish({ kind, watch, revision } satisfies WatchTrace);
+}
+
+export function traceWork(metric: WorkTrace['metric'], name: string, value: number, outcome?: string): void {
+  if (work.hasSubscribers) work.publish({ metric, name, value, outcome } satisfies WorkTrace);
 }

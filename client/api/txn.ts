@@ -23,11 +23,14 @@ export class Op<Result> {
   readonly wire: TxnOp;
   /** @internal The TTL of the written key. Its lease is chosen each time the operation is sent. */
   readonly ttl: number | undefined;
+  /** @internal Receives the operation's result when a transaction has run it. */
+  readonly onApplied: ((result: never) => void) | undefined;
 
   /** @internal */
-  constructor(wire: TxnOp, ttl?: number) {
+  constructor(wire: TxnOp, ttl?: number, onApplied?: (result: Result) => void) {
     this.wire = wire;
     this.ttl = ttl;
+    this.onApplied = onApplied;
   }
 
   /** @internal */
@@ -264,7 +267,7 @@ export type TxnResult<Then extends Ops, Else extends Ops> =
   | { readonly ok: true; readonly revision: Revision; readonly results: Results<Then> }
   | { readonly ok: false; readonly revision: Revision; readonly results: Results<Else> };
 
-/** An argument of {@link Txn.require}: a {@link Grant}, {@link Term} or {@link CronRun} of this client. */
+/** An argument of {@link Txn.require}: a lock, term, cron run, partition or job of this client. */
 export interface Required {
   assertHeld(): void;
   /** @internal */
@@ -336,6 +339,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
       throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });
     }
     const { succeeded, revision, results } = answer;
+    (succeeded ? success : failure).forEach((op, at) => op.onApplied?.(results[at] as never));
     // The cast is safe because the decoder produced one result of the matching type for each operation.
     return { ok: succeeded, revision, results } as TxnResult<Then, Else>;
   }

@@ -58,7 +58,7 @@ export type WatchBatch =
   | { readonly kind: 'resync'; readonly revision: Revision };
 
 /** The stream of events that feeds a watch. */
-export type WatchSource = Pick<WatchFeed, 'next' | 'end' | 'isInterrupted'>;
+export type WatchSource = Pick<WatchFeed, 'next' | 'end' | 'isInterrupted' | 'requestProgress'>;
 
 /** `client.watch`, as a dependency of the recipes. */
 export type OpenWatch = (range: KeyRange, options: WatchOptions) => Watch;
@@ -116,6 +116,11 @@ export class Watch implements AsyncIterable<WatchBatch> {
   /** @internal Whether the watch has lost its connection and is waiting for a new one. */
   get isInterrupted(): boolean {
     return this.#source?.isInterrupted === true;
+  }
+
+  /** @internal Requests a batch without events, whose `revision` shows how far the watch is up to date. */
+  requestProgress(): void {
+    this.#source?.requestProgress();
   }
 
   /** Ends the watch from outside its loop. Idempotent. */

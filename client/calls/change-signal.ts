@@ -27,11 +27,11 @@ export class ChangeSignal {
     return new Promise((resolve) => {
       const wake = (): void => {
         this.#wake = undefined;
-        timer.cancel();
+        timer?.cancel();
         forget();
         resolve();
       };
-      const timer = this.#clock.setTimer(wake, ms);
+      const timer = ms === Infinity ? undefined : this.#clock.setTimer(wake, ms);
       const forget = onAbort(signal, wake);
       this.#wake = wake;
     });

@@ -4,7 +4,6 @@
  */
 import { type LeaseId, leaseIdFrom } from '../core/ids.js';
 import { elapsedAtMost, type Moment } from '../core/lease-deadline.js';
-import { deadlineAfter } from '../core/numbers.js';
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { BoundedMap } from '../lib/bounded-map.js';
@@ -14,7 +13,7 @@ import { leaseGrant } from '../wire/lease-wire.js';
 import type { Request } from '../wire/request.js';
 import type { Caller, CallOptions } from './caller.js';
 import { momentOf } from './stream/lease-keeper.js';
-import { withTimeout } from './waiting.js';
+import { timeLeft, withTimeout } from './waiting.js';
 
 /** The longest `ttl` of a key: about 100 years. */
 export const TTL_MS_MAX = 3_000_000_000_000;
@@ -71,8 +70,7 @@ export class ExpiringWrites {
   async call<Result>(build: BuildWrite<Result>, options: CallOptions): Promise<Result> {
     const { caller, clock, timeoutMs, isExactlyOnce } = this.#ports;
     const { signal, timeout = timeoutMs } = options;
-    const deadlineAt = deadlineAfter(clock.now(), timeout);
-    const left = (): CallOptions => ({ signal, timeout: deadlineAt - clock.now() });
+    const left = timeLeft(clock, { signal, timeout });
     for (let isRetry = false; ; isRetry = true) {
       const leases: SharedLease[] = [];
       const request = build((ttl) => this.#take(ttl, leases));

@@ -1,5 +1,6 @@
 /** Helpers for waiting on a promise or a delay, with a timeout or an AbortSignal that ends the wait early. */
 import { backoffMs } from '../core/backoff.js';
+import { deadlineAfter } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
@@ -35,9 +36,23 @@ export async function withTimeout<T>(
   }
 }
 
-/** Resolves when `work` settles or after `timeout`, whichever is first. Never rejects. */
-export function waitAtMost(clock: Clock, timeout: number, work: Promise<unknown>): Promise<unknown> {
-  return withTimeout(clock, { timeout }, work).catch(() => undefined);
+/** Returns the options for the next step of a call whose steps share one deadline. */
+export type TimeLeft = () => CallOptions;
+
+/** Starts the deadline of a call that has several steps. There is no default timeout. */
+export function timeLeft(clock: Clock, { timeout = Infinity, signal }: CallOptions): TimeLeft {
+  const deadlineAt = deadlineAfter(clock.now(), timeout);
+  return () => ({ timeout: deadlineAt - clock.now(), signal });
+}
+
+/** Resolves when `work` settles, after `timeout` or when `signal` aborts, whichever is first. Never rejects. */
+export function waitAtMost(
+  clock: Clock,
+  timeout: number,
+  work: Promise<unknown>,
+  signal?: AbortSignal,
+): Promise<unknown> {
+  return withTimeout(clock, { timeout, signal }, work).catch(() => undefined);
 }
 
 /** Settles like `work`, unless `signal` is aborted first: then it calls `abandon` and rejects with CANCELED. */

@@ -12,7 +12,7 @@ import { Calendar } from './calendar.js';
 import { Claim, claimDelayMs, type ClaimParts } from './claim.js';
 import type { CronPorts } from './cron-ports.js';
 import { ruleSlots } from './crontab.js';
-import { ChangeSignal } from './change-signal.js';
+import { ChangeSignal } from '../calls/change-signal.js';
 import { perform } from './perform.js';
 import { nextStep, type Step } from './plan.js';
 import { isSame, register } from './registration.js';

@@ -10,6 +10,7 @@ export {
 } from './http.js';
 export type { MysqlConnection, MysqlPool, MysqlStatement } from './mysql.js';
 export type { PgConnection, PgConnectionOf, PgPool } from './postgres.js';
+export { createFeedCursors, postgresSink } from './postgres-sink.js';
 export { fencedRedis, type RedisCommand } from './redis.js';
 export type { RedisClient, RedisCluster, RedisSentinel } from './redis-client.js';
 export { createFences, fenced, type SqlPool } from './sql.js';

@@ -42,11 +42,12 @@ const FAILED = '25P02';
 /** SQLSTATEs no_active_sql_transaction and invalid_savepoint_specification: the transaction has already ended. */
 const OVER: readonly unknown[] = ['25P01', '3B001'];
 
-export async function createPgFences(pool: PgPool): Promise<void> {
+/** Creates the fence table, and runs the statements `others` under the same advisory lock. */
+export async function createPgTables(pool: PgPool, ...others: readonly string[]): Promise<void> {
   const connection = await pool.connect();
   let isDone = false;
   try {
-    await connection.query(CREATE);
+    await connection.query([CREATE, ...others].join(';'));
     isDone = true;
   } finally {
     connection.release(!isDone);

@@ -6,7 +6,7 @@ import { invalidArgument, isQuorateError, messageOf, propertyOf, QuorateError } 
 import { assertClaim, type Claim, fencedOff, outcomeUnknown } from './claim.js';
 import { lend } from './lent-connection.js';
 import { createMysqlFences, type MysqlConnection, type MysqlPool, MysqlTransaction } from './mysql.js';
-import { createPgFences, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
+import { createPgTables, type PgConnectionOf, type PgPool, PgTransaction } from './postgres.js';
 import type { SqlTransaction } from './sql-transaction.js';
 
 /** The maximum number of retries for storing the fencing token after serialization conflicts. */
@@ -24,7 +24,7 @@ export type SqlPool = PgPool | MysqlPool;
 /** Creates the table `fences (name, token)` that {@link fenced} needs, unless it exists. Safe to call concurrently. */
 export async function createFences(pool: SqlPool): Promise<void> {
   assertPool(pool);
-  return 'getConnection' in pool ? createMysqlFences(pool) : createPgFences(pool);
+  return 'getConnection' in pool ? createMysqlFences(pool) : createPgTables(pool);
 }
 
 /**

@@ -7,7 +7,7 @@ import { checkedTraceparent, traceparentOf } from '../core/trace-context.js';
 import type { Request } from '../wire/request.js';
 
 /** The type of a lock. Each type has its own names: a mutex and a semaphore with the same name are unrelated. */
-export type GrantKind = 'mutex' | 'rwLock' | 'semaphore' | 'election' | 'cron' | 'once';
+export type GrantKind = 'mutex' | 'rwLock' | 'semaphore' | 'election' | 'cron' | 'once' | 'feed';
 
 /** The trace data of one acquire call and of the lock, permits or leadership that it obtains. */
 export interface GrantTrace {

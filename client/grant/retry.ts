@@ -61,15 +61,6 @@ export function commitWithRetries<Result>(
   return withRetries(ports, options, (attempt) => txn.commit(attempt));
 }
 
-/** Returns the options for the next step of a call whose steps share one deadline. */
-export type TimeLeft = () => CallOptions;
-
-/** Starts the deadline of a call that has several steps. There is no default timeout. */
-export function timeLeft(clock: Clock, { timeout = Infinity, signal }: CallOptions): TimeLeft {
-  const deadlineAt = deadlineAfter(clock.now(), timeout);
-  return () => ({ timeout: deadlineAt - clock.now(), signal });
-}
-
 function late(cause: QuorateError, isInDoubt: boolean): QuorateError {
   const { detail, attempts, member } = cause;
   const outcome = isInDoubt ? 'unknown' : 'notApplied';

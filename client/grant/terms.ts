@@ -25,8 +25,12 @@ export class ActiveTerms {
   }
 
   /** Runs and tracks `work` for one period of election leadership, `term`. `work` must resign before it settles. */
-  async lead<Result>(term: Stoppable, work: () => Promise<Result>): Promise<Result> {
-    const working = inside.run(term, work);
+  lead<Result>(term: Stoppable, work: () => Promise<Result>): Promise<Result> {
+    return this.track(term, inside.run(term, work));
+  }
+
+  /** Makes `close` stop `term` and wait for `working`, even if `working` itself calls `close`. */
+  async track<Result>(term: Stoppable, working: Promise<Result>): Promise<Result> {
     this.#working.set(term, working);
     // `work` may have closed the client synchronously, before this leadership (`term`) was added to `#working`.
     if (this.#areOver) term.stop();

@@ -5,6 +5,7 @@ import { instrumentGrants } from './grants.js';
 import { lazyMetrics } from './instruments.js';
 import { instrumentRequests } from './requests.js';
 import { instrumentWatches } from './watches.js';
+import { instrumentWork } from './work.js';
 
 /** Options of {@link instrument}. */
 export interface InstrumentOptions {
@@ -38,7 +39,9 @@ async function begin({ tracerProvider, meterProvider }: InstrumentOptions): Prom
   const lazyMetric = lazyMetrics(() => meterProvider ?? api.metrics.getMeterProvider(), NAME);
   const unended = new Set<Span>();
   const instruments = { api, tracer, unended, lazyMetric };
-  const ends = [instrumentRequests(instruments), instrumentGrants(instruments), instrumentWatches(instruments)];
+  const ends = [instrumentRequests, instrumentGrants, instrumentWatches, instrumentWork].map((start) =>
+    start(instruments),
+  );
   return () => {
     // A repeated call must do nothing, because a newer instrumentation may be active by now.
     if (ends.length === 0) return;

@@ -4,6 +4,7 @@
  */
 import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
+import { timeLeft, type TimeLeft } from '../calls/waiting.js';
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
@@ -12,7 +13,7 @@ import type { KeyValue } from '../wire/key-value.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
 import { randomId } from '../lib/random.js';
 import { isLoss, underLease, underSharedLease } from '../grant/under-lease.js';
-import { commitWithRetries, timeLeft, type TimeLeft } from '../grant/retry.js';
+import { commitWithRetries } from '../grant/retry.js';
 import { type RecipePorts, untilRange } from '../grant/range-mirror.js';
 
 /** Options of {@link Barrier.enter}. */

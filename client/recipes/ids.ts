@@ -1,7 +1,8 @@
 import type { CallOptions } from '../calls/caller.js';
+import { timeLeft, type TimeLeft } from '../calls/waiting.js';
 import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
-import { timeLeft, type TimeLeft, withRetries } from '../grant/retry.js';
+import { withRetries } from '../grant/retry.js';
 import type { Reservations, ReservingPorts } from './reservations.js';
 
 /** Options of `client.ids`. */

@@ -1,11 +1,12 @@
 /** A latch stores its participant list and one empty key per participant, which `countDown` deletes. */
 import { cmp, del, get, put } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
+import { timeLeft, type TimeLeft } from '../calls/waiting.js';
 import { revision } from '../core/ids.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
-import { commitWithRetries, timeLeft, type TimeLeft, withRetries } from '../grant/retry.js';
+import { commitWithRetries, withRetries } from '../grant/retry.js';
 import { type RecipePorts, untilRange } from '../grant/range-mirror.js';
 
 /** The maximum number of participants, limited because a single transaction creates all their keys. */

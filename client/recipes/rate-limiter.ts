@@ -5,12 +5,12 @@
  */
 import type { CallOptions } from '../calls/caller.js';
 import { momentOf } from '../calls/stream/lease-keeper.js';
-import { pause } from '../calls/waiting.js';
+import { pause, timeLeft, type TimeLeft } from '../calls/waiting.js';
 import { elapsedAtMost, type Moment } from '../core/lease-deadline.js';
 import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
-import { timeLeft, type TimeLeft, withRetries } from '../grant/retry.js';
+import { withRetries } from '../grant/retry.js';
 import type { Reservations, ReservingPorts } from './reservations.js';
 
 /** Options of `client.rateLimiter`. All clients of a name must use the same ones. */

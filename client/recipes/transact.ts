@@ -2,13 +2,12 @@
 import { checkKey } from '../api/requests.js';
 import { cmp, del, type Op, put, type PutOptions } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
-import { pauseAfterConflict, withTimeout } from '../calls/waiting.js';
+import { pauseAfterConflict, type TimeLeft, withTimeout } from '../calls/waiting.js';
 import { type Revision, revision } from '../core/ids.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { RecipePorts } from '../grant/range-mirror.js';
-import type { TimeLeft } from '../grant/retry.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { KeyValue } from '../wire/key-value.js';
 

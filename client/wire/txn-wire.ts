@@ -1,5 +1,5 @@
 /** Encodes transactions and decodes their responses. Results are matched to operations by position. */
-import { AddRequest, AddResponse, AppendResponse } from '@quorate/proto/etcd/kv.js';
+import { AddRequest, AddResponse, AppendResponse, ClaimRequest, EnqueueRequest } from '@quorate/proto/etcd/kv.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
 import type { ResponseReader } from './response-reader.js';
 import { MalformedMessage } from './byte-reader.js';
@@ -36,11 +36,8 @@ type KeyCondition = { readonly key: Bytes; readonly is: Relation } & (
   | { readonly target: 'lease'; readonly operand: LeaseId | undefined }
 );
 
-/** A grant (lock name and fencing token) that must still be held for a transaction to run at all. */
-export interface Guard {
-  readonly name: Buffer;
-  readonly token: number;
-}
+/** What must still be held for a transaction to run at all: a lock `name`, or a `key` written at revision `token`. */
+export type Guard = { readonly token: number } & ({ readonly name: Buffer } | { readonly key: string });
 
 export type TxnOp =
   | { readonly kind: 'put'; readonly key: Bytes; readonly value: Bytes; readonly options: PutFields }
@@ -49,7 +46,12 @@ export type TxnOp =
   | { readonly kind: 'delete'; readonly range: KeyRange; readonly prevKv: boolean }
   | { readonly kind: 'fence'; readonly key: Bytes; readonly token: number }
   | { readonly kind: 'add'; readonly key: Bytes; readonly delta: number; readonly options: AddFields }
-  | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> };
+  | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> }
+  | { readonly kind: 'enqueue'; readonly key: string; readonly fields: Omit<EnqueueRequest, 'prefix'> }
+  | { readonly kind: 'claim'; readonly key: string; readonly fields: Omit<ClaimRequest, 'prefix'> };
+
+/** The operations that the generated code encodes. */
+type GeneratedOp = Extract<TxnOp, { kind: 'add' | 'enqueue' | 'claim' }>;
 
 export interface AddFields extends Pick<PutFields, 'lease'> {
   readonly min?: number | undefined;
@@ -93,8 +95,19 @@ export function writeTxnRequest(
 }
 
 /** Encodes an outer transaction that checks that the locks in `guards` are held, and then runs the nested one. */
-export function writeGuardedTxn(writer: ByteWriter, guards: readonly Guard[], writeGuarded: () => void): void {
-  for (const { name, token } of guards) {
+export function writeGuardedTxn(
+  writer: ByteWriter,
+  namespace: Namespace,
+  guards: readonly Guard[],
+  writeGuarded: () => void,
+): void {
+  for (const guard of guards) {
+    if ('key' in guard) {
+      const operand = guard.token as Revision;
+      writeCondition(writer, namespace, { key: guard.key, is: 'equal', target: 'modRevision', operand });
+      continue;
+    }
+    const { name, token } = guard;
     const begun = writer.begin(1);
     writer.number(2, GRANT_TARGET);
     writer.bytes(3, undefined, name);
@@ -141,16 +154,26 @@ function writeCount(writer: ByteWriter, namespace: Namespace, { key: range, is, 
 }
 
 /** The field number of each operation in the `RequestOp.request` oneof. */
-const opFields = { getOne: 1, getRange: 1, put: 2, delete: 3, fence: 1000, add: 1001, append: 1002 } as const;
+const opFields = {
+  getOne: 1,
+  getRange: 1,
+  put: 2,
+  delete: 3,
+  fence: 1000,
+  add: 1001,
+  append: 1002,
+  enqueue: 1003,
+  claim: 1004,
+} as const;
 
 function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: TxnOp): void {
   const begun = writer.begin(field);
-  if (op.kind === 'add') writer.delimited(opFields.add, undefined, addRequest(namespace, op));
+  if (op.kind === 'add' || 'fields' in op) writer.delimited(opFields[op.kind], undefined, encoded(namespace, op));
   else writeRequest(writer, namespace, op);
   writer.end(begun);
 }
 
-function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnOp, { kind: 'add' }>): void {
+function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnOp, GeneratedOp>): void {
   const request = writer.begin(opFields[op.kind]);
   switch (op.kind) {
     case 'put':
@@ -177,11 +200,14 @@ function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnO
   writer.end(request);
 }
 
-function addRequest(namespace: Namespace, { key, delta, options }: Extract<TxnOp, { kind: 'add' }>): Uint8Array {
-  const { min, max, lease, reportBounds } = options;
+function encoded(namespace: Namespace, op: GeneratedOp): Uint8Array {
+  const key = bufferFrom(boundsOf(namespace, op.key).key);
+  if (op.kind === 'enqueue') return EnqueueRequest.encode({ prefix: key, ...op.fields }).finish();
+  if (op.kind === 'claim') return ClaimRequest.encode({ prefix: key, ...op.fields }).finish();
+  const { min, max, lease, reportBounds } = op.options;
   return AddRequest.encode({
-    key: bufferFrom(boundsOf(namespace, key).key),
-    delta: BigInt(delta),
+    key,
+    delta: BigInt(op.delta),
     min: min === undefined ? min : BigInt(min),
     max: max === undefined ? max : BigInt(max),
     lease: lease === undefined ? 0n : leaseIdNumber(lease),
@@ -266,7 +292,7 @@ function readOpResponse(reader: ResponseReader, op: TxnOp): unknown {
   if (tag === 18 && op.kind === 'put') return op.options.prevKv === true ? readPutWithPrev(reader) : readPut(reader);
   if (tag === 18 && op.kind === 'fence') return readPut(reader);
   if (tag === 26 && op.kind === 'delete') return readDelete(reader, op.prevKv);
-  if (tag === opFields.add * 8 + DELIMITED && op.kind === 'add') return readAdd(reader);
+  if (tag === opFields.add * 8 + DELIMITED && (op.kind === 'add' || 'fields' in op)) return readAdd(reader);
   if (tag === opFields.append * 8 + DELIMITED && op.kind === 'append') return readAppend(reader);
   throw new MalformedMessage('response type does not match its operation');
 }

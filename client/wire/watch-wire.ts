@@ -54,6 +54,13 @@ export function watchCancelMessage(watchId: bigint): Uint8Array {
   return WatchRequest.encode({ requestUnion: { $case: 'cancelRequest', value: { watchId } } }).finish();
 }
 
+export function watchProgressMessage(): Uint8Array {
+  return WatchRequest.encode({ requestUnion: { $case: 'progressRequest', value: {} } }).finish();
+}
+
+/** The watch ID in the response to a progress request, which applies to every watcher of the stream. */
+export const ALL_WATCHERS = -1n;
+
 export interface DecodedWatchResponse {
   /** The watcher's ID on this stream, assigned by the member. */
   readonly watchId: bigint;

@@ -9,7 +9,7 @@ import { type Entry, readRange } from './keys.js';
 import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.js';
 
 /** The SDK stores a lock as `KIND/NAME`, so that equal names of different kinds do not collide. */
-export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron', 'once'] as const;
+export const lockKinds = ['mutex', 'rwLock', 'semaphore', 'cron', 'once', 'feed'] as const;
 export type QueueKind = (typeof lockKinds)[number] | 'election' | 'other';
 
 /** A holder or waiter of a lock, semaphore or election. */

@@ -190,7 +190,7 @@ const keyspace: Rows<Keyspace<unknown, unknown, string>> = {
   watch: (client) => () => drained(keyspaceOf(client).watch({ initial: true })),
 };
 
-const watch: Rows<Watch> = { close: nothing };
+const watch: Rows<Watch> = { close: nothing, requestProgress: nothing };
 
 const idle = (): void => undefined;
 const everySecond = { rule: '* * * * * *', timezone: 'UTC' };
@@ -219,6 +219,13 @@ const schedules: Rows<Schedules> = {
   close: nothing,
 };
 
+/** Starts background work, and waits until it has called the application's function. */
+function working(start: (started: () => void) => Promise<void>): Promise<Begin> {
+  return new Promise((resolve) => {
+    const running: Promise<void> = start(() => resolve(() => running));
+  });
+}
+
 /** Marks a method whose returned object is tested in a table of its own. */
 const elsewhere = nothing;
 const ofClient: Rows<Client> = {
@@ -246,6 +253,19 @@ const ofClient: Rows<Client> = {
     const { signal } = await client.config('scanned/0', anything, { default: 0 });
     if (!signal.aborted) await aborted(signal);
   },
+  registry: async (client) => {
+    const registry = client.registry(fresh());
+    const registration = await registry.register({ address: 'a:1', check: idle });
+    return () =>
+      Promise.allSettled([registry.register({ address: 'b:1' }), registration.drain(), drained(registry.watch())]);
+  },
+  partitions: (client) => working((started) => client.partitions(fresh(), { count: 2 }).run(started)),
+  queue: async (client) => {
+    const queue = client.queue(fresh(), { value: anything });
+    await Promise.all([queue.add(1), queue.add(2, { delay: 60_000 })]);
+    return working((started) => queue.process(started, { concurrency: 2 }));
+  },
+  feed: (client) => working((started) => client.feed(fresh(), { prefix: 'scanned/' }).consume(started)),
   watch: (client) => () => drained(client.watch({ prefix: '' })),
   status: (client) => () => drained(client.status()),
   stats: nothing,

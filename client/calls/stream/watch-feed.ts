@@ -16,6 +16,8 @@ export interface WatchFeedHooks {
   readonly onFull: (deliveredRevision: Revision) => void;
   /** Called when a full buffer can accept events again. */
   readonly onRoom: () => void;
+  /** Called when the reader wants a progress notification. */
+  readonly onProgressWanted: () => void;
   /** Called when the reader ends the watch, possibly more than once. */
   readonly onEnd: () => void;
   /** Returns true between a change of the cluster ID, as after a restore, and the call of `resetHistory`. */
@@ -38,6 +40,7 @@ export class WatchFeed {
   #wake: (() => void) | undefined;
   #error: QuorateError | undefined;
   #isFull = false;
+  #isProgressWanted = false;
   #hasBegun = false;
   /** True if the watch got its position after the cluster ID changed. `resetHistory` must then leave it unchanged. */
   #isOnNewHistory = false;
@@ -73,6 +76,12 @@ export class WatchFeed {
   }
 
   // Methods that the reader of the watch calls.
+
+  /** Requests an `events` notification without events, at the member's revision. The member may ignore the request. */
+  requestProgress(): void {
+    this.#isProgressWanted = true;
+    this.#hooks.onProgressWanted();
+  }
 
   /** Waits for the next notification. Resolves with undefined after `end`, and rejects on a permanent error. */
   async next(): Promise<WatchNotification | undefined> {
@@ -121,6 +130,14 @@ export class WatchFeed {
     this.#position.advanceTo(revisionOf(last));
     if (this.#hooks.isChanging()) this.#deliveredInNewHistory = revisionOf(last);
     this.#push({ kind: 'events', events, revision: revisionOf(last) });
+  }
+
+  /** Takes the response to a progress request: the member has sent all events up to `revision`. */
+  progressed(revision: Revision): void {
+    if (!this.#isProgressWanted || this.#hooks.isChanging() || revision < this.deliveredRevision) return;
+    this.#isProgressWanted = false;
+    this.#position.advanceTo(revision);
+    this.#push({ kind: 'events', events: [], revision });
   }
 
   compacted(revision: Revision): void {

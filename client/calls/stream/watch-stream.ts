@@ -11,10 +11,12 @@ import { Queue } from '../../lib/queue.js';
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import type { Namespace } from '../../wire/key-range.js';
 import {
+  ALL_WATCHERS,
   readWatchResponse,
   type DecodedWatchResponse,
   watchCancelMessage,
   watchCreateMessage,
+  watchProgressMessage,
   type WatchSpec,
 } from '../../wire/watch-wire.js';
 import { faultOfText } from '../call-faults.js';
@@ -67,6 +69,9 @@ export class WatchStream {
     const feed: WatchFeed = new WatchFeed(spec, {
       onFull,
       onRoom: () => this.#requestWatch(feed),
+      onProgressWanted: () => {
+        if (this.#feeds.get(feed) !== undefined) this.#stream?.send(watchProgressMessage());
+      },
       onEnd: () => this.#forget(feed),
       isChanging: () => this.#options.history.isChanging,
       isInterrupted: () => this.#interrupted.has(feed),
@@ -215,6 +220,7 @@ export class WatchStream {
     }
     this.#lastMessageAt = this.#options.clock.now();
     if (response.created) return this.#onCreated(response);
+    if (response.watchId === ALL_WATCHERS) return this.#byId.forEach((one) => one.progressed(response.revision));
     // Responses for a canceled watcher may still arrive, and are ignored.
     const feed = this.#byId.get(response.watchId);
     if (feed === undefined) return;

@@ -50,6 +50,7 @@ class Setup {
         this.opened.push(String(from));
         return {
           isInterrupted: false,
+          requestProgress: () => undefined,
           next: () => Promise.resolve(notifications.shift()),
           end: () => {
             this.ended += 1;
@@ -241,6 +242,7 @@ describe('a watch', () => {
           next: () => new Promise((resolve) => (wake = () => resolve(undefined))),
           end: () => wake(),
           isInterrupted: false,
+          requestProgress: () => undefined,
         }),
         read: () => Promise.reject(new Error('nothing is read')),
         pause: () => Promise.reject(new Error('nothing is tried again')),

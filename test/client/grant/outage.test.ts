@@ -34,7 +34,12 @@ type NoRecipe =
   | 'once'
   | 'transact'
   | 'mirror'
-  | 'config';
+  | 'config'
+  // test/client/work has the outages of these.
+  | 'registry'
+  | 'partitions'
+  | 'queue'
+  | 'feed';
 type Recipes = {
   [Name in Exclude<keyof Client, NoRecipe | symbol>]: ReturnType<Client[Name]>;
 } & {

@@ -7,8 +7,11 @@ export class DataCluster extends SdkCluster {
   #clients = 0;
 
   /** Only `client` is affected by `cutOff`. */
-  static async open(size = 1): Promise<{ cluster: DataCluster; client: Client; other: Client }> {
-    const cluster = new DataCluster(size, size === 1 ? {} : SLOW_TICKS);
+  static async open(
+    size = 1,
+    ticks = size === 1 ? {} : SLOW_TICKS,
+  ): Promise<{ cluster: DataCluster; client: Client; other: Client }> {
+    const cluster = new DataCluster(size, ticks);
     await cluster.startAll();
     return { cluster, client: await cluster.another({ transport: cluster.network }), other: await cluster.another() };
   }
