@@ -55,7 +55,7 @@ import {
   type MemberRecord,
   type Revision,
   type StateWrite,
-  KeyValue,
+  type KeyValue,
 } from './model/result.js';
 import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
 

@@ -202,9 +202,9 @@ export class KvModel {
   }
 
   private runOp(op: Exclude<TxnOp, TxnCommand>): ModelResult {
-    if (op.kind !== 'range') throw new Error(`the model lacks ${op.kind}`);
     if (op.kind === 'put') return this.put(op);
     if (op.kind === 'deleteRange') return this.deleteRange(op);
+    if (op.kind !== 'range') throw new Error(`the model lacks ${op.kind}`);
     return { kind: 'range', answer: this.answer(op, { main: op.revision > 0 ? op.revision : END, sub: END }) };
   }
 
