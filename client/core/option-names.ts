@@ -40,6 +40,8 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ],
 ]);
 
+const ALL_SHARED = [...SHARED_OPTIONS];
+
 /** Shared options that a write rejects, because their caller expects a condition or a limit. */
 export const MISLEADING_IN_WRITES: readonly string[] = ['revision', 'limit'];
 export const CALL_OPTIONS = { signal: true, timeout: true } as const;
@@ -62,6 +64,11 @@ export function checkOptions(
     const detail = `${method} has no option ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ') || 'none'}`;
     throw invalidArgument(detail);
   }
+}
+
+/** Like `checkOptions`, but tolerates no shared option. */
+export function checkOptionsStrictly(method: string, given: unknown, known: Readonly<Record<string, true>>): void {
+  checkOptions(method, given, known, ALL_SHARED);
 }
 
 /** Like `checkOptions`, and also logs one warning about the tolerated options that the method ignores. */

@@ -4,12 +4,13 @@ import { cmp, get, type Op, put } from '../api/txn.js';
 import type { Watch, WatchBatch } from '../api/watch.js';
 import { revision } from '../core/ids.js';
 import { invalid } from '../core/numbers.js';
-import { checkOptions } from '../core/option-names.js';
+import { checkOptionsStrictly } from '../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
 import type { Claim, FencingGrant } from '../fence/claim.js';
 import type { Grant } from '../grant/grant.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { Mutex } from '../recipes/mutex.js';
+import type { KeyValue } from '../wire/key-value.js';
 import {
   checkFunction,
   checkName,
@@ -59,8 +60,6 @@ type Destination = FeedSink | ((batch: FeedBatch) => unknown);
 
 /** How often the cursor of a quiet prefix advances. */
 const PROGRESS_MS = 5_000;
-/** Feeds do not deliver cursors, because each delivery would write one again. */
-const CURSOR_KEY = /feed\/[^/]+\/cursor$/;
 
 /** Delivers every change under a prefix to one consumer at a time, and resumes where the last consumer stopped. */
 export class Feed {
@@ -71,7 +70,7 @@ export class Feed {
   /** @internal */
   constructor(ports: WorkPorts, names: Omit<FeedParts, 'prefix'>, lock: () => Mutex, options: FeedOptions) {
     checkName('the name of a feed', names.name);
-    checkOptions('client.feed', options, { prefix: true }, ['from', 'initial', 'prevKv', 'ttl', 'signal', 'value']);
+    checkOptionsStrictly('client.feed', options, { prefix: true });
     if (typeof options?.prefix !== 'string') throw invalid('the prefix of a feed must be a string', options?.prefix);
     this.#ports = ports;
     this.#parts = { ...names, prefix: options.prefix };
@@ -93,13 +92,7 @@ export class Feed {
   async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
     if (typeof destination !== 'function')
       checkFunction('the argument of feed.consume, or its `store`,', destination?.store);
-    checkOptions('feed.consume', options, { ttl: true, signal: true }, [
-      'lease',
-      'timeout',
-      'from',
-      'initial',
-      'prevKv',
-    ]);
+    checkOptionsStrictly('feed.consume', options, { ttl: true, signal: true });
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
     await runWorker(this.#ports, spec, async (worker) => {
       // The revocation of the lease releases the lock.
@@ -171,7 +164,7 @@ class FeedConsumer {
       for await (const batch of watch) {
         if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;
         if (batch.kind === 'initial')
-          await this.#deliver({ ...batch, entries: batch.entries.filter(({ key }) => !CURSOR_KEY.test(key)) });
+          await this.#deliver({ ...batch, entries: batch.entries.filter((kv) => !isCursor(kv)) });
         else if (batch.kind !== 'events') await this.#deliver(batch);
         else await this.#deliverEvents(batch);
       }
@@ -181,7 +174,7 @@ class FeedConsumer {
   }
 
   async #deliverEvents(batch: Extract<WatchBatch, { kind: 'events' }>): Promise<void> {
-    const events = batch.events.filter((event) => !CURSOR_KEY.test(event.kind === 'put' ? event.kv.key : event.key));
+    const events = batch.events.filter((event) => event.kind !== 'put' || !isCursor(event.kv));
     // A batch without events reports progress. One new revision is no progress: it is the last write of the cursor.
     const isProgress = batch.events.length === 0 && batch.revision > this.#cursor + 1;
     if (events.length > 0 || isProgress) await this.#deliver({ ...batch, events });
@@ -239,4 +232,9 @@ class FeedConsumer {
       throw error;
     }
   }
+}
+
+/** Feeds do not deliver the cursors of feeds, because each delivery would write one again. */
+function isCursor(kv: KeyValue): boolean {
+  return /feed\/[^/]+\/cursor$/.test(kv.key) && /^\{"revision":\d+,"synced":/.test(kv.text());
 }

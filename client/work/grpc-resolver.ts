@@ -47,15 +47,16 @@ export function registerResolver(grpc: GrpcModule, client: { registry(service: s
       return path;
     }
 
-    /** grpc-js expects a result after each call. A new watch starts with the current list. */
+    /** grpc-js calls this after each failed connection. Repeating the list would make it call again, in an endless loop. */
     updateResolution(): void {
-      this.destroy();
+      if (this.#watching !== undefined) return;
       this.#watching = new AbortController();
       void this.#watch(this.#watching.signal);
     }
 
     destroy(): void {
       this.#watching?.abort();
+      this.#watching = undefined;
     }
 
     async #watch(signal: AbortSignal): Promise<void> {
@@ -71,7 +72,9 @@ export function registerResolver(grpc: GrpcModule, client: { registry(service: s
         details = messageOf(error);
       }
       const error = { code: UNAVAILABLE, details, metadata: new grpc.Metadata() };
-      if (!signal.aborted) this.#listener({ ok: false, error }, {}, this.#config, '');
+      if (signal.aborted) return;
+      this.destroy();
+      this.#listener({ ok: false, error }, {}, this.#config, '');
     }
   }
   grpc.experimental.registerResolver('quorate', Resolver as never);

@@ -3,7 +3,8 @@
  * free slots, and the consumer watches only its own slots, so a job wakes one consumer.
  */
 import { traceWork } from '../api/tracing.js';
-import { del, get, type Op, put } from '../api/txn.js';
+import { del, get, type Op } from '../api/txn.js';
+import type { CallOptions } from '../calls/caller.js';
 import { isQuorateError, messageOf } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { Assignment } from './assignment.js';
@@ -63,21 +64,27 @@ export class QueueConsumer<Value> {
 
   async run(): Promise<void> {
     const worker = this.#worker;
-    const { lease, ports } = worker;
     const { concurrency, stopTimeout } = this.#settings;
-    const record = JSON.stringify({ name: ports.instance, concurrency });
-    await worker.commit(ports.txn().then(put(`${this.#store.prefix}consumers/${lease.id}`, record, { lease })));
+    await worker.send((options) => this.#announce(false, options));
     void worker.spawn(new QueueUpkeep(worker, this.#store).run());
     const slots = Array.from({ length: concurrency }, (_, slot) => slot);
     const active = worker.follow({ prefix: this.#activePrefix });
     void worker.spawn(this.#open(slots));
     await worker.spawn(worker.repeat(active.changes, () => this.#startNew(active)));
+    // The next oldest consumer takes over the upkeep.
+    void worker.spawn(worker.send((options) => this.#announce(true, options), worker.lease.signal));
     await waitForAll(
       worker,
       stopTimeout,
       slots.map((slot) => this.#close(slot)),
     );
     for (const { assignment } of this.#running.values()) assignment.end('the consumer has stopped');
+  }
+
+  #announce(stopping: boolean, options: CallOptions): Promise<unknown> {
+    const { lease, ports } = this.#worker;
+    const record = JSON.stringify({ name: ports.instance, concurrency: this.#settings.concurrency, stopping });
+    return ports.kv.put(`${this.#store.prefix}consumers/${lease.id}`, record, { ...options, lease });
   }
 
   async #open(slots: readonly number[]): Promise<void> {

@@ -3,7 +3,7 @@ import { traceWork } from '../api/tracing.js';
 import { cmp, type Condition, del } from '../api/txn.js';
 import type { KeyValue } from '../wire/key-value.js';
 import { BACK, decodeJob, FRONT, type QueueStore, type StoredJob } from './queue-store.js';
-import { BATCH_OPS, type FollowedRange, lost, type Worker } from './worker.js';
+import { BATCH_OPS, fieldsOf, type FollowedRange, lost, type Worker } from './worker.js';
 
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
 const LOSSES_MAX = 10;
@@ -39,7 +39,11 @@ export class QueueUpkeep {
     const own = keys.get(this.#consumerKey(this.#worker.lease.id));
     if (own === undefined) throw lost('the key of the consumer was deleted');
     if (!this.#isOldest) {
-      if ([...keys.values()].some((kv) => kv.lease !== undefined && kv.createRevision < own.createRevision))
+      if (
+        [...keys.values()].some(
+          (kv) => kv.createRevision < own.createRevision && fieldsOf(kv.text())['stopping'] === false,
+        )
+      )
         return undefined;
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());

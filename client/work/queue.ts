@@ -4,7 +4,7 @@ import { checkSchema, type Codec, TypedValues } from '../api/typed-values.js';
 import type { CallOptions } from '../calls/caller.js';
 import { timeLeft } from '../calls/waiting.js';
 import { checkInteger, checkMs, UINT32_MAX } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptionsStrictly, type NamesOf } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';
 import { randomId } from '../lib/random.js';
 import { bufferFrom } from '../wire/bytes.js';
@@ -73,7 +73,6 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   ttl: true,
   signal: true,
 };
-const MISLEADING_IN_JOBS = ['ttl', 'lease', 'priority'];
 const DEPTH_MAX = 100_000;
 const CONCURRENCY_MAX = 1_000;
 /** The longest `delay`: about ten years. */
@@ -88,7 +87,7 @@ export class Queue<Input, Output = Input> {
   /** @internal */
   constructor(ports: WorkPorts, name: string, options: QueueOptions<Input, Output>) {
     checkName('the name of a queue', name);
-    checkOptions('client.queue', options, QUEUE_OPTIONS, [...MISLEADING_IN_JOBS, 'limit', 'stopTimeout', 'signal']);
+    checkOptionsStrictly('client.queue', options, QUEUE_OPTIONS);
     checkSchema('value', options?.value);
     const { value, codec, maxDepth = DEPTH_MAX } = options;
     checkInteger('maxDepth', maxDepth, 1, UINT32_MAX);
@@ -107,10 +106,12 @@ export class Queue<Input, Output = Input> {
     job: Input,
     options: JobOptions & CallOptions = {},
   ): Promise<{ readonly id: string; readonly added: boolean }> {
-    checkOptions('queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, MISLEADING_IN_JOBS);
-    const { id, op } = await this.#prepare(job, options);
-    const { signal, timeout } = options;
-    const result = await this.#store.ports.txn().then(op).commit({ signal, timeout });
+    checkOptionsStrictly('queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS });
+    const { ports } = this.#store;
+    const { signal, timeout = ports.timeoutMs } = options;
+    const left = timeLeft(ports.clock, { signal, timeout });
+    const { id, op } = await this.#prepare(job, options, left());
+    const result = await ports.txn().then(op).commit(left());
     return { id, added: result.ok && result.results[0].ok };
   }
 
@@ -124,8 +125,8 @@ export class Queue<Input, Output = Input> {
    * ```
    */
   async addOp(job: Input, options: JobOptions = {}): Promise<Op<AddResult>> {
-    checkOptions('queue.addOp', options, JOB_OPTIONS, MISLEADING_IN_JOBS);
-    return (await this.#prepare(job, options)).op;
+    checkOptionsStrictly('queue.addOp', options, JOB_OPTIONS);
+    return (await this.#prepare(job, options, {})).op;
   }
 
   /**
@@ -139,7 +140,7 @@ export class Queue<Input, Output = Input> {
    */
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
-    checkOptions('queue.process', options, PROCESS_OPTIONS, ['lease', 'timeout', 'limit', 'priority']);
+    checkOptionsStrictly('queue.process', options, PROCESS_OPTIONS);
     const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = 30_000 } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
@@ -154,7 +155,7 @@ export class Queue<Input, Output = Input> {
 
   /** Counts the jobs in each state, and the consumers. */
   async stats(options: CallOptions = {}): Promise<QueueStats> {
-    checkOptions('queue.stats', options, CALL_OPTIONS, ['revision']);
+    checkOptionsStrictly('queue.stats', options, CALL_OPTIONS);
     const { ports, prefix } = this.#store;
     const count = (part: string): Op<{ readonly count: number }> =>
       get({ prefix: `${prefix}${part}/` }, { countOnly: true });
@@ -169,7 +170,7 @@ export class Queue<Input, Output = Input> {
 
   /** Iterates over the dead letters, in the order of their IDs. */
   async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter, void, undefined> {
-    checkOptions('queue.deadLetters', options, CALL_OPTIONS, ['revision', 'limit']);
+    checkOptionsStrictly('queue.deadLetters', options, CALL_OPTIONS);
     const { signal, timeout } = options;
     const prefix = `${this.#store.prefix}dead/`;
     for await (const kv of this.#store.ports.kv.scan({ prefix }, { signal, timeout })) {
@@ -201,7 +202,7 @@ export class Queue<Input, Output = Input> {
     opsOf: (job: StoredJob) => readonly Op<unknown>[],
   ): Promise<boolean> {
     checkName('the ID of a job', id);
-    checkOptions('a change of a dead letter', options, CALL_OPTIONS, ['revision']);
+    checkOptionsStrictly('a change of a dead letter', options, CALL_OPTIONS);
     const { ports, prefix } = this.#store;
     const left = timeLeft(ports.clock, { signal: options.signal, timeout: options.timeout ?? ports.timeoutMs });
     const [kv] = (await ports.kv.list({ prefix: `${prefix}dead/${id}/` }, { ...left(), limit: 1 })).entries;
@@ -210,7 +211,11 @@ export class Queue<Input, Output = Input> {
     return (await unchanged.then(del(kv.key), ...opsOf(decodeJob(kv))).commit(left())).ok;
   }
 
-  async #prepare(job: Input, options: JobOptions): Promise<{ readonly id: string; readonly op: Op<AddResult> }> {
+  async #prepare(
+    job: Input,
+    options: JobOptions,
+    reading: CallOptions,
+  ): Promise<{ readonly id: string; readonly op: Op<AddResult> }> {
     const store = this.#store;
     const { id = randomId(store.ports.random, 3), delay = 0 } = options;
     if (options.id !== undefined) checkName('the ID of a job', id);
@@ -220,6 +225,8 @@ export class Queue<Input, Output = Input> {
       const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
       throw new QuorateError('REQUEST_TOO_LARGE', { detail });
     }
+    // Any response carries the member's time.
+    if (delay > 0 && store.ports.memberTime() === undefined) await store.ports.kv.get(store.prefix, reading);
     const stored = { id, failures: 0, losses: 0, payload };
     return { id, op: store.add(stored, store.placeAfter(delay), options.id !== undefined, this.#maxDepth) };
   }

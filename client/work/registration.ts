@@ -7,7 +7,7 @@ import { ChangeSignal } from '../calls/change-signal.js';
 import { pause, withTimeout } from '../calls/waiting.js';
 import { revision } from '../core/ids.js';
 import { checkMs, invalid } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptionsStrictly, type NamesOf } from '../core/option-names.js';
 import { invalidArgument, messageOf, QuorateError } from '../core/quorate-error.js';
 import { createDeferred } from '../lib/deferred.js';
 import { randomId } from '../lib/random.js';
@@ -25,8 +25,11 @@ export interface RegisterOptions extends CallOptions {
   readonly address: string;
   /** Any JSON object that observers may need, such as a version or a zone. Default: `{}`. */
   readonly metadata?: Readonly<Record<string, unknown>>;
-  /** A health check. The instance is `failing` while it returns false, throws, or takes longer than `checkInterval`. */
-  readonly check?: () => unknown;
+  /**
+   * A health check. The instance is `failing` while it returns false, throws, or takes longer than `checkInterval`. In
+   * the last case, `signal` aborts, and the next check waits until this one has ended.
+   */
+  readonly check?: (signal: AbortSignal) => unknown;
   /** The milliseconds between two checks. Default: 5,000. */
   readonly checkInterval?: number;
   /** The TTL of the lease in milliseconds, which is how long a dead instance stays listed. Default: 10,000. */
@@ -68,12 +71,14 @@ export class Registration implements AsyncDisposable {
   #isHealthy = true;
   #isDraining = false;
   #hasRegistered = false;
+  /** The store's revision just before the first write. Of two registrations with one ID, the later one has the key. */
+  #since = 0;
   /** Resolves when the cluster next has the current state. */
   #stored = createDeferred<void>();
 
   /** @internal */
   constructor(ports: WorkPorts, service: string, options: RegisterOptions) {
-    checkOptions('registry.register', options, OPTIONS, ['lease', 'weight', 'priority']);
+    checkOptionsStrictly('registry.register', options, OPTIONS);
     if (typeof options?.address !== 'string' || options.address === '')
       throw invalid('address must be a text', options?.address);
     const {
@@ -112,7 +117,7 @@ export class Registration implements AsyncDisposable {
    * stops accepting requests. Rejects with DEADLINE_EXCEEDED after the client's timeout, and the instance stays draining.
    */
   async drain(options: CallOptions = {}): Promise<void> {
-    checkOptions('registration.drain', options, CALL_OPTIONS);
+    checkOptionsStrictly('registration.drain', options, CALL_OPTIONS);
     this.#isDraining = true;
     this.#changes.notify();
     await this.#untilStored({ signal: options.signal, timeout: options.timeout ?? this.#ports.timeoutMs });
@@ -161,19 +166,22 @@ export class Registration implements AsyncDisposable {
     return withTimeout(this.#ports.clock, options, stored, `the state of ${this.#name} was not stored in time`);
   }
 
-  async #runChecks(check: () => unknown, onChecked: () => void): Promise<void> {
+  async #runChecks(check: (signal: AbortSignal) => unknown, onChecked: () => void): Promise<void> {
     const { clock, logger } = this.#ports;
     const { checkInterval: timeout = CHECK_INTERVAL_MS } = this.#options;
     const { signal } = this;
     while (!signal.aborted && !this.#isDraining) {
-      const checking = (async () => ((await check()) === false ? 'it returned false' : undefined))().catch(messageOf);
+      const late = new AbortController();
+      const checking = (async () => ((await check(late.signal)) === false ? 'it returned false' : undefined))().catch(
+        messageOf,
+      );
       const problem = await withTimeout(clock, { timeout, signal }, checking).catch(() => 'it timed out');
+      late.abort();
       if (signal.aborted) return;
       if (problem !== undefined && this.#isHealthy) logger.warn(`the check of ${this.#name} failed: ${problem}`);
       this.#isHealthy = problem === undefined;
       this.#changes.notify();
       onChecked();
-      // A check that hangs is not started a second time.
       await Promise.all([checking, pause(clock, timeout, signal).catch(() => undefined)]);
     }
   }
@@ -185,6 +193,7 @@ export class Registration implements AsyncDisposable {
     await worker.repeat(this.#changes, async () => {
       if (!copy.isKnown || copy.revision < written) return;
       const kv = copy.keys.get(this.#key);
+      this.#since ||= copy.revision;
       const text = this.#textToWrite(kv, worker);
       if (text === undefined) {
         this.#hasRegistered = true;
@@ -202,9 +211,7 @@ export class Registration implements AsyncDisposable {
           .if(isUnchanged)
           .then(...ops),
       );
-      if (!result.ok) return;
-      this.#hasRegistered = true;
-      written = result.revision;
+      if (result.ok) written = result.revision;
     });
   }
 
@@ -212,10 +219,11 @@ export class Registration implements AsyncDisposable {
   #textToWrite(kv: KeyValue | undefined, { lease }: Worker): string | undefined {
     const stored = fieldsOf(kv?.text());
     const isOwn = stored['owner'] === this.#record.owner;
-    if (kv?.lease !== undefined && !isOwn && this.#hasRegistered) return undefined;
+    // If both began at the same revision, the one that has written the key keeps it.
+    if (kv?.lease !== undefined && !isOwn && Number(stored['since']) >= this.#since) return undefined;
     // An operator drains an instance by adding this field.
     if (isOwn && stored['drain'] === true) this.#isDraining = true;
-    const text = JSON.stringify({ ...this.#record, state: this.state });
+    const text = JSON.stringify({ ...this.#record, since: this.#since, state: this.state });
     return kv?.lease === lease.id && kv.text() === text ? undefined : text;
   }
 }
@@ -236,7 +244,7 @@ function dnsRecordOf(
   address: string,
   dns: NonNullable<RegisterOptions['dns']>,
 ): { key: string; value: string } {
-  checkOptions('the dns option', dns, { name: true, path: true }, ['ttl']);
+  checkOptionsStrictly('the dns option', dns, { name: true, path: true });
   const { name, path = '/skydns' } = dns;
   const domain = `${id}.${typeof name === 'string' ? name.replace(/\.$/, '') : ''}`;
   const labels = domain.toLowerCase().split('.');

@@ -87,18 +87,9 @@ export class Worker {
     this.ports.logger.warn(`${this.#name}: ${message}`);
   }
 
-  /** Sends an idempotent request until it succeeds, through outages and alarms. Rejects when `signal` aborts. */
-  async send<Result>(request: (options: CallOptions) => Promise<Result>, signal = this.signal): Promise<Result> {
-    for (;;) {
-      try {
-        return await withRetries(this.ports, { signal, retriesAll: true }, request);
-      } catch (error) {
-        if (signal.aborted) throw signal.reason;
-        if (!isQuorateError(error, 'NO_SPACE') && !isQuorateError(error, 'CORRUPT')) throw error;
-        this.warn(`waiting for an alarm to be cleared: ${messageOf(error)}`);
-        await pause(this.ports.clock, ALARM_PAUSE_MS, signal).catch(() => undefined);
-      }
-    }
+  /** See `sendUntilDone`. */
+  send<Result>(request: (options: CallOptions) => Promise<Result>, signal = this.signal): Promise<Result> {
+    return sendUntilDone(this.ports, this.#name, signal, request);
   }
 
   commit<Result>(txn: { commit(options: CallOptions): Promise<Result> }, signal = this.signal): Promise<Result> {
@@ -168,7 +159,7 @@ async function runPeriods(
   for (let losses = 1; !signal.aborted; losses += 1) {
     try {
       const lost = lease;
-      lease = await withRetries(ports, { signal, retriesAll: true }, () => leases.grant({ ttl, timeout, signal }));
+      lease = await sendUntilDone(ports, name, signal, () => leases.grant({ ttl, timeout, signal }));
       // The cluster is reachable again. It may have kept the lost lease, whose keys would delay the new period.
       if (takesOverKeys !== true) await revoke(lost);
       await runPeriod(new Worker(ports, lease, name), signal, work);
@@ -196,6 +187,25 @@ async function runPeriod(
   await worker.spawn(work(worker));
   for (const forget of forgets) forget();
   throw worker.signal.reason;
+}
+
+/** Sends an idempotent request until it succeeds, through outages and alarms. Rejects when `signal` aborts. */
+async function sendUntilDone<Result>(
+  ports: WorkPorts,
+  name: string,
+  signal: AbortSignal,
+  request: (options: CallOptions) => Promise<Result>,
+): Promise<Result> {
+  for (;;) {
+    try {
+      return await withRetries(ports, { signal, retriesAll: true }, request);
+    } catch (error) {
+      if (signal.aborted) throw signal.reason;
+      if (!isQuorateError(error, 'NO_SPACE') && !isQuorateError(error, 'CORRUPT')) throw error;
+      ports.logger.warn(`${name} waits for an alarm to be cleared: ${messageOf(error)}`);
+      await pause(ports.clock, ALARM_PAUSE_MS, signal).catch(() => undefined);
+    }
+  }
 }
 
 /** Waits for functions of the application, but no longer than `timeout` or the lease. */

@@ -73,6 +73,8 @@ const extensions = [
   'message etcdserverpb.Compare 1001 count int64 in target_union',
   'message etcdserverpb.RequestOp 1001 request_add etcdserverpb.AddRequest in request',
   'message etcdserverpb.RequestOp 1002 request_append etcdserverpb.AppendRequest in request',
+  'message etcdserverpb.RequestOp 1003 request_enqueue etcdserverpb.EnqueueRequest in request',
+  'message etcdserverpb.RequestOp 1004 request_claim etcdserverpb.ClaimRequest in request',
   'message etcdserverpb.ResponseOp 1001 response_add etcdserverpb.AddResponse in response',
   'message etcdserverpb.ResponseOp 1002 response_append etcdserverpb.AppendResponse in response',
   'message etcdserverpb.AddRequest 1 key bytes',
@@ -89,6 +91,18 @@ const extensions = [
   'message etcdserverpb.AppendRequest 3 lease int64',
   'message etcdserverpb.AppendResponse 1 header etcdserverpb.ResponseHeader',
   'message etcdserverpb.AppendResponse 2 key bytes',
+  'message etcdserverpb.EnqueueRequest 1 prefix bytes',
+  'message etcdserverpb.EnqueueRequest 2 value bytes',
+  'message etcdserverpb.EnqueueRequest 3 place bytes',
+  'message etcdserverpb.EnqueueRequest 4 id bytes',
+  'message etcdserverpb.EnqueueRequest 5 max_depth uint32',
+  'message etcdserverpb.ClaimRequest 1 prefix bytes',
+  'message etcdserverpb.ClaimRequest 2 consumer bytes',
+  'message etcdserverpb.ClaimRequest 3 slot uint32',
+  'message etcdserverpb.ClaimRequest 4 lease int64',
+  'message etcdserverpb.ClaimRequest 5 token int64',
+  'message etcdserverpb.ClaimRequest 6 done bool',
+  'message etcdserverpb.ClaimRequest 7 id bytes',
 ];
 
 /** Removes the leading dot from a descriptor's type name. */

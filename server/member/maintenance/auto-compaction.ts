@@ -67,7 +67,9 @@ export class AutoCompaction extends PeriodicTask {
   async #compact(): Promise<void> {
     const { node, member, clock, logger } = this.#parts;
     const [wanted, forced] = [this.#target(1), this.#target(HOLD_FACTOR)];
-    const held = await lowestFeedCursor(node, clock, forced);
+    // A feed cannot move its cursor during a NOSPACE alarm, which only a compaction may be able to end.
+    const isFull = node.machine.alarms.all().some(({ type }) => type === 'noSpace');
+    const held = isFull ? Infinity : await lowestFeedCursor(node, clock, forced);
     const revision = Math.min(wanted, held);
     if (!this.#isDue(revision)) return;
     try {

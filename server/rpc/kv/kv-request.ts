@@ -42,7 +42,9 @@ const sortOrders: readonly (SortOrder | undefined)[] = ['none', 'ascend', 'desce
 const sortTargets: readonly (SortTarget | undefined)[] = ['key', 'version', 'create', 'mod', 'value'];
 const compareResults: readonly (CompareResult | undefined)[] = ['equal', 'greater', 'less', 'notEqual'];
 
-const requestOpShape: Record<number, MessageShape> = { 1: FLAT, 2: FLAT, 3: FLAT, 1001: FLAT, 1002: FLAT };
+const requestOpShape: Record<number, MessageShape> = Object.fromEntries(
+  [1, 2, 3, 1001, 1002, 1003, 1004].map((field) => [field, FLAT]),
+);
 export const txnRequestShape: MessageShape = { 1: FLAT, 2: requestOpShape, 3: requestOpShape };
 // An operation can be a transaction again.
 requestOpShape[4] = txnRequestShape;

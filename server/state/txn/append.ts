@@ -22,11 +22,7 @@ export const APPEND: OpKind<AppendOp> = {
   range: ({ key }) => prefixOf(key),
   rights: () => 'write',
   check: ({ key }) => checkKey(key, 'append'),
-  validate(op, { store }) {
-    // Such a key was copied from a cluster with a higher revision, or was written by hand.
-    const isTaken = store.countLive(prefixOf(op.key + stemOf(store.revision + 1)), 1) > 0;
-    return isTaken ? taken(store) : checkLease(store, op);
-  },
+  validate: (op, { store }) => checkPositionFree(store, op.key) ?? checkLease(store, op),
   measure: ({ key, value, lease }, size) =>
     size.addWrite(key.length + SUFFIX_BYTES + value.length) ?? size.attach(key + '0'.repeat(SUFFIX_BYTES), lease),
   execute({ key: prefix, value, lease }, writer) {
@@ -35,6 +31,11 @@ export const APPEND: OpKind<AppendOp> = {
     return { kind: 'append', revision: writer.headerRevision, key };
   },
 };
+
+/** Rejects a write under `prefix` whose key may exist: copied from a cluster with a higher revision, or written by hand. */
+export function checkPositionFree(store: Store, prefix: ByteString): Refusal | undefined {
+  return store.countLive(prefixOf(prefix + stemOf(store.revision + 1)), 1) > 0 ? taken(store) : undefined;
+}
 
 /** Rejects a transaction with an append if one of `keys`, which its other operations write, could be an appended key. */
 export function checkBesideAppend(store: Store, keys: readonly ByteString[]): Refusal | undefined {

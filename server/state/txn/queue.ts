@@ -9,14 +9,15 @@
  * `enqueue` gives a job to a free slot, and `claim` gives a slot the oldest job, so jobs and free slots never wait at the
  * same time. Clients can write any of these keys, so both operations must accept every state.
  */
-import type { ByteString } from '../../lib/bytes.js';
+import { countLeading } from '../../lib/binary-search.js';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { ClaimOp, EnqueueOp, PlainOp } from '../model/command.js';
 import { prefixOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { KeyValue, TxnOpResult } from '../model/result.js';
 import type { RevisionWriter } from '../mvcc/revision-writer.js';
 import type { WriteSize } from '../mvcc/write-size.js';
-import { positionOf } from './append.js';
+import { checkPositionFree, positionOf } from './append.js';
 import { checkKey, checkLease, type OpKind } from './op-kind.js';
 
 /** The largest job. A claim copies a job, so this bounds what a small request can write. */
@@ -49,7 +50,8 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
     checkLength('job ID', id, NAME_BYTES_MAX) ??
     checkLength('place', place, NAME_BYTES_MAX),
   validate(op, view) {
-    if (op.maxDepth === 0 || isDuplicate(view, op)) return undefined;
+    const taken = checkPositionFree(view.store, op.key + op.place);
+    if (taken !== undefined || op.maxDepth === 0 || isDuplicate(view, op)) return taken;
     const depth = depthOf(view, op.key) + view.countRepeats(op.key);
     return depth < op.maxDepth ? undefined : refuse('QUEUE_FULL', `${depth} jobs, and the limit is ${op.maxDepth}`);
   },
@@ -75,7 +77,7 @@ export const ENQUEUE: OpKind<EnqueueOp> = {
 
 export const CLAIM: OpKind<ClaimOp> = {
   ...COMMON,
-  // Consumers must be able to empty a queue during a NOSPACE alarm.
+  // Running consumers can complete jobs during a NOSPACE alarm, which frees space.
   needsSpace: false,
   check: ({ key, consumer, slot, token, id }) =>
     checkKey(key, 'claim') ??
@@ -117,8 +119,11 @@ export const CLAIM: OpKind<ClaimOp> = {
 
 /** Rejects a transaction that also writes a key of one of its queues, because that write could not be validated. */
 export function checkBesideQueues(ops: readonly PlainOp[], writtenKeys: readonly ByteString[]): Refusal | undefined {
-  const prefixes = new Set(ops.flatMap(({ kind, key }) => (kind === 'enqueue' || kind === 'claim' ? [key] : [])));
-  const overlaps = [...prefixes].some((prefix) => writtenKeys.some((key) => key.startsWith(prefix)));
+  const prefixes = ops.flatMap(({ kind, key }) => (kind === 'enqueue' || kind === 'claim' ? [key] : []));
+  if (prefixes.length === 0) return undefined;
+  const sorted = writtenKeys.toSorted(compareByteStrings);
+  const firstFrom = (prefix: ByteString): number => countLeading(sorted.length, (at) => (sorted[at] ?? '') < prefix);
+  const overlaps = prefixes.some((prefix) => sorted[firstFrom(prefix)]?.startsWith(prefix) === true);
   return overlaps ? refuse('DUPLICATE_KEY', 'the transaction uses a queue and also writes one of its keys') : undefined;
 }
 

@@ -98,6 +98,15 @@ describe('a feed', () => {
     expect(await seenIn(30_000)).toEqual(['put outbox', 'del outbox']);
   });
 
+  it('delivers a key of the application whose name resembles a cursor', async () => {
+    const { client, consume, seenIn, write } = await openFeed();
+    await write('d/newsfeed/1/cursor');
+    consume(client);
+    expect(await seenIn(100)).toEqual(['resync', 'd/newsfeed/1/cursor', 'synced']);
+    await write('d/feed/2/cursor');
+    expect(await seenIn(100)).toEqual(['put d/feed/2/cursor']);
+  });
+
   it('starts again with a snapshot after a reset, and rejects another prefix before that', async () => {
     const { cluster, client, other, consume, seenIn } = await openFeed();
     const first = consume(client);

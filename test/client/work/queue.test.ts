@@ -173,6 +173,36 @@ describe('a queue', () => {
     expect(attempts.sort().join(' ')).toBe('2,2 3,1');
   });
 
+  it('runs delayed jobs while its oldest consumer is stopping', async () => {
+    const { cluster, client, other } = await openCluster();
+    const stopping = new AbortController();
+    await cluster.run(queueOf(other).add(1));
+    void queueOf(client).process(never, { signal: stopping.signal });
+    await cluster.clock.advance(100);
+    const runs: number[] = [];
+    void queueOf(other).process(({ value }) => runs.push(value));
+    stopping.abort();
+    await cluster.run(queueOf(other).add(2, { delay: 1_000 }));
+    await cluster.clock.advance(2_000);
+    expect(runs).toEqual([2]);
+  });
+
+  it('completes jobs during a NOSPACE alarm, and retries a failed one when the alarm is cleared', async () => {
+    const { cluster, client, alarm, sleep } = await openCluster();
+    const runs: number[] = [];
+    void queueOf(client).process(async ({ value, attempt }) => {
+      await sleep(1_000);
+      if (runs.push(value) && value === 2 && attempt === 1) throw new Error('no');
+    });
+    for (const value of [1, 2]) await cluster.run(queueOf(client).add(value));
+    await alarm('raise', 'noSpace');
+    await cluster.clock.advance(30_000);
+    expect(runs).toEqual([1, 2]);
+    await alarm('clear', 'noSpace');
+    await cluster.clock.advance(10_000);
+    expect(runs).toEqual([1, 2, 2]);
+  });
+
   it('resumes after a long outage, and after an operator has deleted the queue', async () => {
     const { cluster, client, other } = await openCluster();
     const runs: number[] = [];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Client } from '../../../client/index.js';
-import { never, OUTAGE_MS, openCluster } from './work-cluster.js';
+import { aborted, never, OUTAGE_MS, openCluster } from './work-cluster.js';
 
 async function listed(client: Client): Promise<string> {
   const { ready, unavailable } = await client.registry('api').instances();
@@ -10,11 +10,13 @@ async function listed(client: Client): Promise<string> {
 describe('a registry', () => {
   it('lists an instance as its check, `drain` and `close` change it, and costs no log entries while idle', async () => {
     const { cluster, client, other, commandsOf } = await openCluster();
-    let check: () => unknown = () => false;
+    let check: (signal: AbortSignal) => unknown = () => false;
     const registration = await cluster.run(
-      client.registry('api').register({ id: 'a', address: 'h:1', check: () => check(), checkInterval: 1_000 }),
+      client
+        .registry('api')
+        .register({ id: 'a', address: 'h:1', check: (signal) => check(signal), checkInterval: 1_000 }),
     );
-    const after = async (next: () => unknown): Promise<string> => {
+    const after = async (next: typeof check): Promise<string> => {
       check = next;
       await cluster.clock.advance(2_100);
       return cluster.run(listed(other));
@@ -23,6 +25,8 @@ describe('a registry', () => {
     expect(await after(() => undefined)).toBe('a h:1 ready');
     expect(await commandsOf(120_000)).toBe(0);
     expect(await after(() => Promise.reject(new Error('no')))).toBe('a h:1 failing');
+    expect(await after(() => true)).toBe('a h:1 ready');
+    expect(await after(aborted)).toBe('a h:1 failing');
     expect(await after(() => true)).toBe('a h:1 ready');
     expect(await after(never)).toBe('a h:1 failing');
     await cluster.run(registration.drain());
@@ -56,6 +60,30 @@ describe('a registry', () => {
     expect([await commandsOf(30_000), await cluster.run(listed(other))]).toEqual([0, 'a new:1 ready']);
     await commandsOf(100, () => newer.close());
     expect(await cluster.run(listed(other))).toBe('a old:1 ready');
+  });
+
+  it('gives the ID back to the newer registration when that returns from an outage', async () => {
+    const { cluster, client, other } = await openCluster();
+    await cluster.run(other.registry('api').register({ id: 'a', address: 'old:1' }));
+    await cluster.run(client.registry('api').register({ id: 'a', address: 'new:1' }));
+    cluster.cutOff();
+    await cluster.clock.advance(20_000);
+    cluster.reconnect();
+    await cluster.clock.advance(10_000);
+    expect(await cluster.run(listed(other))).toBe('a new:1 ready');
+  });
+
+  it('registers again after losing its lease during a CORRUPT alarm', async () => {
+    const { cluster, client, other, alarm } = await openCluster();
+    await cluster.run(client.registry('api').register({ id: 'a', address: 'h:1' }));
+    await alarm('raise', 'corrupt');
+    cluster.cutOff();
+    await cluster.clock.advance(20_000);
+    cluster.reconnect();
+    await cluster.clock.advance(10_000);
+    await alarm('clear', 'corrupt');
+    await cluster.clock.advance(30_000);
+    expect(await cluster.run(listed(other))).toBe('a h:1 ready');
   });
 
   it('picks in turns, or by key so that only the keys of a leaving instance move', async () => {

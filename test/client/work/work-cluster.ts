@@ -1,4 +1,5 @@
 /** A cluster on virtual time for the tests of registries, partitions, queues and feeds. */
+import { AS_MEMBER } from '../../../server/member/member.js';
 import { isExploring } from '../../harness/seed.js';
 import { DataCluster } from '../recipes/data-cluster.js';
 import { SLOW_TICKS } from '../sdk-cluster.js';
@@ -15,7 +16,7 @@ export const never = (): Promise<never> => new Promise(() => undefined);
 export async function openCluster() {
   const opened = await DataCluster.open(1, SLOW_TICKS);
   const { cluster } = opened;
-  const node = cluster.nodes.member(cluster.nodes.ids[0] ?? 0n).node;
+  const { node, kv } = cluster.nodes.member(cluster.nodes.ids[0] ?? 0n);
   let commands = 0;
   const apply = node.machine.apply.bind(node.machine);
   node.machine.apply = (command, ...rest) => {
@@ -26,6 +27,8 @@ export async function openCluster() {
   };
   return {
     ...opened,
+    alarm: (change: 'raise' | 'clear', type: 'noSpace' | 'corrupt') =>
+      cluster.run(kv.admin.changeAlarm({ change, alarm: { member: node.id, type, isOwn: false } }, AS_MEMBER)),
     sleep: (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimer(resolve, ms)),
     /** Returns the log commands that are applied during `work` and the next `ms`. */
     async commandsOf(ms: number, work: () => unknown = () => undefined): Promise<number> {

@@ -89,6 +89,11 @@ describe('the queue operations', () => {
     expect(contents(store)).toEqual(['active/a/0000=1', 'depth=1', 'idle/!=a/0000', 'ready/!=xxxxxxxxxx', 'ready/#=2']);
   });
 
+  it('do not overwrite a job that was copied from a cluster with a higher revision', () => {
+    const store = storeWith(put('q/ready/0000000000000003-000001', 'copied'));
+    expect(store.apply(txn([enqueue('new')])).outcome).toMatchObject({ ok: false, code: 'DUPLICATE_KEY' });
+  });
+
   it('keep the order of jobs among thousands of deleted keys, and find a key that is written again', () => {
     const random = seededRandom(1);
     const store = storeWith(claim('a'), enqueue('0'));

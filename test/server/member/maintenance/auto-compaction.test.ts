@@ -19,7 +19,13 @@ async function compactions(
     leads = () => true,
     fails = () => false,
     keys = {},
-  }: { leads?: (minute: number) => boolean; fails?: (minute: number) => boolean; keys?: Record<string, string> } = {},
+    alarms = [],
+  }: {
+    leads?: (minute: number) => boolean;
+    fails?: (minute: number) => boolean;
+    keys?: Record<string, string>;
+    alarms?: readonly object[];
+  } = {},
 ): Promise<readonly (readonly [second: number, revision: number])[]> {
   const clock = new VirtualClock();
   const startedAt = clock.now();
@@ -32,6 +38,7 @@ async function compactions(
     get compactedRevision() {
       return done.at(-1)?.[1] ?? -1;
     },
+    alarms: { all: () => alarms },
     visitKeys(from: string, _max: number, visit: (kv: object) => void) {
       const [first, next] = Object.entries(keys).filter(([key]) => key >= from);
       if (first !== undefined) visit({ key: first[0], value: first[1] });
@@ -78,6 +85,11 @@ it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])("stops at a feed's cursor for
     [900, 300],
     [2_700, 2_101],
   ]);
+});
+
+it("ignores a feed's cursor during a NOSPACE alarm", async () => {
+  const keys = { 'feed/f/cursor': '{"revision":5,"synced":true}' };
+  expect(await compactions({ revisions: 30 }, 1, { keys, alarms: [{ type: 'noSpace' }] })).toEqual([[60, 31]]);
 });
 
 it('keeps history for the time that was asked for, and at most a tenth more', async () => {
