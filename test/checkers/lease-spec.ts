@@ -10,6 +10,7 @@ import type {
   LeaseGranted,
   PutCommand,
   TxnCommand,
+  TxnOp,
 } from '../../server/state/model/command.js';
 import type { Applied, CommandResult, Event, LeaseInfo } from '../../server/state/model/result.js';
 import type { LeaseEnding, LeaseKeys, LeaseLife, TtlCheckpoint, LogMoment } from './lease-life.js';
@@ -181,7 +182,8 @@ export class LeaseSpec {
         if (cause !== 'delete' && cause !== 'txn') this.#report(`${kv.key} has the cause ${cause}`);
         continue;
       }
-      if (wanted.get(`${kv.key}=${kv.value}`) !== kv.lease) this.#report(`${kv.key} has lease ${kv.lease}`);
+      if ((wanted.get(`${kv.key}=${kv.value}`) ?? leaseInQueue(command, kv.key)) !== kv.lease)
+        this.#report(`${kv.key} has lease ${kv.lease}`);
       const life = this.#live.get(String(kv.lease));
       if (life === undefined) continue;
       life.attached.add(kv.key);
@@ -262,4 +264,12 @@ function sorted(keys: Iterable<string>): readonly string[] {
 
 function listing(revision: number, ids: Iterable<string>): string {
   return `${revision}: ${[...ids].sort().join(' ')}`;
+}
+
+/** Returns the lease of a key that a queue operation writes. Only a free slot has one. Undefined for any other key. */
+function leaseInQueue(op: LoggedEntry['command'] | TxnOp, key: string): bigint | undefined {
+  if (op.kind === 'txn')
+    return op.success.map((inner) => leaseInQueue(inner, key)).find((lease) => lease !== undefined);
+  if ((op.kind !== 'enqueue' && op.kind !== 'claim') || !key.startsWith(op.key)) return undefined;
+  return op.kind === 'claim' && key.startsWith(`${op.key}idle/`) ? op.lease : 0n;
 }

@@ -15,6 +15,7 @@ import { failureText } from './runner/report-lines.js';
 import { runMany, simulatorProgram } from './runner/run-many.js';
 import { RECIPE_SEEDS } from './plan/draw-recipes.js';
 import { ACTIONS } from './recipes/recipe-process.js';
+import { WORK_COUNTERS } from './recipes/work-process.js';
 import type { SeedResult } from './runner/seed-result.js';
 import { readSeeds } from './runner/seeds-file.js';
 
@@ -31,7 +32,7 @@ const BUSY_SEEDS = [
 ];
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
-const RECIPE_RUNS = [0, 3, 7, 17, 27].map((offset) => RECIPE_SEEDS.from + offset);
+const RECIPE_RUNS = [0, 3, 7, 17, 27, 5_000_000, 5_000_001, 5_000_002].map((offset) => RECIPE_SEEDS.from + offset);
 /** Seeds that failed because of a test bug found nothing in Quorate, so they run only in `npm run explore`. */
 const RECORDED_SEEDS = readSeeds()
   .filter(({ reason }) => isExploring || !reason.endsWith('(test bug)'))
@@ -150,11 +151,12 @@ describe('the simulated cluster', () => {
     expect(below.map(([name, floor]) => `${name}: ${sumOf(name)} of ${floor * share}`)).toEqual([]);
   });
 
-  it('passes seeds that cover every data recipe', () => {
+  it('passes seeds that cover every recipe', () => {
     expect(failuresOf(RECIPE_RUNS)).toBe('');
     const isDone = (action: string): boolean =>
       RECIPE_RUNS.some((seed) => (resultOf(seed).counts[`recipe ${action} ok`] ?? 0) > 1);
     expect(ACTIONS.filter((action) => !isDone(action))).toEqual([]);
+    expect(WORK_COUNTERS.filter((name) => !RECIPE_RUNS.some((seed) => name in resultOf(seed).counts))).toEqual([]);
   });
 
   it('is deterministic across Node.js versions, time zones, locales and heap sizes', {

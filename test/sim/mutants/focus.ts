@@ -1,6 +1,8 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawQuotaBytes } from '../plan/draw-quota.js';
-import { MIRROR_SEEDS_FROM, RECIPE_SEEDS } from '../plan/draw-recipes.js';
+import { MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
+import type { FaultKind } from '../plan/plan-types.js';
+import { drawWorkMix, type WorkMix } from '../recipes/work-process.js';
 import { type Condition, strong } from './conditions.js';
 
 /** The plan's counts of clients that a run may lack. Key-value clients are in every run. */
@@ -52,3 +54,9 @@ export const MIRRORS: Focus = {
   from: MIRROR_SEEDS_FROM,
   needs: strong('partitionSymmetric', 'messageDelay'),
 };
+
+export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly FaultKind[]): Focus {
+  const needs: Condition = (plan) =>
+    plan.voters <= 3 && drawWorkMix(plan.seed).recipes.includes(recipe) && strong(...faults)(plan);
+  return { from: WORK_SEEDS_FROM, isNarrow: true, needs };
+}

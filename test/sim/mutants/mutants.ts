@@ -17,6 +17,7 @@ import { STATE_MUTANTS } from './state-mutants.js';
 import { STORAGE_MUTANTS } from './storage-mutants.js';
 import { USER_MUTANTS } from './user-mutants.js';
 import { WATCH_MUTANTS } from './watch-mutants.js';
+import { WORK_MUTANTS } from './work-mutants.js';
 
 export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(RAFT_MUTANTS, FOCUS.REPLICATION),
@@ -32,6 +33,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(SDK_GRANT_MUTANTS, FOCUS.SDK_GRANTS),
   ...focused(CRON_MUTANTS, FOCUS.CRON),
   ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),
+  ...focused(WORK_MUTANTS, FOCUS.RECIPES),
   ...focused(USER_MUTANTS, FOCUS.USERS),
   ...focused(SPACE_MUTANTS, FOCUS.QUOTA),
   ...focused(HASH_MUTANTS, FOCUS.REPLICATION),

@@ -16,7 +16,7 @@ import type { Random } from '../../../server/lib/random.js';
 import { between, chance, pick } from '../workload/draw.js';
 import type { Findings } from '../workload/findings.js';
 import type { Tally } from '../workload/tally.js';
-import type { SdkProcess, Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
 import { BOUNDED_KEYS_MAX, type RecipeChecks } from './recipe-checks.js';
 
 export const ACTIONS = ['add', 'id', 'once', 'permit', 'mirror', 'expire', 'append', 'transfer'] as const;
@@ -30,16 +30,16 @@ export interface Mix {
   readonly rate: RateLimiterOptions;
 }
 
-interface RecipeProcessParts {
+export interface ProcessParts {
   readonly ports: WorkloadPorts;
   readonly findings: Findings;
   readonly tally: Tally;
-  readonly checks: RecipeChecks;
-  readonly mix: Mix;
   readonly client: Client;
   readonly process: SdkProcess;
   readonly random: Random;
 }
+
+type RecipeProcessParts = ProcessParts & { readonly checks: RecipeChecks; readonly mix: Mix };
 
 const WORKERS = 2;
 /** The errors that faults can cause, besides those of an unavailable cluster. */
@@ -55,9 +55,13 @@ const EXPECTED: readonly ErrorCode[] = [
   'REPLY_TOO_OLD',
   'COMPACTED',
 ];
-const numbers = {
+export const numbers = {
   '~standard': { version: 1, vendor: 'sim', validate: (value: unknown) => ({ value: Number(value) }) },
 } as const;
+
+export function isExpected(error: unknown): boolean {
+  return error === 'failed run' || isUnavailable(error) || EXPECTED.some((code) => isQuorateError(error, code));
+}
 
 export class RecipeProcess {
   readonly #parts: RecipeProcessParts;
@@ -76,11 +80,6 @@ export class RecipeProcess {
 
   quiet(): void {
     this.#isQuiet = true;
-  }
-
-  knowsAll(targets: readonly Target[]): boolean {
-    const { process, ports } = this.#parts;
-    return targets.every(({ id }) => process.addresses.includes(ports.sdk.addressOf(id)));
   }
 
   /** Completes each action once, and returns the revision of a last write. */
@@ -127,9 +126,7 @@ export class RecipeProcess {
   }
 
   #expect(error: unknown): undefined {
-    const isExpected =
-      error === 'failed run' || isUnavailable(error) || EXPECTED.some((code) => isQuorateError(error, code));
-    if (!isExpected) this.#parts.findings.add('recipe-error', `${this.#parts.process.name}: ${String(error)}`);
+    if (!isExpected(error)) this.#parts.findings.add('recipe-error', `${this.#parts.process.name}: ${String(error)}`);
   }
 
   #openMirror(): void {
