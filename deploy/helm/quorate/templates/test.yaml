@@ -14,7 +14,8 @@ spec:
   containers:
     - name: test
       {{- include "quorate.clientContainer" . | nindent 6 }}
-      command: [quoratectl, doctor]
+      # After a reinstallation, the cluster's DNS cache can hide the new Service for 30 s.
+      command: [sh, -c, 'quoratectl doctor || { sleep 30; exec quoratectl doctor; }']
       {{- with include "quorate.credentialMounts" . }}
       volumeMounts:
         {{- . | nindent 8 }}
