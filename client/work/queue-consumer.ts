@@ -71,13 +71,15 @@ export class QueueConsumer<Value> {
     const active = worker.follow({ prefix: this.#activePrefix });
     void worker.spawn(this.#open(slots));
     await worker.spawn(worker.repeat(active.changes, () => this.#startNew(active)));
-    // The next oldest consumer takes over the upkeep.
-    void worker.spawn(worker.send((options) => this.#announce(true, options), worker.lease.signal));
-    await waitForAll(
-      worker,
-      stopTimeout,
-      slots.map((slot) => this.#close(slot)),
-    );
+    if (isQuorateError(worker.signal.reason, 'CLOSED')) {
+      // The next oldest consumer takes over the upkeep.
+      void worker.spawn(worker.send((options) => this.#announce(true, options), worker.lease.signal));
+      await waitForAll(
+        worker,
+        stopTimeout,
+        slots.map((slot) => this.#close(slot)),
+      );
+    }
     for (const { assignment } of this.#running.values()) assignment.end('the consumer has stopped');
   }
 

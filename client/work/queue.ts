@@ -174,7 +174,8 @@ export class Queue<Input, Output = Input> {
     const { signal, timeout } = options;
     const prefix = `${this.#store.prefix}dead/`;
     for await (const kv of this.#store.ports.kv.scan({ prefix }, { signal, timeout })) {
-      const { id, failures, losses, error = '', payload } = decodeJob(kv);
+      const { failures, losses, error = '', payload } = decodeJob(kv);
+      const [id = ''] = kv.key.slice(prefix.length).split('/');
       yield { id, attempts: failures + losses, error, payload };
     }
   }

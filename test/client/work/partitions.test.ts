@@ -46,10 +46,8 @@ describe('partitions', () => {
   });
 
   it('settle on 32 workers that start together with at most 5 log entries per partition', async () => {
-    const { cluster, other, join, shares, commandsOf } = await openWorkers({ count: 1_024 });
-    const start = () => {
-      for (let worker = 0; worker < 32; worker += 1) cluster.clock.setTimer(() => join(other), worker * 2);
-    };
+    const { other, join, shares, commandsOf } = await openWorkers({ count: 1_024 });
+    const start = () => Array.from({ length: 32 }, () => join(other));
     expect(await commandsOf(3_000, start)).toBeLessThanOrEqual(5 * 1_024);
     expect(shares()).toEqual(Array(32).fill(32));
   });

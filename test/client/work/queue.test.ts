@@ -116,6 +116,24 @@ describe('a queue', () => {
     ]);
   });
 
+  it('deletes a malformed dead letter by the ID that it lists', async () => {
+    const { cluster, client } = await openCluster();
+    await cluster.run(client.kv.put('queue/jobs/dead/a/1', 'text'));
+    const [letter] = await cluster.run(deadLettersOf(client));
+    expect(await cluster.run(queueOf(client).deleteDeadLetter(letter?.id ?? ''))).toBe(true);
+  });
+
+  it('aborts a running job at once when an operator deletes the queue', async () => {
+    const { cluster, client } = await openCluster();
+    const signals: AbortSignal[] = [];
+    await cluster.run(queueOf(client).add(1));
+    void queueOf(client).process(({ signal }) => signals.push(signal) && never());
+    await cluster.clock.advance(100);
+    await cluster.run(client.kv.delete({ prefix: 'queue/jobs/' }));
+    await cluster.clock.advance(100);
+    expect(signals.map((signal) => signal.aborted)).toEqual([true]);
+  });
+
   it('adds and acknowledges jobs as part of a transaction, and only if that branch runs', async () => {
     const { cluster, client, commandsOf } = await openCluster();
     const queue = queueOf(client);
