@@ -51,6 +51,8 @@ export default defineConfig({
     pool: 'forks',
     // Test files share no state, and a process for each file would cost more than most of them.
     isolate: false,
+    // The workers share the cores, so these flags minimize the CPU time of garbage collection instead of its pauses.
+    execArgv: ['--max-semi-space-size=32', '--min-semi-space-size=16', '--single-threaded-gc'],
     // Shares transformed modules between projects and runs. Otherwise each project transforms the same sources again.
     experimental: { fsModuleCache: true },
     // Tests of real processes often wait for timers, and one more worker uses that time. With two more, they are flaky.
