@@ -29,8 +29,8 @@ const identityOf = ({ owner, lease }: QueueEntry): string => (owner === '' ? `le
 export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
   const links = new Map<string, Link[]>();
   for (const { kind, name, granted, waiting } of queues) {
-    // Election candidates are not blocked while they wait.
-    if (kind === 'election') continue;
+    // Election candidates and the standby consumers of a feed are not blocked while they wait.
+    if (kind === 'election' || kind === 'feed') continue;
     for (const waiter of waiting) {
       const from = identityOf(waiter);
       const own = links.get(from) ?? [];

@@ -127,7 +127,9 @@ export interface FullName {
 
 /** Splits `orders/mutex/stock` at the first of `kinds` that it contains. Members do not record where a namespace ends. */
 export function splitFullName(text: string, kinds: readonly QueueKind[]): FullName | undefined {
-  const match = new RegExp(`^(.*?)(${kinds.join('|')})/(.*)$`, 's').exec(text);
+  // The name of a feed has no slash, so `newsfeed/mutex/stock` is a mutex in the namespace `newsfeed/`.
+  const patterns = kinds.map((kind) => (kind === 'feed' ? 'feed(?=/[^/]+$)' : kind));
+  const match = new RegExp(`^(.*?)(${patterns.join('|')})/(.*)$`, 's').exec(text);
   if (match === null) return undefined;
   const [, namespace = '', kind, name = ''] = match;
   return { namespace, kind: kind as QueueKind, name };

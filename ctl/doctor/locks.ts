@@ -23,8 +23,8 @@ export function lockFindings({ queues, deadlocks, leases }: ClusterView): readon
     ),
     ...leases.filter(isOverdue).map(stuckHolder),
     ...queues
-      // It is normal for election candidates to wait for a long time.
-      .filter(({ kind }) => kind !== 'election')
+      // It is normal for election candidates and the standby consumers of a feed to wait for a long time.
+      .filter(({ kind }) => kind !== 'election' && kind !== 'feed')
       .filter(({ waitingCount, granted: [holder] }) => waitingCount > 0 && (holder?.ageMs ?? 0) > HOUR_MS)
       .map(
         ({ kind, name, waitingCount, granted: [holder] }): Finding => ({

@@ -383,6 +383,10 @@ describe('locks', () => {
     expect(await doctor([queue('election/one', 'alpha', 'beta'), queue('election/two', 'beta', 'alpha')])).toEqual([]);
   });
 
+  it('does not report the standby consumers of feeds as blocked', async () => {
+    expect(await doctor([queue('feed/one', 'alpha', 'beta'), queue('feed/two', 'beta', 'alpha')])).toEqual([]);
+  });
+
   it('advises commands that can be typed as they stand', async () => {
     const [held] = await doctor([queue("mutex/bob's report", 'alpha', 'beta')]);
     expect(held).toMatchObject({ code: 'long-hold' });
