@@ -1,17 +1,11 @@
-/** Finds schedules across client namespaces. Members keep no list of namespaces, so this takes a bounded scan of the keys. */
-import type { Admin, Client, ScheduleInfo } from '@quorate/client';
+/** Finds schedules across client namespaces. */
+import type { Client, ScheduleInfo } from '@quorate/client';
 import { ignore } from '../core/failure.js';
-import { textOf } from '../output/text.js';
 import type { Cluster } from './cluster.js';
 import { splitFullName } from './grants.js';
-import { readRange } from './keys.js';
-import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange, type WireRange } from './ranges.js';
+import { type KeyLayout, scanNamespaces } from './namespaces.js';
 
-const SCAN_PAGE_KEYS = 1_000;
-const SCAN_PAGES_MAX = 50;
-/** Limits the work of `cron ls`, which opens one connection per namespace, one after another. */
-const NAMESPACES_MAX = 100;
-const SCHEDULE_KEY = /^(.+)cron\/[^/]+\/(?:spec|last)$/s;
+export const SCHEDULE_LAYOUT: KeyLayout = { directory: 'cron/', keys: 'spec|last' };
 
 export interface ScheduleList {
   /** Schedules outside the selected namespace have their full name, such as `orders/cron/report`. */
@@ -24,7 +18,7 @@ export interface ScheduleList {
 export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
   const schedules = [...(await schedulesIn(cluster, cluster.namespace))];
   if (cluster.namespace !== '') return { schedules, gap: undefined };
-  const scan = await scanNamespaces(cluster.admin).catch(ignore('PERMISSION_DENIED'));
+  const scan = await scanNamespaces(cluster.admin, SCHEDULE_LAYOUT).catch(ignore('PERMISSION_DENIED'));
   if (scan === undefined) return { schedules, gap: 'this user may not read all keys' };
   for (const namespace of scan.namespaces) {
     for (const info of await schedulesIn(cluster, namespace)) {
@@ -53,47 +47,4 @@ async function schedulesIn(cluster: Cluster, namespace: string): Promise<readonl
   } finally {
     await cluster.release(client);
   }
-}
-
-/** Returns the namespaces that have cron schedules. If the list may be incomplete, `gap` names the limit reached. */
-export async function scanNamespaces(
-  admin: Admin,
-  pageKeys = SCAN_PAGE_KEYS,
-): Promise<{ namespaces: readonly string[]; gap: string | undefined }> {
-  const found = new Set<string>();
-  const pending = [prefixRange(Buffer.alloc(0))];
-  for (let pages = 0; pages < SCAN_PAGES_MAX; pages += 1) {
-    const range = pending.shift();
-    if (range === undefined) break;
-    const { entries, more } = await readRange(admin, range, { keysOnly: true, limit: pageKeys });
-    for (const { key } of entries) {
-      const namespace = SCHEDULE_KEY.exec(textOf(key) ?? '')?.[1];
-      if (namespace !== undefined) found.add(namespace);
-    }
-    const [first, last] = [entries[0], entries.at(-1)];
-    if (more && first && last) pending.push(...remainingRanges(first.key, last.key, range.rangeEnd));
-  }
-  const namespaces = [...found].toSorted().slice(0, NAMESPACES_MAX);
-  if (found.size > NAMESPACES_MAX) return { namespaces, gap: `the limit is ${NAMESPACES_MAX} namespaces` };
-  const gap = `the search stops after ${SCAN_PAGES_MAX} pages of ${pageKeys} keys`;
-  return { namespaces, gap: pending.length > 0 ? gap : undefined };
-}
-
-/**
- * Returns the ranges left to scan for schedules after a page of keys from `first` to `last`. The rest is split at
- * `PREFIX/cron/` and at the end of `PREFIX/`, the page's common prefix, so that one prefix with many keys cannot use up
- * the scan's limited number of pages.
- */
-function remainingRanges(first: Buffer, last: Buffer, rangeEnd: Buffer): readonly WireRange[] {
-  const common = last.subarray(
-    0,
-    last.findIndex((byte, index) => byte !== first[index]),
-  );
-  const prefix = common.subarray(0, common.lastIndexOf('/') + 1);
-  const next = keyAfter(last);
-  const isOpenEnded = rangeEnd.equals(BOUNDLESS);
-  const cuts = [Buffer.concat([prefix, Buffer.from('cron/')]), endOfPrefix(prefix)].filter(
-    (cut) => cut.compare(next) > 0 && (isOpenEnded || cut.compare(rangeEnd) < 0),
-  );
-  return [next, ...cuts].map((key, index) => ({ key, rangeEnd: cuts[index] ?? rangeEnd }));
 }

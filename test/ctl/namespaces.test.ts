@@ -1,7 +1,8 @@
 /** quoratectl against programs that connect with a client namespace. */
 import { type Client, connect, createAdmin, put } from '@quorate/client';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { scanNamespaces } from '../../ctl/cluster/schedules.js';
+import { scanNamespaces } from '../../ctl/cluster/namespaces.js';
+import { SCHEDULE_LAYOUT } from '../../ctl/cluster/schedules.js';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
@@ -60,6 +61,12 @@ it('lists and addresses locks and elections by full name or with --namespace', a
   expect((await ctl(`locks force stock --token ${token} --namespace orders/`)).code).toBe(0);
 });
 
+it('locks ls does not take a namespace that ends in feed/ for the lock of a feed', async () => {
+  await using news = await connect(server.clientUrls[0] ?? '', { namespace: 'newsfeed/', timeout: 60_000 });
+  await news.mutex('stock').acquire();
+  expect(JSON.parse((await ctl('locks ls news -o json')).output)).toMatchObject([{ kind: 'mutex' }]);
+});
+
 it('keeps key commands inside the namespace', async () => {
   for (const line of ['put z outside', 'put a/b 1 --namespace n/']) await ctl(line);
   expect(await raw('get n/a/b')).toBe('1');
@@ -89,7 +96,7 @@ it('finds a namespace with a folder that is larger than the scan, and reports th
     .then(...puts)
     .commit();
   const admin = createAdmin(server.clientUrls, { timeout: 60_000 });
-  const scan = await scanNamespaces(admin, 2).finally(() => admin.close());
+  const scan = await scanNamespaces(admin, SCHEDULE_LAYOUT, 2).finally(() => admin.close());
   expect(scan).toEqual({ namespaces: ['orders/'], gap: 'the search stops after 50 pages of 2 keys' });
 });
 
