@@ -35,6 +35,8 @@ export type ReadOptions = Partial<
 > & {
   /** Maximum number of keys. 0 means no limit. */
   readonly limit?: number;
+  /** Keys per Range call, for ranges with large values. Default: 1,000. */
+  readonly pageKeys?: number;
   /** Prefix that is added to the range and removed from the returned keys. */
   readonly namespace?: string;
 };
@@ -62,7 +64,7 @@ export async function readRange(admin: Admin, keys: WireRange, options: ReadOpti
   let { key } = range;
   for (;;) {
     const left = limit === 0 ? Infinity : limit - entries.length;
-    const pageLimit = isPaged ? Math.min(PAGE, left) : limit;
+    const pageLimit = isPaged ? Math.min(options.pageKeys ?? PAGE, left) : limit;
     // Read every page at the requested revision, or else at the current one that the first response reported.
     const revision = wanted > 0n ? wanted : (first?.response.header?.revision ?? 0n);
     const page = { ...options, ...range, key, revision, limit: BigInt(pageLimit) };

@@ -5,6 +5,7 @@ import { keyCommands } from './keys.js';
 import { lockCommands } from './locks.js';
 import { metaCommands } from './meta.js';
 import type { CommandSpec } from './spec.js';
+import { workCommands } from './work.js';
 
 export interface Group {
   readonly title: string;
@@ -21,6 +22,7 @@ export const groups: readonly Group[] = [
   { title: 'Locks, elections, leases', commands: namespaced(lockCommands) },
   { title: 'Keys', commands: namespaced(keyCommands) },
   { title: 'Schedules', commands: namespaced(scheduleCommands) },
+  { title: 'Services, partitions, queues, feeds', commands: namespaced(workCommands) },
   { title: 'Members', commands: memberCommands },
   { title: 'Backups', commands: backupCommands },
   { title: 'Users and roles', commands: accessCommands },

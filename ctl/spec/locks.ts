@@ -39,8 +39,8 @@ export const lockCommands: readonly CommandSpec[] = [
     name: 'locks show',
     args: 'LOCK',
     summary: 'show the holder and waiters of a lock, and any deadlock',
-    details: `LOCK is the name that programs pass to client.mutex(), rwLock() or semaphore(). Locks of etcd's own
-API are found as well.`,
+    details: `LOCK is the name that programs pass to client.mutex(), rwLock(), semaphore() or feed(). Locks of
+etcd's own API are found as well.`,
     options: [localOption],
     isRepeatable: true,
     load: async () => (await import('../commands/locks.js')).show,

@@ -2,10 +2,12 @@
  * Snapshots of every `quoratectl` command in each output format, against an in-memory member. `vitest -u` rewrites the
  * transcripts in test/testdata/ctl; review the diff.
  */
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { z } from 'zod';
 import { type Client, connect } from '../../client/index.js';
 import { commands } from '../../ctl/spec/commands.js';
 import { createConfig } from '../../server/config/config.js';
@@ -369,6 +371,99 @@ it('add, append and --ttl', async () => {
   await text.one('put brief value --ttl 1h --keep-lease');
   await text.matches('add-and-append');
   expect((await client.kv.get('brief'))?.lease).toBeDefined();
+});
+
+// The next tests write the records of workers by hand, so that the revisions are fixed. work.test.ts runs real workers.
+it('services', async () => {
+  const lease = await client.lease.grant(unrenewed);
+  for (const [id, state] of Object.entries({ a1: 'ready', a2: 'ready', a3: 'ready', b: 'failing' })) {
+    const record = { address: `${id}.internal:8080`, metadata: { zone: 'west' }, state };
+    await client.kv.put(`registry/api/${id}`, JSON.stringify(record), { lease });
+  }
+  const text = transcript();
+  await text.all('services list');
+  await text.all('services drain api a{}');
+  await text.one('services drain api a1');
+  await text.all('services drain api nothing');
+  await text.all('services show api');
+  await text.one('services show api -o jsonl');
+  await text.all('services show nothing');
+  await text.one('services show a/b');
+  await text.one('services list --namespace other/');
+  await text.matches('services');
+});
+
+it('partitions', async () => {
+  for (const [name, indexes] of Object.entries({ alpha: [0, 1, 2, 6], beta: [3, 4] })) {
+    const lease = await client.lease.grant(unrenewed);
+    await client.kv.put(`partitions/mail/workers/${lease.id}`, JSON.stringify({ name, count: 8 }), { lease });
+    for (const index of indexes) await client.kv.put(`partitions/mail/owners/${index}`, '', { lease });
+  }
+  await client.kv.put('partitions/mail/owners/7', '');
+  const text = transcript();
+  await text.all('partitions list');
+  await text.all('partitions show mail');
+  await text.all('partitions release mail {}');
+  await text.all('partitions release mail 5');
+  await text.one('partitions release mail first');
+  await text.one('partitions release mail 7');
+  await text.one('partitions show mail');
+  await text.one('partitions show nothing');
+  await text.matches('partitions');
+});
+
+it('queues', async () => {
+  const job = (id: string, error?: string): string =>
+    `${JSON.stringify({ id, failures: 2, losses: 0, error })}\n{"to":"${id}"}`;
+  const lease = await client.lease.grant(unrenewed);
+  await client.kv.put(`queue/mail/consumers/${lease.id}`, JSON.stringify({ name: 'alpha', concurrency: 1 }), { lease });
+  await client.kv.put(`queue/mail/active/${lease.id}/0000`, job('running'));
+  for (const id of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3', 'c1', 'c2']) {
+    await client.kv.put(`queue/mail/dead/${id}/1`, job(id, 'mailbox full'));
+  }
+  await client.kv.put('queue/mail/depth', '9');
+  for (const name of ['old1', 'old2', 'old3']) await client.queue(name, { value: z.string() }).add('job');
+  const text = transcript();
+  await text.all('queues remove old{}');
+  await text.all('queues remove old1');
+  await text.all('queues list');
+  await text.all('queues show mail');
+  await text.all('queues dead mail --limit 2');
+  await text.all('queues retry mail a{}');
+  await text.all('queues discard mail b{}');
+  await text.all('queues retry mail nothing');
+  await text.one('queues discard mail');
+  await text.one('queues discard mail c1 --all');
+  await text.one('queues retry mail --all');
+  await text.one('queues discard mail --all');
+  await text.one('queues dead mail');
+  await text.one('queues list');
+  await text.matches('queues');
+});
+
+it('feeds', async () => {
+  const { revision } = await client.kv.put('products/1', 'new');
+  for (const name of ['old1', 'old2', 'old3']) {
+    await client.kv.put(`feed/${name}/cursor`, JSON.stringify({ revision, synced: true, prefix: 'products/' }));
+  }
+  await using consumer = await connect(server, { name: 'alpha' });
+  const stopping = new AbortController();
+  // The consumer stays in its snapshot, so that its cursor does not move.
+  await new Promise<void>((resolve) => {
+    void consumer.feed('search', { prefix: 'products/' }).consume(async ({ kind }) => {
+      if (kind !== 'synced') return;
+      resolve();
+      await once(stopping.signal, 'abort');
+    }, unrenewed);
+  });
+  const text = transcript();
+  await text.all('feeds list');
+  await text.all('feeds show old1');
+  await text.all('feeds show search');
+  await text.all('feeds reset old{}');
+  await text.all('feeds reset old1');
+  stopping.abort();
+  await text.matches('feeds');
 });
 
 it('leaves no command out', () => {

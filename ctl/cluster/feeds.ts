@@ -1,0 +1,52 @@
+/** Reads and resets change feeds. A feed has the key `feed/NAME/cursor`, and its active consumer holds the lock `feed/NAME`. */
+import { ignoreUnimplemented } from '../core/failure.js';
+import { describeClient, readGrants } from './grants.js';
+import { readRange } from './keys.js';
+import { singleKey } from './ranges.js';
+import { fieldsOf, type Recipe, type Scope } from './recipes.js';
+
+export interface FeedInfo {
+  readonly name: string;
+  /** `snapshot` lasts until the consumer has processed a whole snapshot. `invalid` means that the key holds no cursor. */
+  readonly state: 'synced' | 'snapshot' | 'invalid';
+  readonly prefix: string | undefined;
+  /** The last revision that the consumer has processed. Undefined unless the feed is `synced`. */
+  readonly cursor: number | undefined;
+  /** The revisions of the whole store after the cursor, not counting the write of the cursor itself. */
+  readonly lag: number | undefined;
+  /** The holder of the feed's lock. Its name is the lock's metadata, which the SDK sets to the name of the client. */
+  readonly consumer: { readonly name: string; readonly lease: string; readonly token: number } | undefined;
+  /** The number of consumers that wait for the lock. */
+  readonly standbys: number;
+}
+
+export const feeds: Recipe<FeedInfo> = {
+  noun: 'feed',
+  directory: 'feed/',
+  keys: 'cursor',
+  async read({ admin, namespace }, name) {
+    const [{ entries, revision: now }, grants] = await Promise.all([
+      readRange(admin, singleKey(Buffer.from(`feed/${name}/cursor`)), { namespace }),
+      readGrants(admin, singleKey(Buffer.from(`${namespace}feed/${name}`))).catch(ignoreUnimplemented),
+    ]);
+    const [[entry], [lock]] = [entries, grants?.queues ?? []];
+    const holder = lock?.granted.find(({ isBar }) => !isBar);
+    if (entry === undefined && holder === undefined) return undefined;
+    const { revision, synced, prefix } = entry === undefined ? {} : fieldsOf(entry.value);
+    const isValid = typeof revision === 'number' && typeof prefix === 'string';
+    const cursor = isValid && synced === true ? revision : undefined;
+    return {
+      name,
+      state: entry !== undefined && !isValid ? 'invalid' : cursor === undefined ? 'snapshot' : 'synced',
+      prefix: isValid ? prefix : undefined,
+      cursor,
+      lag: cursor === undefined ? undefined : Math.max(0, now - 1 - cursor),
+      consumer: holder && { name: describeClient(holder), lease: holder.lease, token: holder.token },
+      standbys: lock?.waitingCount ?? 0,
+    };
+  },
+};
+
+export async function resetFeed(scope: Scope, name: string): Promise<void> {
+  await (await scope.client()).kv.delete(`feed/${name}/cursor`);
+}

@@ -1,0 +1,110 @@
+/** Reads and repairs work queues, which are stored under `queue/NAME/`. For the wait queues of locks, see grants.ts. */
+import type { DeadLetter, Queue, QueueStats, StandardSchema } from '@quorate/client';
+import { readRange } from './keys.js';
+import { singleKey } from './ranges.js';
+import { clientNameOf, fieldsOf, readUnder, type Recipe, type Scope } from './recipes.js';
+
+export interface QueueInfo {
+  readonly name: string;
+  readonly stats: QueueStats;
+}
+
+export interface QueueConsumer {
+  /** The name of the consumer's client. */
+  readonly name: string | undefined;
+  readonly lease: string;
+  readonly concurrency: number;
+}
+
+export interface ActiveJob {
+  /** Undefined, like `attempt`, if the stored value is not a job. */
+  readonly id: string | undefined;
+  readonly attempt: number | undefined;
+  readonly token: number;
+  /** The lease of the consumer that runs the job. */
+  readonly lease: string;
+}
+
+export interface QueueDetails extends QueueInfo {
+  readonly consumers: readonly QueueConsumer[];
+  readonly activeJobs: readonly ActiveJob[];
+  /** True if the queue has more consumers or active jobs than were read. */
+  readonly isTruncated: boolean;
+}
+
+export type DeadLetterRepair = 'retryDeadLetter' | 'deleteDeadLetter';
+
+/** A job is read with its payload of up to 256 KiB, so these limits are low. */
+const ACTIVE_JOBS_MAX = 100;
+const JOBS_PER_PAGE = 10;
+const ANY_JOB: StandardSchema = { '~standard': { version: 1, vendor: 'quoratectl', validate: (value) => ({ value }) } };
+
+export const queues: Recipe<QueueInfo> = {
+  noun: 'queue',
+  directory: 'queue/',
+  keys: 'depth|(?:ready|delayed|active|dead|ids|idle|consumers)/.+',
+  async read(scope, name) {
+    const stats = await (await queueOf(scope, name)).stats();
+    if (Object.values(stats).some((count) => count > 0)) return { name, stats };
+    // An empty queue keeps only this key.
+    const depth = singleKey(Buffer.from(`queue/${name}/depth`));
+    const { count } = await readRange(scope.admin, depth, { namespace: scope.namespace, countOnly: true });
+    return count === 0 ? undefined : { name, stats };
+  },
+};
+
+async function queueOf(scope: Scope, name: string): Promise<Queue<unknown>> {
+  return (await scope.client()).queue(name, { value: ANY_JOB });
+}
+
+export async function readQueueDetails(scope: Scope, info: QueueInfo): Promise<QueueDetails> {
+  const [records, active] = await Promise.all([
+    readUnder(scope, `queue/${info.name}/consumers/`),
+    readUnder(scope, `queue/${info.name}/active/`, { limit: ACTIVE_JOBS_MAX, pageKeys: JOBS_PER_PAGE }),
+  ]);
+  const consumers = records.entries.flatMap((entry) => {
+    const [{ lease }, { concurrency }] = [entry, fieldsOf(entry.value)];
+    return lease === undefined || typeof concurrency !== 'number'
+      ? []
+      : [{ name: clientNameOf(entry), lease, concurrency }];
+  });
+  const activeJobs = active.entries.map(({ key, value, modRevision: token }): ActiveJob => {
+    // A job is one line of JSON, followed by its payload.
+    const { id, failures, losses } = fieldsOf(value.subarray(0, value.indexOf('\n') + 1));
+    const isJob = typeof id === 'string' && typeof failures === 'number' && typeof losses === 'number';
+    const [lease = ''] = key.toString().split('/');
+    return { id: isJob ? id : undefined, attempt: isJob ? failures + losses + 1 : undefined, token, lease };
+  });
+  return { ...info, consumers, activeJobs, isTruncated: records.more || active.more };
+}
+
+/** Returns the first `limit` dead letters, in the order of their IDs. */
+export async function readDeadLetters(scope: Scope, name: string, limit: number): Promise<readonly DeadLetter[]> {
+  const letters: DeadLetter[] = [];
+  for await (const letter of (await queueOf(scope, name)).deadLetters()) {
+    if (letters.push(letter) === limit) break;
+  }
+  return letters;
+}
+
+/**
+ * Retries or deletes the dead letter `id`, or without `id` all that exist now. `skipped` counts the dead letters that
+ * were not found under their ID.
+ */
+export async function repairDeadLetters(
+  scope: Scope,
+  name: string,
+  repair: DeadLetterRepair,
+  id: string | undefined,
+): Promise<{ readonly count: number; readonly skipped: number }> {
+  const queue = await queueOf(scope, name);
+  const result = { count: 0, skipped: 0 };
+  for await (const letter of id === undefined ? queue.deadLetters() : [{ id }]) {
+    result[(await queue[repair](letter.id)) ? 'count' : 'skipped'] += 1;
+  }
+  return result;
+}
+
+export async function removeQueue(scope: Scope, name: string): Promise<void> {
+  await (await scope.client()).kv.delete({ prefix: `queue/${name}/` });
+}

@@ -1,0 +1,141 @@
+/** Finds services, partition sets, queues and feeds by name, in one client namespace or in all of them. */
+import type { Admin, Client } from '@quorate/client';
+import { Failure, ignore, usageError } from '../core/failure.js';
+import { textOf } from '../output/text.js';
+import type { Cluster } from './cluster.js';
+import { childrenOf } from './key-tree.js';
+import { type Entry, type Found, type ReadOptions, readRange } from './keys.js';
+import { type KeyLayout, scanNamespaces } from './namespaces.js';
+import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from './ranges.js';
+
+/** The most instances, workers, owners or consumers that are read for one name. */
+const KEYS_MAX = 10_000;
+/** Limits the search for the names of one namespace. A page has at least one name, unless foreign keys fill it. */
+const NAME_PAGES_MAX = 1_000;
+const NAME_PAGE_KEYS = 100;
+const NAMES_MAX = 1_000;
+const NAME_BYTES_MAX = 128;
+
+/** Access to one namespace. The SDK client connects on first use. */
+export interface Scope {
+  readonly admin: Admin;
+  readonly namespace: string;
+  readonly client: () => Promise<Client>;
+}
+
+export interface Recipe<Info> extends KeyLayout {
+  /** The word for one object in messages, such as `queue`. */
+  readonly noun: string;
+  /** Returns undefined if the name has no keys, or only keys that another program wrote. */
+  readonly read: (scope: Scope, name: string) => Promise<Info | undefined>;
+}
+
+export interface RecipeList<Info> {
+  /** Objects outside the selected namespace have their full name, such as `orders/queue/mail`. */
+  readonly rows: readonly Info[];
+  /** Why the list may be incomplete, or undefined if it is complete. */
+  readonly gap: string | undefined;
+}
+
+/** Lists the objects of the selected namespace, or of every namespace if none is selected. */
+export async function listRecipe<Info>(cluster: Cluster, recipe: Recipe<Info>): Promise<RecipeList<Info>> {
+  const scan =
+    cluster.namespace === ''
+      ? await scanNamespaces(cluster.admin, recipe).catch(ignore('PERMISSION_DENIED'))
+      : { namespaces: [], gap: undefined };
+  const rows: Info[] = [];
+  let gap = scan === undefined ? 'this user may not read all keys' : scan.gap;
+  for (const namespace of [cluster.namespace, ...(scan?.namespaces ?? [])]) {
+    await withScope(cluster, namespace, async (scope) => {
+      const { names, isComplete } = await namesIn(scope, recipe.directory);
+      if (!isComplete) gap = `the limit is ${NAMES_MAX} names per namespace`;
+      const prefix = namespace === cluster.namespace ? '' : namespace + recipe.directory;
+      for (const name of names) {
+        const info = await recipe.read(scope, name);
+        if (info !== undefined) rows.push({ ...info, name: prefix + name });
+      }
+    });
+  }
+  return { rows, gap };
+}
+
+/** Reads the object with this plain or full name, and passes it to `use`. Throws Failure if there is none. */
+export function withRecipe<Info, Result>(
+  cluster: Cluster,
+  recipe: Recipe<Info>,
+  text: string,
+  use: (info: Info, scope: Scope) => Result | Promise<Result>,
+): Promise<Result> {
+  const full = cluster.namespace === '' ? new RegExp(`^(.*)${recipe.directory}([^/]+)$`, 's').exec(text) : null;
+  const [, namespace = cluster.namespace, name = text] = full ?? [];
+  if (!isName(name)) throw usageError(`${JSON.stringify(text)} is not a valid name of a ${recipe.noun}`);
+  return withScope(cluster, namespace, async (scope) => {
+    const info = await recipe.read(scope, name);
+    if (info === undefined) throw new Failure('notFound', `there is no ${recipe.noun} ${JSON.stringify(text)}`);
+    return use(info, scope);
+  });
+}
+
+async function withScope<Result>(
+  cluster: Cluster,
+  namespace: string,
+  use: (scope: Scope) => Promise<Result>,
+): Promise<Result> {
+  let client: Promise<Client> | undefined;
+  try {
+    return await use({ admin: cluster.admin, namespace, client: () => (client ??= cluster.client({ namespace })) });
+  } finally {
+    if (client !== undefined) await cluster.release(client);
+  }
+}
+
+/** Returns the names in a recipe's directory. Each page starts after all keys of the last name, such as a queue's jobs. */
+async function namesIn(
+  { admin, namespace }: Scope,
+  directory: string,
+): Promise<{ readonly names: readonly string[]; readonly isComplete: boolean }> {
+  const names: string[] = [];
+  let range = prefixRange(Buffer.from(directory));
+  for (let pages = 0; pages < NAME_PAGES_MAX && names.length <= NAMES_MAX; pages += 1) {
+    const { entries, more } = await readRange(admin, range, { namespace, keysOnly: true, limit: NAME_PAGE_KEYS });
+    const keys = entries.map(({ key }) => key);
+    const children = childrenOf(keys, directory.length);
+    const directories = children.filter((child) => child.keys !== undefined);
+    names.push(...directories.map(({ path }) => textOf(path.subarray(directory.length, -1)) ?? '').filter(isName));
+    const last = children.at(-1);
+    if (!more || last === undefined) return { names: names.slice(0, NAMES_MAX), isComplete: names.length <= NAMES_MAX };
+    range = { ...range, key: last.keys === undefined ? keyAfter(last.path) : endOfPrefix(last.path) };
+  }
+  return { names: names.slice(0, NAMES_MAX), isComplete: false };
+}
+
+function isName(text: string): boolean {
+  return /^[^/]+$/.test(text) && Buffer.byteLength(text) <= NAME_BYTES_MAX;
+}
+
+/** Reads the first keys under `prefix`, and returns them relative to it. */
+export function readUnder({ admin, namespace }: Scope, prefix: string, options: ReadOptions = {}): Promise<Found> {
+  return readRange(
+    admin,
+    { key: Buffer.alloc(0), rangeEnd: BOUNDLESS },
+    { limit: KEYS_MAX, ...options, namespace: namespace + prefix },
+  );
+}
+
+/** Returns the fields of a stored JSON object, or none if the value is something else. */
+export function fieldsOf(value: Buffer): Readonly<Record<string, unknown>> {
+  try {
+    const fields: unknown = JSON.parse(value.toString());
+    // This throws for a value that is nested too deeply to be printed.
+    JSON.stringify(fields);
+    return Object(fields) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}
+
+/** Returns the client name in the record of a worker or consumer. */
+export function clientNameOf({ value }: Entry): string | undefined {
+  const { name } = fieldsOf(value);
+  return typeof name === 'string' ? name : undefined;
+}

@@ -1,0 +1,36 @@
+/** `feeds list`, `feeds show` and `feeds reset`. */
+import { feeds, resetFeed } from '../cluster/feeds.js';
+import { pairs } from '../output/grid.js';
+import { oneLine, pluralize } from '../output/text.js';
+import { doneView } from '../output/view.js';
+import type { Command } from './command.js';
+import { listCommand, namedCommand } from './recipes.js';
+
+export const list: Command = listCommand(feeds, [
+  { title: 'PREFIX', of: ({ prefix }) => prefix },
+  { title: 'STATE', of: ({ state }) => state },
+  { title: 'CURSOR', of: ({ cursor }) => cursor },
+  { title: 'LAG', of: ({ lag }) => lag },
+  { title: 'CONSUMER', of: ({ consumer }) => consumer?.name ?? 'none' },
+]);
+
+export const show: Command = namedCommand(feeds, (feed) => {
+  const { name, prefix, state, cursor, lag, consumer, standbys } = feed;
+  const facts = pairs([
+    ['name', name],
+    ['prefix', prefix],
+    ['state', state],
+    ['cursor', cursor?.toString()],
+    ['lag', lag === undefined ? undefined : pluralize(lag, 'revision')],
+    ['consumer', consumer?.name ?? 'none'],
+    ['lease', consumer?.lease],
+    ['token', consumer?.token.toString()],
+    ['standbys', `${standbys}`],
+  ]);
+  return doneView(facts, feed, cursor?.toString());
+});
+
+export const reset: Command = namedCommand(feeds, async ({ name }, scope) => {
+  await resetFeed(scope, name);
+  return doneView(oneLine(`reset the feed ${name}: its consumer starts with a snapshot`), { reset: name });
+});

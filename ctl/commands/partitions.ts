@@ -1,0 +1,63 @@
+/** `partitions list`, `partitions show` and `partitions release`. */
+import { type OwnedPartition, partitionSets, type PartitionWorker, releasePartition } from '../cluster/partitions.js';
+import { Failure } from '../core/failure.js';
+import { wholeNumber } from '../core/options.js';
+import { type Column, grid, pairs } from '../output/grid.js';
+import { oneLine } from '../output/text.js';
+import { doneView, rawLines } from '../output/view.js';
+import type { Command } from './command.js';
+import { listCommand, namedCommand, truncationNote } from './recipes.js';
+
+export const list: Command = listCommand(partitionSets, [
+  { title: 'PARTITIONS', of: ({ count }) => count },
+  { title: 'WORKERS', of: ({ workers }) => workers.length },
+  { title: 'UNOWNED', of: ({ unowned }) => unowned.length },
+  { title: 'ORPHANED', of: ({ orphaned }) => orphaned.length },
+]);
+
+const workerColumns: readonly Column<PartitionWorker>[] = [
+  { title: 'WORKER', of: ({ name }) => name },
+  { title: 'LEASE', of: ({ lease }) => lease },
+  { title: 'COUNT', of: ({ partitions }) => partitions.length },
+  { title: 'PARTITIONS', of: ({ partitions }) => rangesText(partitions.map(indexOf)) },
+];
+
+export const show: Command = namedCommand(partitionSets, (set) => {
+  const { name, count, workers, unowned, orphaned } = set;
+  const facts = pairs([
+    ['name', name],
+    ['partitions', `${count}`],
+    ['unowned', rangesText(unowned)],
+    ['orphaned', orphaned.length === 0 ? undefined : rangesText(orphaned.map(indexOf))],
+  ]);
+  return {
+    json: set,
+    text: () => `${facts}\n\n${workers.length === 0 ? 'no workers' : grid(workerColumns, workers)}`,
+    raw: () => rawLines(workers.map(({ lease }) => lease)),
+    note: truncationNote(set),
+  };
+});
+
+export const release: Command = namedCommand(partitionSets, async ({ name }, scope, { args: [, text = ''] }) => {
+  const index = wholeNumber('INDEX', text);
+  const token = await releasePartition(scope, name, index);
+  if (token === undefined) throw new Failure('notFound', `partition ${index} of ${JSON.stringify(name)} has no owner`);
+  const warning =
+    'The former owner may keep running until it is notified. The cluster rejects writes fenced with its token.';
+  return doneView(`${oneLine(`Partition ${index} of ${name} was released.`)}\n${warning}`, { name, index, token });
+});
+
+function indexOf({ index }: OwnedPartition): number {
+  return index;
+}
+
+/** Formats ascending numbers as `0-3, 7`. */
+function rangesText(indexes: readonly number[]): string {
+  const ranges: { readonly first: number; last: number }[] = [];
+  for (const index of indexes) {
+    const range = ranges.at(-1);
+    if (range?.last === index - 1) range.last = index;
+    else ranges.push({ first: index, last: index });
+  }
+  return ranges.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(', ') || 'none';
+}

@@ -1,0 +1,36 @@
+/** The parts that the `services`, `partitions`, `queues` and `feeds` commands share. */
+import { listRecipe, type Recipe, type Scope, withRecipe } from '../cluster/recipes.js';
+import type { Column } from '../output/grid.js';
+import { listView, type View } from '../output/view.js';
+import type { Call, Command } from './command.js';
+
+/** Creates the `list` command of a recipe. `columns` follow the column with the name. */
+export function listCommand<Info extends { readonly name: string }>(
+  recipe: Recipe<Info>,
+  columns: readonly Column<Info>[],
+): Command {
+  return async ({ output, cluster }) => {
+    const { rows, gap } = await listRecipe(await cluster(), recipe);
+    if (gap !== undefined) output.note(`the list may be incomplete: ${gap}`);
+    const nameOf = ({ name }: Info): string => name;
+    return listView({
+      rows,
+      columns: [{ title: 'NAME', of: nameOf }, ...columns],
+      raw: nameOf,
+      none: `no ${recipe.noun}s`,
+    });
+  };
+}
+
+/** Creates a command that acts on the object that its first argument names. */
+export function namedCommand<Info>(
+  recipe: Recipe<Info>,
+  use: (info: Info, scope: Scope, call: Call) => View | Promise<View>,
+): Command {
+  return async (call) =>
+    withRecipe(await call.cluster(), recipe, call.args[0] ?? '', (info, scope) => use(info, scope, call));
+}
+
+export function truncationNote({ isTruncated }: { readonly isTruncated: boolean }): string | undefined {
+  return isTruncated ? 'the output is incomplete, because there are too many keys to read' : undefined;
+}

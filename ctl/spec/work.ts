@@ -1,0 +1,132 @@
+/** The specs of the `services`, `partitions`, `queues` and `feeds` commands. */
+import type { CommandSpec, OptionSpec } from './spec.js';
+
+const allOption: OptionSpec = { name: 'all', summary: 'select all dead letters instead of one ID' };
+
+export const workCommands: readonly CommandSpec[] = [
+  {
+    name: 'services list',
+    aliases: ['services ls'],
+    args: '',
+    summary: 'list services with the number of instances in each state',
+    isRepeatable: true,
+    load: async () => (await import('../commands/services.js')).list,
+  },
+  {
+    name: 'services show',
+    args: 'SERVICE',
+    summary: 'show the address, state and metadata of each instance',
+    isRepeatable: true,
+    load: async () => (await import('../commands/services.js')).show,
+  },
+  {
+    name: 'services drain',
+    args: 'SERVICE ID',
+    summary: 'take an instance out of rotation',
+    details: `Clients stop picking the instance immediately. The instance then stores the state draining and
+deletes its DNS record. It stays draining until its program registers it again, as after a restart.`,
+    load: async () => (await import('../commands/services.js')).drain,
+  },
+  {
+    name: 'partitions list',
+    aliases: ['partitions ls'],
+    args: '',
+    summary: 'list partition sets with the number of workers',
+    isRepeatable: true,
+    load: async () => (await import('../commands/partitions.js')).list,
+  },
+  {
+    name: 'partitions show',
+    args: 'NAME',
+    summary: 'show the partitions of each worker, and the unowned ones',
+    details: `The JSON output has the fencing token of each partition. A partition is orphaned if its owner key
+belongs to no worker. No worker claims it until \`partitions release\` deletes that key.`,
+    isRepeatable: true,
+    load: async () => (await import('../commands/partitions.js')).show,
+  },
+  {
+    name: 'partitions release',
+    args: 'NAME INDEX',
+    summary: 'forcibly release a partition',
+    details: `The cluster immediately rejects writes fenced with the owner's token, but the owner may keep running
+until it is notified. A worker that is below its share then claims the partition with a new token.
+That is usually the former owner.`,
+    load: async () => (await import('../commands/partitions.js')).release,
+  },
+  {
+    name: 'queues list',
+    aliases: ['queues ls'],
+    args: '',
+    summary: 'list queues with the number of jobs in each state',
+    isRepeatable: true,
+    load: async () => (await import('../commands/queues.js')).list,
+  },
+  {
+    name: 'queues show',
+    args: 'NAME',
+    summary: 'show the job counts, consumers and active jobs of a queue',
+    details: 'At most 100 active jobs are listed.',
+    isRepeatable: true,
+    load: async () => (await import('../commands/queues.js')).show,
+  },
+  {
+    name: 'queues dead',
+    args: 'NAME',
+    summary: 'list the dead letters of a queue',
+    details: 'The JSON output has the payload of each job.',
+    options: [{ name: 'limit', value: 'COUNT', summary: 'maximum number of dead letters; default 100' }],
+    isRepeatable: true,
+    load: async () => (await import('../commands/queues.js')).dead,
+  },
+  {
+    name: 'queues retry',
+    args: 'NAME [ID]',
+    summary: 'move dead letters to the end of their queue',
+    details: 'Each job starts again with attempt 1.',
+    options: [allOption],
+    load: async () => (await import('../commands/queues.js')).retry,
+  },
+  {
+    name: 'queues discard',
+    args: 'NAME [ID]',
+    summary: 'delete dead letters',
+    options: [allOption],
+    load: async () => (await import('../commands/queues.js')).discard,
+  },
+  {
+    name: 'queues remove',
+    aliases: ['queues rm'],
+    args: 'NAME',
+    summary: 'delete a queue with all its jobs and dead letters',
+    details: `Active jobs can no longer be acknowledged. Stop the producers and consumers first: any that still
+run create the queue again.`,
+    load: async () => (await import('../commands/queues.js')).remove,
+  },
+  {
+    name: 'feeds list',
+    aliases: ['feeds ls'],
+    args: '',
+    summary: 'list change feeds with their cursor and lag',
+    isRepeatable: true,
+    load: async () => (await import('../commands/feeds.js')).list,
+  },
+  {
+    name: 'feeds show',
+    args: 'NAME',
+    summary: 'show the cursor, lag and active consumer of a feed',
+    details: `The state is synced, snapshot (the consumer has not finished its snapshot) or invalid (another
+program wrote the cursor key). The lag counts the revisions of all keys, not only of the feed's
+prefix. While that prefix is quiet, the consumer advances the cursor every 5 s.`,
+    isRepeatable: true,
+    load: async () => (await import('../commands/feeds.js')).show,
+  },
+  {
+    name: 'feeds reset',
+    args: 'NAME',
+    summary: 'delete the cursor of a feed',
+    details: `The consumer starts again with a snapshot, even if its sink stores a cursor. A running consumer
+detects the reset when it next stores the cursor. Reset an abandoned feed so that its cursor no
+longer holds back automatic compaction.`,
+    load: async () => (await import('../commands/feeds.js')).reset,
+  },
+];
