@@ -9,7 +9,7 @@ export interface DocBlock {
   /** The page's path and the block's position in it, such as `README.md 1`. */
   readonly name: string;
   readonly code: string;
-  /** The example uses locks, elections or schedules, so it cannot run against etcd. */
+  /** The example uses a feature such as locks or queues, so it cannot run against etcd. */
   readonly needsGrants: boolean;
 }
 

@@ -22,6 +22,7 @@ const builtModules: Readonly<Record<string, string>> = {
   '@quorate/server': server,
   'quorate/cron': join(root, 'client/dist/cron-index.js'),
   'quorate/otel': join(root, 'client/dist/otel/index.js'),
+  '@grpc/grpc-js': fileURLToPath(import.meta.resolve('@grpc/grpc-js')),
   zod: fileURLToPath(import.meta.resolve('zod')),
   'node-cron': fileURLToPath(import.meta.resolve('node-cron')),
 };
@@ -46,7 +47,7 @@ afterAll(() => rm(folder, { recursive: true, force: true }));
 /** Compiles an example to import the built packages and connect to `endpoint`. Returns the name of the file. */
 async function writeExample({ name, code }: DocBlock, endpoint: string): Promise<string> {
   const source = code
-    .replaceAll(/(?<=from )'((?:quorate|@quorate|node-cron|zod)(?:\/\w+)?)'/g, (_, specifier: string) =>
+    .replaceAll(/(?<=from )'((?:quorate|@quorate|@grpc|node-cron|zod)(?:\/[\w-]+)?)'/g, (_, specifier: string) =>
       JSON.stringify(builtModules[specifier]),
     )
     .replaceAll('127.0.0.1:2379', endpoint);

@@ -45,6 +45,11 @@ class Program {
     return { code: this.child.exitCode, stderr: this.stderr };
   }
 
+  stop(): ReturnType<Program['ended']> {
+    this.child.kill('SIGTERM');
+    return this.ended();
+  }
+
   untilSaid(pattern: RegExp): Promise<RegExpExecArray> {
     return until(
       `${pattern} in ${this.stdout}${this.stderr}`,
@@ -59,14 +64,13 @@ afterAll(() => rm(project, { recursive: true }));
 describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeout: 4 * PATIENCE_MS }, () => {
   const cluster = useMembers('quorate', 1);
 
-  const start = ({ onTestFinished }: TestContext, file: string, names: readonly string[]): readonly Program[] => {
-    const [endpoint = ''] = cluster().endpoints;
-    const running = names.map((name) => new Program(file, name, endpoint));
-    onTestFinished(() => {
-      for (const { child } of running) child.kill('SIGKILL');
-    });
-    return running;
+  const startOne = ({ onTestFinished }: TestContext, file: string, name: string): Program => {
+    const program = new Program(file, name, cluster().endpoints[0] ?? '');
+    onTestFinished(() => void program.child.kill('SIGKILL'));
+    return program;
   };
+  const start = (context: TestContext, file: string, names: readonly string[]): readonly Program[] =>
+    names.map((name) => startOne(context, file, name));
 
   beforeAll(async () => {
     await unpackPackage(await pack(project), project);
@@ -163,5 +167,56 @@ describe.runIf(requirePeer('quorate'))('the examples', { concurrent: true, timeo
     );
     expect(new Set(next.map(([, address]) => address)).size).toBe(1);
     expect(await (await fetch(next[0]?.[1] ?? '')).text()).toContain('answers in term');
+  });
+
+  it('instances of a service list each other, and a stopped instance leaves the list', async (context) => {
+    const a = startOne(context, 'service-registry.js', 'a');
+    const b = startOne(context, 'service-registry.js', 'b');
+    const [, address] = await a.untilSaid(/^ready: a at \S+, b at (\S+)$/m);
+    expect(await (await fetch(`http://${address}`)).text()).toBe('hello from b\n');
+    expect(await b.stop()).toEqual({ code: 0, stderr: '' });
+    await a.untilSaid(/b at \S+\nready: a at \S+\n/);
+    expect(await a.stop()).toEqual({ code: 0, stderr: '' });
+  });
+
+  it('a second worker takes half of the partitions, and continues at their checkpoints', async (context) => {
+    const a = startOne(context, 'partitioned-worker.js', 'a');
+    await a.untilSaid(/(starts.*){6}/s);
+    const b = startOne(context, 'partitioned-worker.js', 'b');
+    await Promise.all([a.untilSaid(/(stops.*\n.*){3}/s), b.untilSaid(/(starts.*\n.*){3}/s)]);
+    const checkpoints = ({ stdout }: Program, verb: string): readonly string[] =>
+      stdout.match(new RegExp(`(?<=${verb} partition )\\d at [1-9]\\d*`, 'g'))?.toSorted() ?? [];
+    expect(checkpoints(b, 'starts')).toHaveLength(3);
+    expect(checkpoints(b, 'starts')).toEqual(checkpoints(a, 'stops'));
+    for (const program of [a, b]) expect(await program.stop()).toEqual({ code: 0, stderr: '' });
+  });
+
+  it('two queue consumers complete each job once, and retry the jobs that fail', async (context) => {
+    const programs = start(context, 'job-queue.js', ['a', 'b']);
+    const printed = (): readonly string[] => programs.flatMap(({ stdout }) => stdout.match(/(?<=invoice ).*/g) ?? []);
+    await until('six invoices', PATIENCE_MS, async () => printed()[5]);
+    const ends = await Promise.all(programs.map((program) => program.stop()));
+    expect(ends.map(({ code }) => code)).toEqual([0, 0]);
+    expect(printed().toSorted()).toEqual(
+      ['a', 'b'].flatMap((name) => [`${name}-1 in attempt 1`, `${name}-2 in attempt 2`, `${name}-3 in attempt 1`]),
+    );
+  });
+
+  it('one relay publishes the outbox, and the next relay repeats no message', async (context) => {
+    const a = startOne(context, 'outbox-relay.js', 'a');
+    await a.untilSaid(/order of a/);
+    const b = startOne(context, 'outbox-relay.js', 'b');
+    await a.untilSaid(/order of b/);
+    expect(await a.stop()).toEqual({ code: 0, stderr: '' });
+    const client = await connect(cluster().endpoints[0] ?? '');
+    context.onTestFinished(() => client.close());
+    await client.kv.append('app/outbox/', 'the last order');
+    await b.untilSaid(/last order/);
+    expect(await b.stop()).toEqual({ code: 0, stderr: '' });
+    expect([a.lines, b.lines]).toEqual([
+      ['a publishes the order of a', 'a publishes the order of b'],
+      ['b publishes the last order'],
+    ]);
+    expect(await client.kv.count({ prefix: 'app/outbox/' })).toBe(0);
   });
 });

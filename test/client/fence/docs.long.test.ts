@@ -1,4 +1,4 @@
-/** Compiles the examples of the fencing guide and runs them unchanged against a member and real databases. */
+/** Compiles the examples of the guides that use databases, and runs them unchanged against a member and real databases. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
