@@ -14,6 +14,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { z } from 'zod';
 import { type Client, connect, put } from '../../client/index.js';
 import { loadApi } from '../../client/otel/api.js';
 import { serverOf } from '../../client/otel/conventions.js';
@@ -122,6 +123,77 @@ it('measures requests, and waits for locks apart from them', async () => {
   const mutex = { 'quorate.lock.kind': 'mutex' };
   expect(points['quorate.client.lock.wait.duration']).toContainEqual({ ...mutex, 'quorate.lock.granted': true });
   expect(points['quorate.client.lock.hold.duration']).toContainEqual({ ...mutex, 'quorate.lock.end': 'released' });
+});
+
+/** Returns the values of the metric `quorate.client.METRIC`, by their attributes. */
+async function valuesOf(metric: string): Promise<Record<string, unknown>> {
+  await reader.forceFlush();
+  const all = metrics
+    .getMetrics()
+    .at(-1)
+    ?.scopeMetrics.flatMap((scope) => scope.metrics);
+  const points = all?.find(({ descriptor }) => descriptor.name === `quorate.client.${metric}`)?.dataPoints ?? [];
+  return Object.fromEntries(
+    points.map(({ attributes, value }) => [
+      new URLSearchParams(attributes as Record<string, string>).toString(),
+      value,
+    ]),
+  );
+}
+
+it('records the ready instances of a registry', async () => {
+  const registry = client.registry('api');
+  await registry.register({ address: 'a:1' });
+  await registry.register({ address: 'b:1', check: () => false });
+  await registry.instances();
+  expect(await valuesOf('registry.instances')).toEqual({ 'quorate.name=api': 1 });
+});
+
+it('records the partitions that a worker owns, until it stops', async () => {
+  const stopping = new AbortController();
+  const running = client.partitions('mail', { count: 3 }).run(() => undefined, { signal: stopping.signal });
+  await expect.poll(() => valuesOf('partitions.owned')).toEqual({ 'quorate.name=mail': 3 });
+  stopping.abort();
+  await running;
+  expect(await valuesOf('partitions.owned')).toEqual({ 'quorate.name=mail': 0 });
+});
+
+it('counts the jobs of a queue by outcome, and records its depth', async () => {
+  const queue = client.queue('jobs', { value: z.string() });
+  for (const id of ['good', 'bad', 'bad']) await queue.add(id, { id });
+  expect(await valuesOf('queue.depth')).toEqual({ 'quorate.name=jobs': 2 });
+  const stopping = new AbortController();
+  await queue.process(
+    ({ value, attempt }) => {
+      if (attempt === 2) stopping.abort();
+      if (value === 'bad') throw new Error('failed');
+    },
+    { attempts: 2, backoff: 0, signal: stopping.signal },
+  );
+  expect(await valuesOf('queue.jobs')).toEqual({
+    'quorate.name=jobs&quorate.job.outcome=added': 2,
+    'quorate.name=jobs&quorate.job.outcome=completed': 1,
+    'quorate.name=jobs&quorate.job.outcome=retried': 1,
+    'quorate.name=jobs&quorate.job.outcome=dead': 1,
+  });
+  expect(await valuesOf('queue.depth')).toEqual({ 'quorate.name=jobs': 1 });
+});
+
+it('counts the snapshots and events of a feed, and records its lag', async () => {
+  const stopping = new AbortController();
+  let lag = 0;
+  await client.feed('copy', { prefix: 'fed/' }).consume(
+    async (batch) => {
+      if (batch.kind === 'synced') await client.txn().then(put('fed/a', ''), put('fed/b', '')).commit();
+      if (batch.kind !== 'events') return;
+      lag = (await client.kv.put('elsewhere', '')).revision - batch.revision;
+      stopping.abort();
+    },
+    { signal: stopping.signal },
+  );
+  expect(await valuesOf('feed.snapshots')).toEqual({ 'quorate.name=copy': 1 });
+  expect(await valuesOf('feed.events')).toEqual({ 'quorate.name=copy': 2 });
+  expect(await valuesOf('feed.lag')).toEqual({ 'quorate.name=copy': lag });
 });
 
 it('tells the member its trace, which stands in the log of slow requests', async () => {
