@@ -13,10 +13,10 @@ import { WATCH_LIMITS, watchLimitsWithin } from '../../server/watch/watch-limits
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
 
 /** Reads a constant from the source, so that it can stay private. Its value is a product of numbers and powers. */
-function constant(file: string, name: string): number {
+function constant(file: string, name: string, workspace = 'server'): number {
   const pattern = new RegExp(`const ${name}(?:: number)? = (?:Math.min\\(\\s*)?([\\d_.* ]+)[;,]`);
-  const [, product] = pattern.exec(read(`server/${file}.ts`)) ?? [];
-  if (product === undefined) throw new Error(`server/${file}.ts has no numeric constant ${name}`);
+  const [, product] = pattern.exec(read(`${workspace}/${file}.ts`)) ?? [];
+  if (product === undefined) throw new Error(`${workspace}/${file}.ts has no numeric constant ${name}`);
   return product
     .replaceAll('_', '')
     .split(' * ')
@@ -119,6 +119,15 @@ const expected: Record<string, () => number[]> = {
   'Lock metadata or election value': () => [grants.GRANT_METADATA_BYTES_MAX],
   Priority: () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
   'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
+  'Name, instance ID or job ID': () => [constant('work/worker', 'NAME_BYTES_MAX', 'client')],
+  'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],
+  'Address and metadata of an instance': () => [constant('work/registration', 'RECORD_BYTES_MAX', 'client')],
+  'Partitions per name': () => [constant('work/partitions', 'COUNT_MAX', 'client')],
+  'Size of a job': () => [constant('work/queue-store', 'PAYLOAD_BYTES_MAX', 'client')],
+  'Jobs per queue': () => [constant('work/queue', 'DEPTH_MAX', 'client')],
+  'Concurrency of a queue consumer': () => [constant('work/queue', 'CONCURRENCY_MAX', 'client')],
+  'Lost consumers per job': () => [constant('work/queue-upkeep', 'LOSSES_MAX', 'client')],
+  "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
 };
 
 it('the limits page has one row for each limit, with the values of the constants', () => {
