@@ -21,7 +21,7 @@ export const helm: Scenario = {
     { name: 'diagnose from another namespace', run: (each) => diagnoseFromOutside(each) },
     { name: 'scale to 5', run: (each) => scale(each, 5) },
     { name: 'scale to 3', run: (each) => scale(each, 3) },
-    { name: 'rolling update', run: rollingUpdate },
+    { name: 'rolling update', isTimed: true, run: rollingUpdate },
     { name: 'lost volume', run: (each) => replaceVolume(each, 'quorate-1') },
     { name: 'drain', run: drain },
     { name: 'scale to 0 and back', isOutage: true, run: stopAndResume },

@@ -31,7 +31,9 @@ process.exit(failed === 0 ? 0 : 1);
 async function runScenario(name: string, { tls, steps }: Scenario): Promise<void> {
   let running = await Promise.all(tls.map((hasTls) => Installation.create(hasTls ? `${name}-tls` : name, hasTls)));
   for (const step of steps) {
-    const isIntact = await Promise.all(running.map((each) => runStep(step, each)));
+    const isIntact: boolean[] = [];
+    for (const group of step.isTimed ? running.map((each) => [each]) : [running])
+      isIntact.push(...(await Promise.all(group.map((each) => runStep(step, each)))));
     await Promise.all(running.filter((_, index) => !isIntact[index]).map((each) => each.delete()));
     running = running.filter((_, index) => isIntact[index]);
   }
