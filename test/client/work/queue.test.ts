@@ -41,7 +41,9 @@ describe('a queue', () => {
     await cluster.clock.advance(1_000);
     const sentBefore = consumers.map((consumer) => consumer.stats().sent);
     expect(await commandsOf(100, () => queueOf(other).add(0))).toBe(2);
-    expect(consumers.map((consumer, at) => consumer.stats().sent - (sentBefore[at] ?? 0)).sort()).toEqual([0, 0, 0, 1]);
+    expect(
+      consumers.map((consumer, at) => consumer.stats().sent - (sentBefore[at] ?? 0)).sort((a, b) => a - b),
+    ).toEqual([0, 0, 0, 1]);
     const burst = () => Promise.all(Array.from({ length: 100 }, (_, at) => queueOf(other).add(at + 1)));
     expect(await commandsOf(1_000, burst)).toBe(200);
     expect(await commandsOf(2_000, () => queueOf(other).add(101, { delay: 500 }))).toBe(3);
@@ -188,7 +190,7 @@ describe('a queue', () => {
     const attempts: number[][] = [];
     void queueOf(other).process(({ value, attempt }) => attempts.push([value, attempt]));
     await cluster.clock.advance(100);
-    expect(attempts.sort().join(' ')).toBe('2,2 3,1');
+    expect(attempts.map(String).sort().join(' ')).toBe('2,2 3,1');
   });
 
   it('runs delayed jobs while its oldest consumer is stopping', async () => {

@@ -31,7 +31,7 @@ export async function openCluster() {
       cluster.run(kv.admin.changeAlarm({ change, alarm: { member: node.id, type, isOwn: false } }, AS_MEMBER)),
     sleep: (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimer(resolve, ms)),
     /** Returns the log commands that are applied during `work` and the next `ms`. */
-    async commandsOf(ms: number, work: () => unknown = () => undefined): Promise<number> {
+    commandsOf: async (ms: number, work: () => unknown = () => undefined): Promise<number> => {
       const before = commands;
       await cluster.run(Promise.resolve(work()));
       await cluster.clock.advance(ms);

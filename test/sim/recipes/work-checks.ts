@@ -79,7 +79,7 @@ export class WorkChecks {
   }
 
   /** `after` is the cursor that a sink has stored. Without it, a batch may repeat events, but must not skip any. */
-  fed(batch: FeedBatch, after = this.#fedTo, isExact = false): void {
+  fed(batch: FeedBatch, after?: number): void {
     const { token } = batch.grant;
     if (batch.kind === 'resync') return void this.#snapshots.set(token, []);
     if (batch.kind === 'initial')
@@ -90,7 +90,7 @@ export class WorkChecks {
     ];
     if (batch.kind === 'events') {
       const revisions = batch.events.map((event) => (event.kind === 'put' ? event.kv.modRevision : event.revision));
-      const from = isExact ? after + 1 : Math.min(after + 1, ...revisions);
+      const from = after === undefined ? Math.min(this.#fedTo + 1, ...revisions) : after + 1;
       got = batch.events.map(
         (event, at) => `${event.kind} ${event.kind === 'put' ? event.kv.key : event.key}@${revisions[at]}`,
       );

@@ -183,8 +183,8 @@ export class WorkProcess {
   feed(): Promise<void> {
     const { client, random, tally } = this.#parts;
     const { sink: stored } = this.#checks;
-    const take = (batch: FeedBatch, ...exactly: [] | [number, true]): void => {
-      this.#checks.fed(batch, ...exactly);
+    const take = (batch: FeedBatch, after?: number): void => {
+      this.#checks.fed(batch, after);
       tally.add(`work feed ${batch.kind}`);
     };
     const claim = async (token: number): Promise<void> => {
@@ -196,7 +196,7 @@ export class WorkProcess {
       load: ({ grant }) => claim(grant.token).then(() => stored.cursor),
       async store({ grant }, cursor, batch) {
         await claim(grant.token);
-        if (batch !== undefined) take(batch, stored.cursor, true);
+        if (batch !== undefined) take(batch, stored.cursor);
         stored.cursor = cursor;
       },
     };
