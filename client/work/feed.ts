@@ -11,16 +11,7 @@ import type { Grant } from '../grant/grant.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { Mutex } from '../recipes/mutex.js';
 import type { KeyValue } from '../wire/key-value.js';
-import {
-  checkFunction,
-  checkName,
-  fieldsOf,
-  lost,
-  runWorker,
-  type Worker,
-  type WorkerOptions,
-  type WorkPorts,
-} from './worker.js';
+import { checkName, fieldsOf, lost, runWorker, type Worker, type WorkerOptions, type WorkPorts } from './worker.js';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {
@@ -90,8 +81,8 @@ export class Feed {
    * ```
    */
   async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
-    if (typeof destination !== 'function')
-      checkFunction('the argument of feed.consume, or its `store`,', destination?.store);
+    if (typeof destination !== 'function' && typeof destination?.store !== 'function')
+      throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
     checkOptionsStrictly('feed.consume', options, { ttl: true, signal: true });
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
     await runWorker(this.#ports, spec, async (worker) => {

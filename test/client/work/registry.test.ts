@@ -90,12 +90,12 @@ describe('a registry', () => {
     const { cluster, client, other } = await openCluster();
     const registry = other.registry('api');
     expect(await cluster.run(registry.pick())).toBeUndefined();
-    const registering = [...'abcde'].map((id) => client.registry('api').register({ id, address: id }));
+    const registering = ['a', 'b', 'c', 'd', 'e'].map((id) => client.registry('api').register({ id, address: id }));
     const [first] = await cluster.run(Promise.all(registering));
     await cluster.clock.advance(100);
     const picks = (keys: readonly (string | undefined)[]) =>
       Promise.all(keys.map(async (key) => (await registry.pick(key))?.id));
-    expect((await picks(Array(10).fill(undefined))).sort().join('')).toBe('aabbccddee');
+    expect((await picks(Array(10).fill(undefined))).map(String).sort().join('')).toBe('aabbccddee');
     const keys = Array.from({ length: 2_000 }, (_, at) => `user${at}`);
     const before = await picks(keys);
     for (const id of 'abcde') expect(Math.abs(before.filter((one) => one === id).length - 400)).toBeLessThan(60);

@@ -51,8 +51,8 @@ export class ProcessPool<One extends Process> {
 
   /** An older process may know only members that are gone. */
   knowsAllMembers(process: One): boolean {
-    const { sdk, targets } = this.#ports;
-    return targets().every(({ id }) => this.running.get(process)?.includes(sdk.addressOf(id)));
+    const known = this.running.get(process) ?? [];
+    return this.#ports.targets().every(({ id }) => known.includes(this.#ports.sdk.addressOf(id)));
   }
 
   async closeAll(): Promise<void> {
