@@ -24,6 +24,6 @@ await invoices.process(
       .commit();
     console.log(`${me} prints invoice ${job.id} in attempt ${job.attempt}`);
   },
-  { concurrency: 2, backoff: 100, ttl: 3_000, signal: ending.signal },
+  { concurrency: 2, backoff: 100, signal: ending.signal },
 );
 await client.close();

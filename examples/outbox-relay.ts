@@ -27,5 +27,5 @@ async function relay(batch: FeedBatch): Promise<void> {
   if (last !== undefined) await batch.commit(del({ start: 'app/outbox/', end: `${last.key}\0` }));
 }
 
-await client.feed('relay', { prefix: 'app/outbox/' }).consume(relay, { ttl: 3_000, signal: ending.signal });
+await client.feed('relay', { prefix: 'app/outbox/' }).consume(relay, { signal: ending.signal });
 await client.close();

@@ -29,5 +29,5 @@ async function work(partition: Partition): Promise<void> {
   console.log(`${me} stops partition ${index} at ${position}`);
 }
 
-await client.partitions('mailboxes', { count: 6 }).run(work, { ttl: 3_000, signal: ending.signal });
+await client.partitions('mailboxes', { count: 6 }).run(work, { signal: ending.signal });
 await client.close();

@@ -18,7 +18,7 @@ await once(server.listen(0, '127.0.0.1'), 'listening');
 
 const registry = client.registry('greeter');
 const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-const registration = await registry.register({ id: me, address, ttl: 3_000 });
+const registration = await registry.register({ id: me, address });
 
 for await (const { ready, stale } of registry.watch({ signal: ending.signal })) {
   console.log(`ready: ${ready.map((one) => `${one.id} at ${one.address}`).join(', ')}${stale ? ' (stale)' : ''}`);
