@@ -1,7 +1,8 @@
 /** A sink for `client.feed` that stores the cursor in the same PostgreSQL transaction as the effects of each batch. */
-import { propertyOf } from '../core/quorate-error.js';
+import { propertyOf, QuorateError } from '../core/quorate-error.js';
 import type { FeedBatch, FeedSink } from '../work/feed.js';
-import { createPgTables, type PgConnectionOf, type PgPool } from './postgres.js';
+import type { FencingGrant } from './claim.js';
+import { createPgTables, type PgConnection, type PgConnectionOf, type PgPool } from './postgres.js';
 import { fenced } from './sql.js';
 
 const CREATE = 'CREATE TABLE IF NOT EXISTS feed_cursors (name text PRIMARY KEY, revision bigint NOT NULL)';
@@ -30,15 +31,25 @@ export function postgresSink<Pool extends PgPool>(
   pool: Pool,
   apply: (tx: PgConnectionOf<Pool>, batch: FeedBatch) => unknown,
 ): FeedSink {
+  /** The cursor that each consumer has last read or stored. */
+  const known = new WeakMap<FencingGrant, number>();
+  const read = async (tx: PgConnection, name: string): Promise<number> =>
+    Number(propertyOf((await tx.query(LOAD, [name])).rows[0], 'revision') ?? 0);
   return {
-    load: (claim) =>
-      fenced(pool, claim, async (tx) =>
-        Number(propertyOf((await tx.query(LOAD, [claim.name])).rows[0], 'revision') ?? 0),
-      ),
-    store: (claim, cursor, batch) =>
-      fenced(pool, claim, async (tx) => {
+    async load(claim) {
+      const cursor = await fenced(pool, claim, (tx) => read(tx, claim.name));
+      known.set(claim.grant, cursor);
+      return cursor;
+    },
+    async store(claim, cursor, batch) {
+      await fenced(pool, claim, async (tx) => {
+        // A restore or failover of the database has lost commits. The consumer starts again at the stored cursor.
+        if (batch?.kind !== 'resync' && (await read(tx, claim.name)) !== known.get(claim.grant))
+          throw new QuorateError('GRANT_LOST', { detail: `the cursor of ${claim.name} has changed in the database` });
         if (batch !== undefined) await apply(tx, batch);
         await tx.query(STORE, [claim.name, cursor]);
-      }),
+      });
+      known.set(claim.grant, cursor);
+    },
   };
 }

@@ -47,8 +47,14 @@ export type TxnOp =
   | { readonly kind: 'fence'; readonly key: Bytes; readonly token: number }
   | { readonly kind: 'add'; readonly key: Bytes; readonly delta: number; readonly options: AddFields }
   | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> }
-  | { readonly kind: 'enqueue'; readonly key: string; readonly fields: Omit<EnqueueRequest, 'prefix'> }
-  | { readonly kind: 'claim'; readonly key: string; readonly fields: Omit<ClaimRequest, 'prefix'> };
+  | { readonly kind: 'enqueue'; readonly key: string; readonly fields: EnqueueFields }
+  | { readonly kind: 'claim'; readonly key: string; readonly fields: ClaimFields };
+
+// The fields of EnqueueRequest and ClaimRequest. The published types must not import the generated ones.
+type EnqueueFields = Readonly<Record<'value' | 'place' | 'id', Buffer> & { maxDepth: number }>;
+type ClaimFields = Readonly<
+  Record<'consumer' | 'id', Buffer> & { slot: number; lease: bigint; token: bigint; done: boolean }
+>;
 
 /** The operations that the generated code encodes. */
 type GeneratedOp = Extract<TxnOp, { kind: 'add' | 'enqueue' | 'claim' }>;

@@ -60,3 +60,8 @@ export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly
     plan.voters <= 3 && drawWorkMix(plan.seed).recipes.includes(recipe) && strong(...faults)(plan);
   return { from: WORK_SEEDS_FROM, isNarrow: true, needs };
 }
+
+export const FEED_WITHOUT_SINK: Focus = {
+  ...workWith('feed'),
+  needs: ({ seed, voters }) => voters === 1 && drawWorkMix(seed).recipes.includes('feed') && !drawWorkMix(seed).hasSink,
+};

@@ -1,5 +1,5 @@
 /** Mutants of registries, partitions, queues and feeds. */
-import { workWith } from './focus.js';
+import { FEED_WITHOUT_SINK, workWith } from './focus.js';
 import type { Mutant } from './mutant.js';
 
 const PARTITIONS = 'client/work/partitions.ts';
@@ -81,7 +81,7 @@ export const WORK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'feed committed before its batch',
-    focus: workWith('feed'),
+    focus: FEED_WITHOUT_SINK,
     hazard: 'A consumer that dies during a batch loses its events.',
     replacements: [
       { file: FEED, find: '    grant.assertHeld();\n    try {', replace: '    await commit();\n    try {' },
