@@ -25,6 +25,8 @@ afterEach(async () => {
 
 async function portOf(server: Http2Server | Server): Promise<number> {
   open.push(server);
+  // A caller that closes with unread data resets the connection, which fails the server's open streams.
+  server.on('stream', (stream: ServerHttp2Stream) => stream.on('error', nothing));
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   return (server.address() as AddressInfo).port;
