@@ -133,7 +133,7 @@ export type { RequestOperation } from './wire/request-subject.js';
 export type { AddResult, AppendResult } from './wire/txn-wire.js';
 export type { DeleteCause, WatchEvent } from './wire/watch-wire.js';
 export type { Assignment } from './work/assignment.js';
-export type { Feed, FeedBatch, FeedOptions, FeedSink } from './work/feed.js';
+export type { Feed, FeedBatch, FeedClaim, FeedLock, FeedOptions, FeedSink } from './work/feed.js';
 export { type GrpcModule, registerResolver } from './work/grpc-resolver.js';
 export type { Partition, Partitions, PartitionsOptions } from './work/partitions.js';
 export type { DeadLetter, JobOptions, ProcessOptions, Queue, QueueOptions, QueueStats } from './work/queue.js';

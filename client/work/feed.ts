@@ -6,7 +6,6 @@ import { revision } from '../core/ids.js';
 import { invalid } from '../core/numbers.js';
 import { checkOptionsStrictly } from '../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../core/quorate-error.js';
-import type { Claim, FencingGrant } from '../fence/claim.js';
 import type { Grant } from '../grant/grant.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { Mutex } from '../recipes/mutex.js';
@@ -19,13 +18,22 @@ export interface FeedOptions {
   readonly prefix: string;
 }
 
+/** The lock of a feed's active consumer. Its `signal` aborts if the lock is lost. */
+export type FeedLock = Pick<Grant, 'token' | 'signal' | 'assertHeld'>;
+
+/** A feed's name in a sink, and its consumer's lock. The fencing helpers take it as their claim. */
+export interface FeedClaim {
+  readonly name: string;
+  readonly grant: FeedLock;
+}
+
 /**
  * A batch of a feed. A snapshot is `resync` (discard your copy), any number of `initial` pages, and `synced`. After it,
  * each `events` batch has whole revisions.
  */
 export type FeedBatch = WatchBatch & {
-  /** The consumer's lock, with its fencing `token` and a `signal` that aborts if the lock is lost. */
-  readonly grant: FencingGrant & { readonly signal: AbortSignal };
+  /** The consumer's lock, with its fencing `token`. */
+  readonly grant: FeedLock;
   /**
    * Stores the cursor after this batch now, in one transaction with `ops`, instead of when the function returns. Rejects
    * with FENCED or GRANT_LOST if another consumer may be active, and then nothing is written.
@@ -36,9 +44,9 @@ export type FeedBatch = WatchBatch & {
 /** A destination that stores the cursor together with the effects of each batch, so that they happen exactly once. */
 export interface FeedSink {
   /** Fences off the earlier consumers, then returns the stored cursor, or 0 if there is none. */
-  load(claim: Claim): Promise<number>;
+  load(claim: FeedClaim): Promise<number>;
   /** Stores `cursor` and applies `batch` in one fenced transaction. There is no batch while the prefix is quiet. */
-  store(claim: Claim, cursor: number, batch: FeedBatch | undefined): Promise<void>;
+  store(claim: FeedClaim, cursor: number, batch: FeedBatch | undefined): Promise<void>;
 }
 
 interface FeedParts extends FeedOptions {
