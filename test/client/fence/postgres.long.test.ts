@@ -1,10 +1,12 @@
 /** Tests fencing against PostgreSQL. CI runs 30 seeds; QUORATE_FENCE_SEEDS=500 is the full run. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Connection, Pool, PoolConfig, Submittable } from 'pg';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { createFences, fenced } from '../../../client/fence/index.js';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { createFeedCursors, createFences, fenced, postgresSink } from '../../../client/fence/index.js';
 import { createDeferred } from '../../../client/lib/deferred.js';
-import { QuorateError } from '../../../client/index.js';
+import { connect, del, type FeedSink, put, QuorateError } from '../../../client/index.js';
+import { startServer } from '../../../server/index.js';
+import { applyBatch, CREATE_COPY, readCopy, readDeliveries } from '../work/postgres-copy.js';
 import { requireDatabase, useDatabase } from './databases.js';
 import { createRegisters, openPool, openRegister } from './postgres-register.js';
 import { losesNothing, losesNothingAtOnce, unheld } from './two-holders.js';
@@ -246,5 +248,44 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     }
     expect(await register.readUnclaimed()).toBe(5);
     expect(small.idleCount).toBe(1);
+  });
+
+  it("rolls back a feed's batch that fails halfway, and the next consumer fences the first and applies it once", async () => {
+    const member = await startServer({ dataDir: ':memory:' });
+    const client = await connect(member, { timeout: 60_000 });
+    onTestFinished(() => client.close().then(() => member.stop()));
+    await createFeedCursors(pool);
+    await pool.query(CREATE_COPY);
+    await client.kv.put('d/a', '1');
+    const feed = client.feed('copy', { prefix: 'd/' });
+    let firstToken = 0;
+    const failing = postgresSink(pool, async (tx, batch) => {
+      firstToken = batch.grant.token;
+      if (batch.kind !== 'events') return applyBatch(tx, batch);
+      await applyBatch(tx, { ...batch, events: batch.events.slice(0, 1) });
+      throw new Error('the second event failed');
+    });
+    const first = feed.consume(failing).catch(String);
+    await expect.poll(async () => (await readCopy(pool)).cursor).toBeGreaterThan(0);
+    const { revision } = await client.txn().then(put('d/b', '2'), del('d/a')).commit();
+    expect(await first).toBe('Error: the second event failed');
+    const before = await readCopy(pool);
+    expect(before.entries).toEqual({ 'd/a': '1' });
+    expect(before.cursor).toBeLessThan(revision);
+
+    // A paused first consumer would write like this, after the second has read the cursor and before it stores a batch.
+    const sink = postgresSink(pool, applyBatch);
+    let late: unknown;
+    const load: FeedSink['load'] = async (claim) => {
+      const cursor = await sink.load(claim);
+      late = await sink.store({ ...claim, grant: unheld(firstToken) }, revision, undefined).catch((error) => error);
+      return cursor;
+    };
+    const second = feed.consume({ ...sink, load });
+    await expect.poll(async () => (await readCopy(pool)).entries).toEqual({ 'd/b': '2' });
+    await Promise.all([client.close(), second]);
+    expect(late).toMatchObject({ code: 'FENCED' });
+    const deliveries = (await readDeliveries(pool)).map(({ kind, key }) => `${kind} ${key}`.trim());
+    expect(deliveries).toEqual(['resync', 'synced', 'put d/b', 'delete d/a']);
   });
 });
