@@ -21,6 +21,8 @@ const SEED_RANGES = [
   { ...RECIPE_SEEDS, share: 0.2 },
 ] as const;
 
+const WORK_TESTS = ['test/client/work/postgres-feed.long.test.ts', 'test/client/work/rolling-restart.long.test.ts'];
+
 export const PARTS: readonly Part[] = [
   {
     name: 'properties',
@@ -35,6 +37,7 @@ export const PARTS: readonly Part[] = [
   },
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
+  { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },
   {
     name: 'drills',
     share: 10,
@@ -60,10 +63,11 @@ function mutantSteps(seed: number): readonly Step[] {
   );
 }
 
-/** Returns one step for each long test file outside the simulator and one for the recorded seeds, shuffled by the seed. */
+/** Returns one step for each long test file outside the simulator and the part `work`, and one for the recorded seeds, shuffled by the seed. */
 function processSteps(seed: number): readonly Step[] {
   const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.long.test.ts') && (!file.startsWith('sim') || file.endsWith('sim.long.test.ts')))
-    .map((file) => join('test', file));
+    .map((file) => join('test', file))
+    .filter((file) => !WORK_TESTS.includes(file));
   return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
 }

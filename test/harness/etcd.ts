@@ -45,6 +45,8 @@ export const newerEtcdFolder = join(cacheFolder, 'etcd-3.5');
 export const kubernetesFolder = join(cacheFolder, 'kubernetes-1.34');
 /** The program that `scripts/actionlint.sh` installs. */
 export const actionlint = join(cacheFolder, 'actionlint-1.7/actionlint');
+/** The program that `scripts/coredns.sh` installs. */
+export const coredns = join(cacheFolder, 'coredns-1.8/coredns');
 
 /** The command that starts each release of etcd. */
 export const etcdCommands = { etcd: join(newerEtcdFolder, 'etcd'), 'etcd 3.4': 'etcd' } as const;
