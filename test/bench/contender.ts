@@ -43,3 +43,13 @@ export interface BenchClient {
   lock(name: string, settings: LockSettings): Promise<() => Promise<unknown>>;
   close(): Promise<unknown> | void;
 }
+
+/** A work queue with one connection for its producer and one for its consumers. */
+export interface BenchQueue {
+  add(): Promise<unknown>;
+  /** Takes one job, and resolves when the cluster has removed it. */
+  take(): Promise<void>;
+  /** Returns the number of unfinished jobs. */
+  depth(): Promise<number>;
+  close(): Promise<void>;
+}

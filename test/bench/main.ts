@@ -2,7 +2,8 @@
  * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
  * npm run bench -- lock [--seconds 0.5] [--rounds 5] [SYSTEMS]
- * npm run bench -- recipes [--seconds 0.5] [--rounds 9]
+ * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
+ *                          [--workers 32]
  * npm run bench -- expiry [--keys 1000000]
  * npm run bench -- crash [--only rocksdb|etcd]
  * npm run bench -- tls|auth [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512]
@@ -36,6 +37,8 @@ import { runExpiry } from './expiry.js';
 import { runLeases } from './lease.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
+import { runPartitions } from './partitions.js';
+import { runQueue, runQueueDepths } from './queue.js';
 import { leaseTableOf, watchTablesOf } from './report.js';
 import { runRecipes } from './recipes.js';
 import { runRestarts } from './restart.js';
@@ -55,6 +58,9 @@ const { positionals, values } = parseArgs({
     operation: { type: 'string' },
     'in-flight': { type: 'string' },
     keys: { type: 'string' },
+    part: { type: 'string' },
+    depth: { type: 'string' },
+    workers: { type: 'string' },
     baseline: { type: 'string' },
     beside: { type: 'string' },
     profile: { type: 'string' },
@@ -69,10 +75,16 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
   lock: () => compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], LOCK_LOADS, schedule(0.5, 5)),
   async recipes() {
-    const systems = withEtcdInstalled<System>(['rocksdb', 'etcd']);
-    await withContenders(startersOf({ systems, baseline: undefined, nodeArgs }), async ([quorate, etcd]) => {
-      if (quorate !== undefined && etcd !== undefined) console.log(await runRecipes(quorate, etcd, schedule(0.5, 9)));
-    });
+    const times = schedule(0.5, 9);
+    const depth = positive('depth', values.depth ?? '100000');
+    const workers = positive('workers', values.workers ?? '32');
+    const parts = {
+      primitives: () => reportOn(['rocksdb', 'etcd'], (ours, etcd) => runRecipes(ours, etcd, times)),
+      queue: () => reportOn(['rocksdb', 'zookeeper'], (ours, zookeeper) => runQueue(ours, zookeeper, times)),
+      depth: () => reportOn(['rocksdb', 'rocksdb'], (shallow, deep) => runQueueDepths(shallow, deep, depth, times)),
+      partitions: () => reportOn(['rocksdb'], (ours) => runPartitions(ours, workers, times.rounds)),
+    };
+    for (const part of chosen('part', values.part, Object.keys(parts) as (keyof typeof parts)[])) await parts[part]();
   },
   expiry: async () => console.log(await runExpiry(positive('keys', values.keys ?? '1000000'), nodeArgs)),
   async crash() {
@@ -133,6 +145,12 @@ async function compareSystems(known: readonly System[], loads: readonly Load[], 
   await withContenders(startersOf({ systems, baseline, nodeArgs }), (contenders) =>
     withBusyProcesses(busy, () => compare(contenders, loads, times)),
   );
+}
+
+/** Starts a new cluster of each system, and prints the report that `run` returns. */
+function reportOn(systems: readonly System[], run: (...contenders: Contender[]) => Promise<string>): Promise<void> {
+  const starters = startersOf({ systems: withEtcdInstalled(systems), baseline: undefined, nodeArgs });
+  return withContenders(starters, async (contenders) => console.log(`${await run(...contenders)}\n`));
 }
 
 /** Measures the cost of a feature: compares a cluster that uses it with one that does not. */

@@ -4,18 +4,18 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Client, connect, type KeyValue } from '@quorate/client';
-import { spreadOf } from '../e2e/figures.js';
+import { type Spread, spreadOf } from '../e2e/figures.js';
 import type { Schedule } from './compare.js';
 import type { Contender } from './contender.js';
 import { aligned } from './report.js';
 
-const CALLERS = 64;
+export const CALLERS = 64;
 /** As long as the values of a counter, so that the loads write equally much. */
-const VALUE = '100000';
+export const VALUE = '100000';
 const LIMITER = { limit: 10_000, window: 1_000 };
 const LIMITER_SECONDS = 5;
 
-export async function runRecipes(quorate: Contender, etcd: Contender, { rounds, seconds }: Schedule): Promise<string> {
+export async function runRecipes(quorate: Contender, etcd: Contender, schedule: Schedule): Promise<string> {
   const ours = await connect(quorate.target.endpoint, { timeout: 60_000 });
   const theirs = await connect(etcd.target.endpoint, { timeout: 60_000 });
   const loads = {
@@ -24,11 +24,7 @@ export async function runRecipes(quorate: Contender, etcd: Contender, { rounds, 
     add: loadOf(() => ours.kv.add('sum', 1)),
     swap: loadOf(() => addBySwapping(theirs)),
   };
-  for (const load of Object.values(loads)) await measure(load, 6 * seconds);
-  for (let round = 0; round < rounds; round += 1) {
-    const order = round % 2 === 0 ? Object.values(loads) : Object.values(loads).toReversed();
-    for (const load of order) load.rates.push(await measure(load, seconds));
-  }
+  const table = await measureInTurns(loads, schedule, 6 * schedule.seconds);
   for (const [client, { calls }] of [
     [ours, loads.add],
     [theirs, loads.swap],
@@ -38,9 +34,8 @@ export async function runRecipes(quorate: Contender, etcd: Contender, { rounds, 
   }
   const limiter = await limiterLine(ours);
   await Promise.all([quorate.assertSameLeader(), etcd.assertSameLeader(), ours.close(), theirs.close()]);
-  const rates = Object.entries(loads).map(([name, load]) => [name, spreadOf(load.rates).median.toFixed(0)]);
   return [
-    aligned([['load', 'per second'], ...rates]),
+    table,
     ratioLine('add on one key / put', loads.add, loads.put, 0.5),
     ratioLine('add on one key / compare-and-swap on etcd', loads.add, loads.swap, 10),
     ratioLine('put with ttl / put', loads.ttl, loads.put, 0.6),
@@ -48,15 +43,30 @@ export async function runRecipes(quorate: Contender, etcd: Contender, { rounds, 
   ].join('\n');
 }
 
-interface RecipeLoad {
+export interface RecipeLoad {
   readonly call: (caller: number) => Promise<unknown>;
   /** Calls per second in each round. */
   readonly rates: number[];
   calls: number;
 }
 
-function loadOf(call: RecipeLoad['call']): RecipeLoad {
+export function loadOf(call: RecipeLoad['call']): RecipeLoad {
   return { call, rates: [], calls: 0 };
+}
+
+/** Warms up the loads, records their rates in each round, and returns a table of the medians. */
+export async function measureInTurns(
+  loads: Readonly<Record<string, RecipeLoad>>,
+  { rounds, seconds }: Schedule,
+  warmUpSeconds: number,
+): Promise<string> {
+  for (const load of Object.values(loads)) await measure(load, warmUpSeconds);
+  for (let round = 0; round < rounds; round += 1) {
+    const order = round % 2 === 0 ? Object.values(loads) : Object.values(loads).toReversed();
+    for (const load of order) load.rates.push(await measure(load, seconds));
+  }
+  const rates = Object.entries(loads).map(([name, load]) => [name, spreadOf(load.rates).median.toFixed(0)]);
+  return aligned([['load', 'per second'], ...rates]);
 }
 
 async function measure(load: RecipeLoad, seconds: number): Promise<number> {
@@ -82,9 +92,21 @@ async function addBySwapping({ kv }: Client): Promise<void> {
   }
 }
 
-function ratioLine(name: string, ours: RecipeLoad, base: RecipeLoad, least: number): string {
-  const { median, min, max } = spreadOf(ours.rates.map((rate, round) => rate / (base.rates[round] ?? NaN)));
-  return `${median >= least ? 'reached' : 'MISSED '}  ${name}: at least ${least}: ${median.toFixed(2)} (${min.toFixed(2)}-${max.toFixed(2)})`;
+export function ratioOf(ours: RecipeLoad, base: RecipeLoad): Spread {
+  return spreadOf(ours.rates.map((rate, round) => rate / (base.rates[round] ?? NaN)));
+}
+
+export function spreadText({ median, min, max }: Spread): string {
+  return `${median.toFixed(2)} (${min.toFixed(2)}-${max.toFixed(2)})`;
+}
+
+export function verdictLine(isReached: boolean, target: string, spread: Spread): string {
+  return `${isReached ? 'reached' : 'MISSED '}  ${target}: ${spreadText(spread)}`;
+}
+
+export function ratioLine(name: string, ours: RecipeLoad, base: RecipeLoad, least: number): string {
+  const ratio = ratioOf(ours, base);
+  return verdictLine(ratio.median >= least, `${name}: at least ${least}`, ratio);
 }
 
 /** Sends requests at the rate of the limit, and counts all requests to the cluster, each of which is at most one entry. */
