@@ -2,6 +2,7 @@
 import { pause } from '../calls/waiting.js';
 import type { CallOptions } from '../calls/caller.js';
 import { BACKOFF_CAP_MS, backoffMs } from '../core/backoff.js';
+import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter } from '../core/numbers.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
@@ -22,6 +23,8 @@ export interface RetryOptions extends CallOptions {
   readonly retriesAll?: boolean;
 }
 
+/** Errors that replace the lost reply of a write. A new request gets a real reply. */
+const REPLY_LOST: readonly ErrorCode[] = ['SEQUENCE_SETTLED', 'REPLY_TOO_OLD'];
 /** The timeout of one attempt. */
 const ATTEMPT_MS = 30_000;
 
@@ -41,7 +44,7 @@ export async function withRetries<Answer>(
       const isTransient =
         isUnavailable(error) ||
         (retriesWhenBusy && isQuorateError(error, 'TOO_MANY_WAITING')) ||
-        (retriesAll && isQuorateError(error) && error.retryable);
+        (retriesAll && isQuorateError(error) && (error.retryable || REPLY_LOST.includes(error.code)));
       if (!isTransient) throw error;
       isInDoubt ||= error.outcome !== 'notApplied';
       // No backoff is needed after an attempt that itself took as long as the maximum backoff.

@@ -66,14 +66,20 @@ export function registerResolver(grpc: GrpcModule, client: { registry(service: s
           const value = ready
             .flatMap(({ address }) => hostAndPortOf(address) ?? [])
             .map((one) => ({ addresses: [one] }));
-          if (!signal.aborted) this.#listener({ ok: true, value }, {}, this.#config, `${value.length} ready instances`);
+          if (!signal.aborted) this.#listener({ ok: true, value }, {}, this.#config, '');
+          // With an empty list alone, calls would wait for their deadline.
+          if (!signal.aborted && value.length === 0) this.#fail(`the service ${this.#service} has no ready instance`);
         }
       } catch (error) {
         details = messageOf(error);
       }
-      const error = { code: UNAVAILABLE, details, metadata: new grpc.Metadata() };
       if (signal.aborted) return;
       this.destroy();
+      this.#fail(details);
+    }
+
+    #fail(details: string): void {
+      const error = { code: UNAVAILABLE, details, metadata: new grpc.Metadata() };
       this.#listener({ ok: false, error }, {}, this.#config, '');
     }
   }

@@ -99,6 +99,12 @@ export class Registration implements AsyncDisposable {
     this.#key = `registry/${service}/${id}`;
     this.#record = { address, metadata: copyOf(address, metadata), owner: randomId(ports.random, 2) };
     this.#dns = dns && dnsRecordOf(id, address, dns);
+    const dnsKey = `${ports.requests.namespace?.toString() ?? ''}${this.#dns?.key}`;
+    if (dns !== undefined && (!dnsKey.startsWith('/') || dnsKey.includes('//')))
+      throw invalid(
+        'for CoreDNS, the namespace and dns.path must form a key that starts with "/" and has no "//"',
+        dnsKey,
+      );
     this.#changes = new ChangeSignal(ports.clock);
   }
 

@@ -12,10 +12,11 @@ import type { ActiveTerms } from '../grant/terms.js';
 import { isLoss } from '../grant/under-lease.js';
 import type { Logger } from '../lib/logger.js';
 import { onAbort } from '../lib/on-abort.js';
-import type { KeyRange } from '../wire/key-range.js';
+import type { KeyRange, Namespace } from '../wire/key-range.js';
 
 export interface WorkPorts extends RecipePorts {
   readonly leases: Leases;
+  readonly requests: { readonly namespace: Namespace };
   readonly terms: ActiveTerms;
   readonly logger: Logger;
   readonly timeoutMs: number;

@@ -51,7 +51,7 @@ describe('the gRPC resolver', () => {
 
   it('fails calls while there is no instance, and completes a `waitForReady` call when one registers', async () => {
     const channel = dial();
-    await expect(channel.getName({}, 100)).rejects.toThrow(/UNAVAILABLE|DEADLINE_EXCEEDED/);
+    await expect(channel.getName()).rejects.toThrow(/UNAVAILABLE.*no ready instance/);
     const waiting = channel.getName({ waitForReady: true });
     await register('a');
     expect(await waiting).toBe('a');

@@ -108,7 +108,8 @@ describe('a registry', () => {
   });
 
   it('writes a CoreDNS record only while the instance is ready', async () => {
-    const { cluster, client } = await openCluster();
+    const { cluster } = await openCluster();
+    const client = await cluster.another({ namespace: '/app' });
     const options = { id: 'a', address: '[::1]:8080', dns: { name: 'API.example.org.' } };
     const registration = await cluster.run(client.registry('api').register(options));
     const record = async () => (await cluster.run(client.kv.get('/skydns/org/example/api/a')))?.text();
@@ -125,6 +126,7 @@ describe('a registry', () => {
     [{ address: 'h:1', metadata: { text: 'x'.repeat(20_000) } }, 'the limit is 16384'],
     [{ address: 'http://h', dns: { name: 'a.b' } }, 'HOST:PORT'],
     [{ address: 'h:1', dns: { name: 'a/b' } }, 'domain name'],
+    [{ id: 'a', address: 'h:1', dns: { name: 'b' } }, 'not "app//skydns/b/a"'],
   ])('rejects invalid options, case %#', async (options, message) => {
     const { cluster, client } = await openCluster();
     expect(String(await cluster.errorOf(client.registry('api').register(options as never)))).toContain(message);
