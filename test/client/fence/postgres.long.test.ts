@@ -278,7 +278,9 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     let late: unknown;
     const load: FeedSink['load'] = async (claim) => {
       const cursor = await sink.load(claim);
-      late = await sink.store({ ...claim, grant: unheld(firstToken) }, revision, undefined).catch((error) => error);
+      late = await sink
+        .store({ ...claim, grant: { ...claim.grant, ...unheld(firstToken) } }, revision, undefined)
+        .catch((error) => error);
       return cursor;
     };
     const second = feed.consume({ ...sink, load });

@@ -20,10 +20,13 @@ export class ProcessPool<One extends Process> {
   readonly #tally = new Tally();
   readonly #ports: WorkloadPorts;
   readonly #make: (parts: ProcessParts) => One;
+  readonly #hasTrueWallClocks: boolean;
   readonly #starting = new Set<Promise<unknown>>();
   #isQuiet = false;
 
-  constructor(ports: WorkloadPorts, make: (parts: ProcessParts) => One) {
+  /** Without `hasTrueWallClocks`, a process's wall clock runs at the rate of its monotonic clock. */
+  constructor(ports: WorkloadPorts, make: (parts: ProcessParts) => One, hasTrueWallClocks = true) {
+    this.#hasTrueWallClocks = hasTrueWallClocks;
     this.#ports = ports;
     this.#make = make;
   }
@@ -80,10 +83,11 @@ export class ProcessPool<One extends Process> {
   async #begin(random: Random): Promise<One> {
     const [ports, findings] = [this.#ports, this.findings];
     const log = (message: string): void => ports.trace(`a recipe client logs: ${message}`);
+    const wallAheadMs = pick(random, [0, 700, -700, 86_400_000]);
     const connected = await connectSdk({
       ports,
       findings,
-      process: { isDriftBounded: true, wallAheadMs: pick(random, [0, 700, -700, 86_400_000]) },
+      process: { isDriftBounded: true, ...(this.#hasTrueWallClocks && { wallAheadMs }) },
       optionsOf: () => ({ logger: { debug: log, info: log, warn: log, error: log } }),
     });
     const process = this.#make({

@@ -52,7 +52,13 @@ const data: MakeWorkload = (plan, ports) => {
 
 const work: MakeWorkload = (plan, ports) => {
   const mix = drawWorkMix(plan.seed);
-  const pool: ProcessPool<WorkProcess> = new ProcessPool(ports, (parts) => new WorkProcess(parts, checks, mix));
+  // A lease measures a suspend on the wall clock, so that clock must also stay within the drift that the SDK tolerates.
+  const isDriftFree = plan.faults.clockRate === undefined;
+  const pool: ProcessPool<WorkProcess> = new ProcessPool(
+    ports,
+    (parts) => new WorkProcess(parts, checks, mix),
+    isDriftFree,
+  );
   const checks = new WorkChecks(ports, pool.findings);
   return {
     start: () => pool.start(plan.recipeClients ?? 0, pick(ports.random, LIVES_MS)),
