@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { fastNodeEnvironment } from '../harness/node-release.js';
 import { pack } from '../harness/package.js';
 import { isExploring } from '../harness/seed.js';
 import { runnableBlocks } from './doc-blocks.js';
@@ -15,6 +16,7 @@ import { runnableBlocks } from './doc-blocks.js';
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../..');
 const bin = (name: string): string => join(root, 'node_modules/.bin', name);
+const env = await fastNodeEnvironment();
 const resolutions = [
   { name: 'NodeNext', options: { module: 'nodenext', moduleResolution: 'nodenext' } },
   { name: 'Bundler', options: { module: 'esnext', moduleResolution: 'bundler' } },
@@ -115,7 +117,7 @@ describe('the packages', () => {
     const archive = join(folder, archiveOf(name));
     expect((await run(bin('publint'), ['run', archive, '--strict'])).stdout).toContain('All good!');
     // The worker thread's entry point is never loaded with `require`.
-    await run(bin('attw'), [archive, '--exclude-entrypoints', 'renewer']);
+    await run(bin('attw'), [archive, '--exclude-entrypoints', 'renewer'], { env });
   });
 
   it('would not pass for them if something of it led nowhere', async () => {
@@ -129,7 +131,7 @@ describe('the packages', () => {
     await run('npm', ['pack', '--pack-destination', broken], { cwd: broken });
     const archive = join(broken, 'broken-0.1.0.tgz');
     await expect(run(bin('publint'), ['run', archive, '--strict'])).rejects.toMatchObject({ code: 1 });
-    await expect(run(bin('attw'), [archive, '--profile', 'esm-only'])).rejects.toMatchObject({ code: 1 });
+    await expect(run(bin('attw'), [archive, '--profile', 'esm-only'], { env })).rejects.toMatchObject({ code: 1 });
   });
 
   it('have nothing in the tree of the client that must be built', async () => {
@@ -220,7 +222,7 @@ describe('the packages', () => {
       };
       await writeFile(join(project, 'package.json'), '{ "type": "module" }');
       await writeFile(join(project, 'tsconfig.json'), JSON.stringify(config));
-      const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: project }).catch(
+      const { stdout } = await run(tsc, ['-p', '.', '--pretty', 'false'], { cwd: project, env }).catch(
         (error: { code: unknown; stdout: string }) => {
           // Compile errors give a numeric exit code. A missing compiler gives a string code.
           if (typeof error.code !== 'number') throw error;
@@ -236,7 +238,7 @@ describe('the packages', () => {
   it('can be read by typedoc, every word of its promise', async () => {
     const typedoc = join(root, 'scripts/api-docs/node_modules/.bin/typedoc');
     const out = join(folder, 'api');
-    await run(typedoc, ['--options', 'typedoc.json', '--out', out], { cwd: join(root, 'scripts/api-docs') });
+    await run(typedoc, ['--options', 'typedoc.json', '--out', out], { cwd: join(root, 'scripts/api-docs'), env });
     expect(await readdir(out)).toContain('index.html');
   });
 });

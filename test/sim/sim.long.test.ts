@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { installNode } from '../harness/node-release.js';
+import { fastNodeEnvironment, installNode } from '../harness/node-release.js';
 import { isExploring } from '../harness/seed.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
@@ -94,10 +94,10 @@ const FLOORS = {
 } as const;
 
 /** Runs a script and returns its output. Rejects, with that output, unless the exit code is 0. */
-async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv = {}) {
+async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv, node = process.execPath) {
   const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx', file, ...args];
   const options = { cwd: ROOT, env: { ...process.env, CI: 'true', ...env }, timeout: 15 * MINUTE_MS };
-  return promisify(execFile)(process.execPath, nodeArgs, options);
+  return promisify(execFile)(node, nodeArgs, options);
 }
 
 const results: SeedResult[] = [];
@@ -178,7 +178,7 @@ describe('the simulator', () => {
   it('catches mutants', { timeout: 15 * MINUTE_MS }, async () => {
     // The further seeds are a fallback, in case a code change makes a known seed miss its mutant.
     const args = ['--seeds', '100', '--workers', '1', ...MUTANT_NAMES.flatMap((name) => ['--only', name])];
-    const { stdout } = await run('test/sim/mutants/main.ts', args);
+    const { stdout } = await run('test/sim/mutants/main.ts', args, await fastNodeEnvironment(), 'node');
     console.log(stdout);
     expect(stdout).toContain(`found ${MUTANT_NAMES.length} of ${MUTANT_NAMES.length}`);
   });
