@@ -39,12 +39,9 @@ export class QueueUpkeep {
     const own = keys.get(this.#consumerKey(this.#worker.lease.id));
     if (own === undefined) throw lost('the key of the consumer was deleted');
     if (!this.#isOldest) {
-      if (
-        [...keys.values()].some(
-          (kv) => kv.createRevision < own.createRevision && fieldsOf(kv.text())['stopping'] === false,
-        )
-      )
-        return undefined;
+      const isAhead = (kv: KeyValue): boolean =>
+        kv.createRevision < own.createRevision && fieldsOf(kv.text())['stopping'] === false;
+      if ([...keys.values()].some(isAhead)) return undefined;
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());
     }

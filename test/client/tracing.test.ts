@@ -15,6 +15,7 @@ import {
   put,
   type RequestTrace,
   type WatchTrace,
+  type WorkTrace,
 } from '../../client/index.js';
 import { type RunningServer, startServer } from '../../server/index.js';
 import { answered } from './answered.js';
@@ -217,5 +218,6 @@ it('is listed in the documents, every field of every channel', async () => {
     'quorate:lease': fieldsOf(lease),
     'quorate:watch': fieldsOf(watch),
     'quorate:history': fieldsOf(history),
+    'quorate:work': fieldsOf({ metric: 'queue.depth', name: '', value: 0, outcome: undefined } satisfies WorkTrace),
   });
 });

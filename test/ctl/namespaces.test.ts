@@ -1,6 +1,6 @@
 /** quoratectl against programs that connect with a client namespace. */
 import { type Client, connect, createAdmin, put } from '@quorate/client';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { scanNamespaces } from '../../ctl/cluster/namespaces.js';
 import { SCHEDULE_LAYOUT } from '../../ctl/cluster/schedules.js';
 import { createConfig } from '../../server/config/config.js';
@@ -62,7 +62,8 @@ it('lists and addresses locks and elections by full name or with --namespace', a
 });
 
 it('locks ls does not take a namespace that ends in feed/ for the lock of a feed', async () => {
-  await using news = await connect(server.clientUrls[0] ?? '', { namespace: 'newsfeed/', timeout: 60_000 });
+  const news = await connect(server.clientUrls[0] ?? '', { namespace: 'newsfeed/', timeout: 60_000 });
+  onTestFinished(() => news.close());
   await news.mutex('stock').acquire();
   expect(JSON.parse((await ctl('locks ls news -o json')).output)).toMatchObject([{ kind: 'mutex' }]);
 });

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect } from '../../client/index.js';
 import { commands } from '../../ctl/spec/commands.js';
@@ -446,7 +446,8 @@ it('feeds', async () => {
   for (const name of ['old1', 'old2', 'old3']) {
     await client.kv.put(`feed/${name}/cursor`, JSON.stringify({ revision, synced: true, prefix: 'products/' }));
   }
-  await using consumer = await connect(server, { name: 'alpha' });
+  const consumer = await connect(server, { name: 'alpha' });
+  onTestFinished(() => consumer.close());
   const stopping = new AbortController();
   // The consumer stays in its snapshot, so that its cursor does not move.
   await new Promise<void>((resolve) => {

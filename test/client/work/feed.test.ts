@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, del, type FeedBatch, type FeedSink, put } from '../../../client/index.js';
+import { lowestFeedCursor } from '../../../server/member/maintenance/feed-cursors.js';
 import { never, OUTAGE_MS, openCluster } from './work-cluster.js';
 
 function textOf(batch: FeedBatch): string {
@@ -96,6 +97,17 @@ describe('a feed', () => {
     await seenIn(100);
     await write('outbox');
     expect(await seenIn(30_000)).toEqual(['put outbox', 'del outbox']);
+  });
+
+  it("stores a cursor that the leader's automatic compaction finds behind the namespace", async () => {
+    const { cluster, client, consume, seenIn, write } = await openFeed();
+    consume(client);
+    await seenIn(100);
+    const { revision } = await write('d/a');
+    await seenIn(100);
+    const { node } = await cluster.nodes.untilLeader();
+    const lowestFrom = (floor: number) => cluster.run(lowestFeedCursor(node, cluster.clock, floor));
+    expect([await lowestFrom(0), await lowestFrom(revision + 1)]).toEqual([revision, Infinity]);
   });
 
   it('delivers a key of the application whose name resembles a cursor', async () => {
