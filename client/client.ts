@@ -1,5 +1,5 @@
 import type { Admin } from './admin/admin.js';
-import type { Caller, CallerStats, CallOptions } from './calls/caller.js';
+import type { Caller, CallerStats, CallOptions, ClientState } from './calls/caller.js';
 import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
@@ -23,7 +23,8 @@ import type { GrantPorts } from './grant/acquire.js';
 import type { GrantKind } from './grant/grant-trace.js';
 import { ActiveTerms } from './grant/terms.js';
 import { LeasePool } from './grant/lease-pool.js';
-import { drainRuns, Mutex, type MutexOptions } from './recipes/mutex.js';
+import { Mutex, type MutexOptions } from './recipes/mutex.js';
+import { drainRuns } from './recipes/run-under.js';
 import { RwLock } from './recipes/rw-lock.js';
 import { Semaphore } from './recipes/semaphore.js';
 import { backoffMs } from './core/backoff.js';
@@ -69,9 +70,10 @@ export interface ClientParts {
   readonly observe: ObserveOptions;
   readonly isExactlyOnce: boolean;
   readonly logger: Logger;
-  /** Identifies this process in the run history of schedules. */
+  /** Identifies this process as the holder of locks and in the run history of schedules. */
   readonly instance: string;
   readonly stats: () => CallerStats;
+  readonly state: () => ClientState;
   /** Settles when the in-process member has stopped. Undefined for network connections. */
   readonly memberEnded?: Promise<unknown> | undefined;
   /** Closes the streams and connections. */
@@ -153,6 +155,14 @@ export class Client implements AsyncDisposable {
       },
       onOver: (ended) => this.#watches.delete(ended),
     };
+  }
+
+  /**
+   * The current state of the connection to the cluster, without a request. A readiness probe can report whether it is
+   * `connected`. A client of etcd has no session to observe, and is `connected` until it closes.
+   */
+  get state(): ClientState {
+    return this.#closing === undefined ? this.#parts.state() : 'closed';
   }
 
   /** Starts building a transaction, which `commit` sends. See {@link Txn} for an example. */
@@ -334,8 +344,9 @@ export class Client implements AsyncDisposable {
    * `observe` and `status` loops end. Admin calls and calls that wait for other clients reject with CLOSED.
    *
    * Other pending calls, jobs and callbacks get `timeout` ms (default 5,000) to finish, and the signals of `lead` and
-   * of partitions are aborted. If they use all of that time, revoking the leases takes at most one more second. A cron
-   * job or a callback of a lock or election that makes the first `close` call is not waited for. `close` is idempotent and never rejects.
+   * of partitions and the `stopSignal` of cron jobs are aborted. If they use all of that time, revoking the leases takes
+   * at most one more second. A cron job or a callback of a lock or election that makes the first `close` call is not
+   * waited for. `close` is idempotent and never rejects.
    */
   close({ timeout = CLOSE_MS }: { readonly timeout?: number } = {}): Promise<void> {
     this.#closing ??= this.#close(Math.max(0, Number(timeout) || 0));
@@ -358,7 +369,7 @@ export class Client implements AsyncDisposable {
     // An in-process member never restarts, so pending calls fail as soon as it has stopped.
     void memberEnded?.then(() => caller.close(0));
     for (const watch of this.#watches) watch.close();
-    // Locks stay held until their `Mutex.run` callbacks finish, even callbacks that start while a cron job finishes.
+    // Locks stay held until their `run` callbacks finish, even callbacks that start while a cron job finishes.
     await Promise.all([this.schedules.close(timeoutMs), this.#grants.terms.end(clock, timeoutMs)]);
     await drainRuns(this.#grants, Math.max(0, deadlineAt - clock.now()));
     this.#pool.close();

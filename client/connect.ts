@@ -344,6 +344,7 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
     memberTime: () => basis.memberTime.wallTime(basis.clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     streamRange: (request, options) => streamRange(basis, request, options),
+    state: () => (caller instanceof SessionCaller ? caller.state : 'connected'),
     stats() {
       caller.count();
       return { ...stats };

@@ -74,7 +74,7 @@ export {
 export type { Watch, WatchBatch, WatchOptions } from './api/watch.js';
 export type { Credentials } from './calls/authenticator.js';
 export { callError } from './calls/call-faults.js';
-export type { CallOptions } from './calls/caller.js';
+export type { CallOptions, ClientState } from './calls/caller.js';
 export type { HistoryChange } from './calls/history.js';
 export type { CronJob, CronRun } from './cron/run.js';
 export type { RunState } from './cron/records.js';
@@ -99,7 +99,8 @@ export type { OnceFunction, OnceOptions } from './recipes/once.js';
 export type { RateDecision, RateLimiter, RateLimiterOptions } from './recipes/rate-limiter.js';
 export type { Transaction } from './recipes/transact.js';
 export type { Mutex, MutexOptions } from './recipes/mutex.js';
-export type { RwLock } from './recipes/rw-lock.js';
+export type { LockCallback, TryRunResult } from './recipes/run-under.js';
+export type { RwLock, RwMode } from './recipes/rw-lock.js';
 export type { PermitOptions, Semaphore } from './recipes/semaphore.js';
 export { leaseId, type LeaseId, revision, type Revision } from './core/ids.js';
 export type { LeaseState } from './core/lease-deadline.js';

@@ -34,8 +34,8 @@ export interface ConnectOptions {
    */
   readonly leaseRenewer?: 'loop' | 'worker';
   /**
-   * The name that identifies this client in its session and in the run history of cron schedules. Default:
-   * `quorate-client` in the session, and the host name and process ID in the run history.
+   * The name that identifies this client as the holder of locks, in the run history of cron schedules and in its
+   * session. Default: the host name and process ID, and `quorate-client` in the session.
    */
   readonly name?: string;
   /** Replaces the system clock and timers, for tests and simulations. */

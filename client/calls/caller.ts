@@ -58,6 +58,15 @@ export type CallerEvent =
   | { readonly kind: 'sessionExpired' }
   | { readonly kind: 'retry'; readonly member: string; readonly code: string };
 
+/**
+ * The state of a client's connection to the cluster.
+ * - `connected`: the client has a session on a member that knows a leader.
+ * - `leaderless`: the client's member knows no leader, as during an election or without a quorum. Writes wait.
+ * - `reconnecting`: the client has lost its member and is trying the others. Calls wait.
+ * - `closed`: `close` was called. This state is final.
+ */
+export type ClientState = 'connected' | 'leaderless' | 'reconnecting' | 'closed';
+
 export interface CallerStats {
   /** The number of requests that were sent and have no response yet. */
   inFlight: number;

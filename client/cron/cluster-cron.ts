@@ -5,7 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { get } from '../api/txn.js';
 import { orAborted, pause, waitAtMost, withLinkedSignal } from '../calls/waiting.js';
-import { invalidArgument } from '../core/quorate-error.js';
+import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { commitWithRetries } from '../grant/retry.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';
@@ -119,7 +119,7 @@ export class ClusterCron implements AsyncDisposable {
    * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
-    this.#closing.abort();
+    this.#closing.abort(new QuorateError('CLOSED', { detail: 'the schedule is closing' }));
     this.#onClosed();
     const context = jobContext.getStore();
     if (context?.of === this && this.#jobs.isRunning(context.slot)) return;

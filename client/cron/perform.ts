@@ -1,5 +1,5 @@
 /** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
-import { canceled } from '../calls/waiting.js';
+import { canceled, withLinkedSignal } from '../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
@@ -78,8 +78,9 @@ async function performOne(
   const grant = await underLease(use.lease, late, (either) =>
     acquireRunLock({ ...parts, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
   );
-  let end: RunEnd = { state: 'overlapped' };
-  if (grant !== null) {
+  let end: RunEnd;
+  if (typeof grant === 'string') end = { state: grant };
+  else {
     try {
       end = isInTime(attempt) ? await jobEnd(parts, attempt, grant) : { state: 'missed' };
     } catch (error) {
@@ -94,7 +95,7 @@ async function performOne(
   } catch (error) {
     if (!isQuorateError(error, 'CLOSED')) warn(parts, attempt, 'could not record the result', error);
   }
-  await grant?.leave(ports.timeoutMs).catch(() => undefined);
+  if (typeof grant !== 'string') await grant.leave(ports.timeoutMs).catch(() => undefined);
   return isRecorded;
 }
 
@@ -107,7 +108,7 @@ async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<
   // There is no await between this check and the job, so the job starts while the run's lock is held.
   grant.assertHeld();
   try {
-    await job(new CronRun(attempt, grant));
+    await withLinkedSignal([grant.signal, parts.signal], async (stop) => job(new CronRun(attempt, grant, stop)));
   } catch (error) {
     warn(parts, attempt, 'the job failed', error);
     return { ...ended('failed'), error: firstLine(error) };

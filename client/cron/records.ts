@@ -18,7 +18,7 @@ export interface Last {
  * The recorded state of a scheduled run.
  * - `running`: an instance claimed the run and has not recorded its end.
  * - `overlapped`: skipped because the previous run had not ended.
- * - `missed`: skipped because it was too late to start.
+ * - `missed`: skipped because it was too late to start, or a newer run took its place after the previous run had ended.
  */
 export type RunState = 'running' | 'succeeded' | 'failed' | 'overlapped' | 'missed';
 

@@ -2,6 +2,7 @@
 import { get } from '../api/txn.js';
 import { withLinkedSignal } from '../calls/waiting.js';
 import { isQuorateError } from '../core/quorate-error.js';
+import { NAME_LENGTH_MAX } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
 import { commitWithRetries, withRetries } from '../grant/retry.js';
@@ -23,20 +24,24 @@ export interface RunLockParts {
   readonly signal: AbortSignal;
 }
 
-/**
- * Acquires the lock that a run holds while it executes. Returns null to skip the run, because another run is still in
- * progress or a newer one has superseded it. Rejects if the lease ends.
- */
-export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null> {
+/** Why a run is skipped: an earlier run is still in progress, or else a newer run has superseded it. */
+type Skipped = 'overlapped' | 'missed';
+
+/** Acquires the lock that a run holds while it executes, or returns why it is skipped. Rejects if the lease ends. */
+export async function acquireRunLock(parts: RunLockParts): Promise<Grant | Skipped> {
   const { ports, name, overlap, slot, use, signal } = parts;
   // All runs of a schedule share one mutex, unless they may overlap.
   const lock = ports.lock(overlap === 'allow' ? `${name} ${slotText(slot)}` : name);
-  const options = { lease: use.lease, signal, metadata: slotText(slot) };
+  const options = {
+    lease: use.lease,
+    signal,
+    metadata: `${ports.instance.slice(0, NAME_LENGTH_MAX)} ${slotText(slot)}`,
+  };
   const free = await lock.tryAcquire(options);
-  if (overlap === 'allow') return free;
+  if (overlap === 'allow') return free ?? 'overlapped';
   if (free !== null) return unlessPassed(parts, free);
   const { lease } = use;
-  const grant = await whileNewest(parts, async (either) => {
+  const grant = await whileNewest<Grant | 'overlapped'>(parts, async (either) => {
     const waiting = { ...options, signal: either };
     for (;;) {
       try {
@@ -44,21 +49,28 @@ export async function acquireRunLock(parts: RunLockParts): Promise<Grant | null>
       } catch (error) {
         if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) throw error;
       }
-      if (await isUnderWay(parts, either)) return null;
+      if (await isUnderWay(parts, either)) return 'overlapped';
     }
   });
-  return grant === null ? null : unlessPassed(parts, grant);
+  if (grant === null) return (await hasEarlierRun(parts)) ? 'overlapped' : 'missed';
+  return grant === 'overlapped' ? grant : unlessPassed(parts, grant);
 }
 
-/** Returns `grant`, or releases it and returns null if a run with a later scheduled time has already started. */
-async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | null> {
+/** Returns `grant`, or releases it and returns `missed` if a run with a later scheduled time has already started. */
+async function unlessPassed(parts: RunLockParts, grant: Grant): Promise<Grant | 'missed'> {
   let isPassed = true;
   try {
     isPassed = await hasNewerRun(parts);
   } finally {
     if (isPassed) await grant.leave(parts.ports.timeoutMs).catch(() => undefined);
   }
-  return isPassed ? null : grant;
+  return isPassed ? 'missed' : grant;
+}
+
+/** Returns whether a run with an earlier scheduled time has not ended. */
+async function hasEarlierRun({ ports, keys, slot, signal }: RunLockParts): Promise<boolean> {
+  const { entries } = await withRetries(ports, { signal }, (options) => ports.kv.list({ prefix: keys.live }, options));
+  return entries.some(({ key }) => (slotOfKey(keys.live, key) ?? slot) < slot);
 }
 
 /**
@@ -84,10 +96,10 @@ async function hasNewerRun({ ports, keys, newestSlot, signal }: RunLockParts): P
  * Runs `work`, which acquires a cron run's lock. If a newer run of the schedule is claimed meanwhile, it cancels `work`
  * and returns null, because the newer run waits for the lock instead.
  */
-async function whileNewest(
+async function whileNewest<Result>(
   { ports, keys, newestSlot, signal }: RunLockParts,
-  work: (signal: AbortSignal) => Promise<Grant | null>,
-): Promise<Grant | null> {
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result | null> {
   const over = new AbortController();
   const done = new AbortController();
   const isPassed = (entries: ReadonlyMap<string, { text(): string }>): true | undefined =>

@@ -9,12 +9,18 @@ export class CronRun {
   readonly scheduledAt: Date;
   /** The attempt number, starting at 1. It is higher if an earlier attempt failed or its instance died. */
   readonly attempt: number;
+  /**
+   * Aborts whenever the job should return: together with {@link CronRun.signal}, and also with CLOSED when the schedule
+   * or the client closes. In that case the run keeps its lock until the job has returned or `client.close` times out.
+   */
+  readonly stopSignal: AbortSignal;
   readonly #grant: Grant;
 
   /** @internal */
-  constructor({ slot, attempt }: Attempt, grant: Grant) {
+  constructor({ slot, attempt }: Attempt, grant: Grant, stopSignal: AbortSignal) {
     this.scheduledAt = new Date(slot);
     this.attempt = attempt;
+    this.stopSignal = stopSignal;
     this.#grant = grant;
   }
 

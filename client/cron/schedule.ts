@@ -3,7 +3,7 @@ import { cmp, type Condition } from '../api/txn.js';
 import { CallContext } from '../api/call-context.js';
 import { pause, waitAtMost } from '../calls/waiting.js';
 import { backoffMs } from '../core/backoff.js';
-import { isQuorateError } from '../core/quorate-error.js';
+import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { randomId } from '../lib/random.js';
 import { RangeMirror } from '../grant/range-mirror.js';
 import { createDeferred } from '../lib/deferred.js';
@@ -94,11 +94,11 @@ export class Schedule implements AsyncDisposable {
   }
 
   /**
-   * Stops claiming runs on this instance, and waits up to `timeout` ms (default: Infinity) for its running jobs.
-   * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
+   * Stops claiming runs on this instance, aborts the `stopSignal` of its running jobs, and waits up to `timeout` ms
+   * (default: Infinity) for them. Resolves immediately if called from one of those jobs. Idempotent; never rejects.
    */
   async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
-    this.#closing.abort();
+    this.#closing.abort(new QuorateError('CLOSED', { detail: 'the schedule is closing' }));
     this.#parts.onClosed();
     this.#registration.resolve();
     if (running.active.includes(this)) return;

@@ -65,6 +65,8 @@ export class Schedules {
   readonly #ports: CronPorts;
   /** The schedules that this client runs, by name. */
   readonly #open = new Map<string, Closable>();
+  /** The schedules that `replace` has closed and whose jobs are still running. */
+  readonly #replaced = new Set<Closable>();
   #isClosed = false;
 
   /** @internal */
@@ -150,12 +152,19 @@ export class Schedules {
     checkName(name);
     const given = specFrom(options);
     if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
+    const { replace = false } = options;
+    if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
     const parse = await loadParser();
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
     this.#warn(name, timezoneWarning(spec.timezone));
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
     const unread = unknownOptionsWarning('client.cron', options, CRON_OPTIONS);
     if (unread !== undefined) this.#ports.logger.warn(unread);
+    const old = replace ? this.#open.get(name) : undefined;
+    if (old !== undefined) {
+      this.#replaced.add(old);
+      void old.close({ timeout: Infinity }).then(() => this.#replaced.delete(old));
+    }
     return this.#admit(name, (onClosed) => new Schedule({ ports: this.#ports, name, spec, parse, job, onClosed }));
   }
 
@@ -169,7 +178,7 @@ export class Schedules {
   /** @internal Closes this client's schedules and waits up to `timeout` ms for their jobs. */
   async close(timeout: number): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#open.values()].map((schedule) => schedule.close({ timeout })));
+    await Promise.all([...this.#open.values(), ...this.#replaced].map((schedule) => schedule.close({ timeout })));
   }
 
   #warn(name: string, warning: string | undefined): void {

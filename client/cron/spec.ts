@@ -36,6 +36,11 @@ export interface CronOptions {
   readonly keep?: number;
   /** The version of these options. The highest version wins, and among equals the latest registration. Default: 0. */
   readonly version?: number;
+  /**
+   * Closes this client's schedule of the same name, if it has one, instead of rejecting with INVALID_ARGUMENT. Use it
+   * where a hot reload runs the registration again. Default: false.
+   */
+  readonly replace?: boolean;
 }
 
 export const CRON_OPTIONS: NamesOf<CronOptions> = {
@@ -49,9 +54,10 @@ export const CRON_OPTIONS: NamesOf<CronOptions> = {
   spread: true,
   keep: true,
   version: true,
+  replace: true,
 };
 
-export type Spec = Required<CronOptions>;
+export type Spec = Required<Omit<CronOptions, 'replace'>>;
 
 /** The minimum of `startWithin`. A lower value would lose runs to a normal leader election or a slow process start. */
 const START_WITHIN_MS_MIN = 10_000;

@@ -26,9 +26,11 @@ export interface GrantPorts extends ReleasePorts, SharedLeasePorts {
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
   readonly kept: { count: number };
-  /** The running callbacks of `Mutex.run`, each under a unique key object. */
+  /** The running callbacks of the locks' `run` methods, each under a unique key object. */
   readonly bodies: Map<object, Promise<unknown>>;
   readonly terms: ActiveTerms;
+  /** The client's name, or its host name and process ID. */
+  readonly instance: string;
 }
 
 /** Options for acquiring a lock or semaphore permits. */
@@ -45,7 +47,10 @@ export interface AcquireOptions {
   readonly priority?: number;
   /** If the lock is lost rather than released, blocks the next holder for this many ms, up to an hour. Default: 0. */
   readonly lockDelay?: number;
-  /** A description of the holder that operators see when they inspect the lock. At most 4,096 bytes. */
+  /**
+   * A description of the holder that operators see when they inspect the lock. At most 4,096 bytes. Default: the
+   * client's `name`, or else its host name and process ID.
+   */
   readonly metadata?: Bytes;
 }
 
@@ -75,6 +80,8 @@ const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; reado
 };
 
 const TTL_MS = 10_000;
+/** A client's name has no limit, so it is cut to this many characters to fit into the metadata of a lock. */
+export const NAME_LENGTH_MAX = 256;
 const ATTEMPT_WORDS = 4;
 
 /** Acquires a lock, permits or leadership, waiting in the queue if necessary. */
@@ -184,7 +191,7 @@ async function queued(
   signal: AbortSignal,
 ): Promise<Granted | undefined> {
   const { caller, clock } = ports;
-  const request = inSpanOf(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease)));
+  const request = inSpanOf(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease, ports.instance)));
   const timeout = attempt.deadlineAt - clock.now();
   const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));
   if (place.place === 0) return undefined;
@@ -194,9 +201,13 @@ async function queued(
   return { ...(await awaitGrant(ports, attempt, name, place.change, signal)), hasWaited: true };
 }
 
-function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease): AcquireFields {
+function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, instance: string): AcquireFields {
   const { names, mode, weight = 1, capacity = 0, value = Buffer.alloc(0) } = spec;
-  const { priority = 0, lockDelay: lockDelayMs = 0, metadata: description = '' } = options;
+  const {
+    priority = 0,
+    lockDelay: lockDelayMs = 0,
+    metadata: description = instance.slice(0, NAME_LENGTH_MAX),
+  } = options;
   lease.assertAlive();
   const metadata = bufferFrom(description);
   return {

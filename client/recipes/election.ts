@@ -14,7 +14,7 @@ import type { Guard } from '../wire/txn-wire.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts } from '../grant/acquire.js';
 import type { Grant, GrantState } from '../grant/grant.js';
 
-/** Options of {@link Election.lead}. `signal` cancels campaigning, but does not end a term in progress. */
+/** Options of {@link Election.lead}. `signal` cancels campaigning, and aborts the `stopSignal` of a current term. */
 export interface LeadOptions extends Omit<AcquireOptions, 'timeout'> {
   /** The value that observers see while this candidate leads, at most 4,096 bytes. Default: empty. */
   readonly value?: Bytes;
@@ -31,12 +31,14 @@ type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { re
 export class Term {
   readonly #grant: Grant;
   readonly #ending = new AbortController();
+  readonly #stopping = new AbortController();
   #isStopped = false;
 
   /** @internal */
   constructor(grant: Grant) {
     this.#grant = grant;
     onAbort(grant.signal, () => this.#ending.abort(grant.signal.reason));
+    onAbort(this.signal, () => this.requestStop(this.signal.reason));
   }
 
   /** The fencing token, which is higher than that of every earlier term. */
@@ -49,6 +51,13 @@ export class Term {
    */
   get signal(): AbortSignal {
     return this.#ending.signal;
+  }
+  /**
+   * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
+   * `lead` aborts. In that case the term lasts until the callback has returned.
+   */
+  get stopSignal(): AbortSignal {
+    return this.#stopping.signal;
   }
   /** See {@link Grant.state}. */
   get state(): GrantState {
@@ -82,6 +91,10 @@ export class Term {
   }
   static {
     printAsJson(Term);
+  }
+  /** @internal Aborts `stopSignal`. */
+  requestStop(reason: unknown): void {
+    this.#stopping.abort(reason);
   }
   /** @internal Aborts `signal` because the client is closing. */
   stop(): void {
@@ -133,7 +146,7 @@ export class Election {
    * @example
    * ```ts
    * await client.election('indexer').lead(async (term) => {
-   *   while (!term.signal.aborted) await indexNextBatch(term.token);
+   *   while (!term.stopSignal.aborted) await indexNextBatch(term.token);
    * });
    * ```
    */
@@ -168,6 +181,7 @@ export class Election {
   }
 
   async #work<Result>(grant: Grant, term: Term, body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
+    const forget = onAbort(options.signal, () => term.requestStop(options.signal?.reason));
     const work = (async () => body(term))();
     try {
       const result = await this.#settled(work, grant, options);
@@ -183,6 +197,8 @@ export class Election {
       await grant.leave(this.#ports.timeoutMs).catch(() => undefined);
       if (term.isStopped && !isQuorateError(error, 'TERM_OVERRUN')) return { kind: 'lost' };
       throw error;
+    } finally {
+      forget();
     }
   }
 

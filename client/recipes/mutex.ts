@@ -1,17 +1,12 @@
-import { CallContext } from '../api/call-context.js';
 import { checkMs } from '../core/numbers.js';
 import { checkOptionsAndWarn, type NamesOf } from '../core/option-names.js';
-import { QuorateError } from '../core/quorate-error.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 import type { GrantKind } from '../grant/grant-trace.js';
 import { KeptLock } from './kept-lock.js';
 import { OwnGrants } from './own-grants.js';
 import { OwnQueue } from './own-queue.js';
-import { waitAtMost } from '../calls/waiting.js';
-
-/** The lock names, in hex, held by the enclosing `run` calls. Acquiring one of them again would deadlock. */
-const held = new CallContext<readonly string[]>();
+import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
 /** Options of `client.mutex`. */
 export interface MutexOptions {
@@ -83,31 +78,25 @@ export class Mutex {
    * precedence over a failed release. Rejects as {@link Mutex.acquire} does, or with GRANT_LOST if the lock was lost
    * meanwhile.
    */
-  async run<Result>(body: (grant: Grant) => Promise<Result> | Result, options: AcquireOptions = {}): Promise<Result> {
-    const grant = await this.acquire(options);
-    const { bodies, timeoutMs } = this.#ports;
-    // Stop tracking the callback as soon as it ends, because `client.close` loops until no callback is tracked.
-    const keys = this.#keys;
-    const work = held.run(keys, () => body(grant)).finally(() => bodies.delete(keys));
-    bodies.set(keys, work);
-    let result: Result;
-    try {
-      result = await work;
-    } catch (error) {
-      await grant.leave(timeoutMs).catch(() => undefined);
-      throw error;
-    }
-    if (grant.state === 'lost')
-      throw new QuorateError('GRANT_LOST', { detail: 'the lock was lost while the callback ran' });
-    await grant.leave(timeoutMs);
-    return result;
+  async run<Result>(body: LockCallback<Result>, options: AcquireOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, await this.acquire(options), this.#keys, body);
+  }
+
+  /**
+   * Like {@link Mutex.run}, but skips `body` instead of waiting if the lock has a holder or waiters, even in this process.
+   *
+   * @example
+   * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache());
+   */
+  tryRun<Result>(body: LockCallback<Result>, options: AcquireOptions = {}): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, this.tryAcquire(options), this.#keys, body);
   }
 
   #acquireWith<Result extends Grant | null>(
     acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result | Grant> {
-    this.#assertOutside();
+    assertNotHeld(this.#keys);
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>
@@ -115,28 +104,7 @@ export class Mutex {
     return this.#queue?.take(take, copy) ?? this.#own.take('exclusive', () => take(copy));
   }
 
-  #assertOutside(): void {
-    const own = this.#keys;
-    if (held.active.some((keys) => keys.some((key) => own.includes(key)))) {
-      throw new QuorateError('GRANT_OWNED', {
-        detail: 'the code inside run() already holds this lock: use the grant that run() passes to it',
-      });
-    }
-  }
-
   get #keys(): readonly string[] {
     return this.#spec.names.map((name) => name.toString('hex'));
   }
-}
-
-/** Waits up to `timeoutMs` for the callbacks of `Mutex.run`, except a callback that itself made this call. */
-export async function drainRuns({ bodies, clock }: GrantPorts, timeoutMs: number): Promise<void> {
-  const enclosing: readonly object[] = held.active;
-  const others = (): Promise<unknown>[] =>
-    [...bodies].filter(([run]) => !enclosing.includes(run)).map(([, work]) => work);
-  const allEnded = async (): Promise<void> => {
-    // Loop, because a finishing callback may pass its lock to a waiter whose callback then starts.
-    for (let left = others(); left.length > 0; left = others()) await Promise.allSettled(left);
-  };
-  await waitAtMost(clock, timeoutMs, allEnded());
 }

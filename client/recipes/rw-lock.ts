@@ -1,6 +1,11 @@
-import { acquireGrant, type AcquireOptions, type GrantPorts } from '../grant/acquire.js';
+import { invalidArgument } from '../core/quorate-error.js';
+import { acquireGrant, type AcquireOptions, type GrantPorts, type GrantSpec, tryGrant } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
 import { OwnGrants } from './own-grants.js';
+import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+
+/** How a read-write lock is held: `read` is shared with other readers, and `write` is exclusive. */
+export type RwMode = 'read' | 'write';
 
 /** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
 export class RwLock {
@@ -21,7 +26,7 @@ export class RwLock {
    * write lock.
    */
   read(options: AcquireOptions = {}): Promise<Grant> {
-    return this.#acquire('shared', options);
+    return this.#acquireWith(acquireGrant, 'read', options);
   }
 
   /**
@@ -29,11 +34,44 @@ export class RwLock {
    * awaits either lock: a read lock cannot be upgraded.
    */
   write(options: AcquireOptions = {}): Promise<Grant> {
-    return this.#acquire('exclusive', options);
+    return this.#acquireWith(acquireGrant, 'write', options);
   }
 
-  #acquire(mode: 'shared' | 'exclusive', options: AcquireOptions): Promise<Grant> {
-    const spec = { target: 'rwLock', names: [this.#name], mode } as const;
-    return this.#own.take(mode, () => acquireGrant(this.#ports, spec, options));
+  /**
+   * Acquires the lock in `mode`, runs `body`, and releases the lock when `body` has settled. Rejects as
+   * {@link Mutex.run} does.
+   *
+   * @example
+   * const size = await client.rwLock('catalog').run('read', () => client.kv.count({ prefix: 'catalog/' }));
+   */
+  async run<Result>(mode: RwMode, body: LockCallback<Result>, options: AcquireOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, await this.#acquireWith(acquireGrant, mode, options), [this.#keyOf(mode)], body);
+  }
+
+  /** Like {@link RwLock.run}, but skips `body` instead of waiting if the lock has a conflicting holder or waiters. */
+  tryRun<Result>(
+    mode: RwMode,
+    body: LockCallback<Result>,
+    options: AcquireOptions = {},
+  ): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, this.#acquireWith(tryGrant, mode, options), [this.#keyOf(mode)], body);
+  }
+
+  #acquireWith<Result extends Grant | null>(
+    acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
+    mode: RwMode,
+    options: AcquireOptions,
+  ): Promise<Result> {
+    if (mode !== 'read' && mode !== 'write')
+      return Promise.reject(invalidArgument(`mode must be 'read' or 'write', not ${String(mode)}`));
+    const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
+    return this.#own.take(spec.mode, () => {
+      assertNotHeld([this.#keyOf('write'), ...(mode === 'write' ? [this.#keyOf('read')] : [])]);
+      return acquire(this.#ports, spec, options);
+    });
+  }
+
+  #keyOf(mode: RwMode): string {
+    return `${this.#name.toString('hex')} ${mode}`;
   }
 }

@@ -1,8 +1,9 @@
 import { checkInteger, UINT32_MAX } from '../core/numbers.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
+import { type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
 
-/** Options of {@link Semaphore.acquire} and {@link Semaphore.tryAcquire}. */
+/** Options for acquiring permits of a {@link Semaphore}. */
 export interface PermitOptions extends AcquireOptions {
   /** The number of permits to acquire atomically. Default: 1. */
   readonly weight?: number;
@@ -33,6 +34,16 @@ export class Semaphore {
   /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
   tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
     return tryGrant(this.#ports, this.#spec(weight), options);
+  }
+
+  /** Acquires permits, runs `body`, and releases them when `body` has settled. Rejects as {@link Mutex.run} does. */
+  async run<Result>(body: LockCallback<Result>, options: PermitOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, await this.acquire(options), [], body);
+  }
+
+  /** Like {@link Semaphore.run}, but skips `body` instead of waiting if too few permits are free or others wait. */
+  async tryRun<Result>(body: LockCallback<Result>, options: PermitOptions = {}): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, this.tryAcquire(options), [], body);
   }
 
   #spec(weight: number): GrantSpec {

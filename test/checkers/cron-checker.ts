@@ -171,12 +171,12 @@ function checkDropped(end: CronEnd, { claims }: CronHistory, context: CronContex
   if (claim === undefined) return [`${describe(end)} ended, but it was never claimed`];
   const { spec, at } = claim;
   const what = `${describe(end)}, claimed by ${claim.by} at ${text(at)}, is ${end.state} at ${text(end.at)}`;
-  if (end.state === 'missed') {
+  const isPassed = claims.some(({ newest, at: movedAt }) => newest > claim.newest && movedAt <= end.at);
+  if (end.state === 'missed' && !isPassed) {
     const earlyMs = context.earlyMs(claim.by ?? '', end.at);
     return earlyMs === undefined || isTooLate(spec, end.slot, end.at + earlyMs) ? [] : [`${what}, and not too late`];
   }
   if (end.state !== 'overlapped') return [];
-  const isPassed = claims.some(({ newest, at: movedAt }) => newest > claim.newest && movedAt <= end.at);
   return isPassed || context.wasTaken(end.slot, spec.overlap, at, end.at)
     ? []
     : [`${what}, but no other run blocked it`];

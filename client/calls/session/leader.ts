@@ -56,6 +56,11 @@ export class LeaderTimeout {
     this.#onTimeout = onTimeout;
   }
 
+  /** Whether the connected member last reported a leader. */
+  get hasLeader(): boolean {
+    return this.#hasLeader;
+  }
+
   /** Records whether the connected member has a leader. If not, starts the timer for trying another member. */
   update(hasLeader: boolean): void {
     this.stop();

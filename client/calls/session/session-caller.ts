@@ -22,7 +22,7 @@ import {
   type Welcome,
 } from '../../wire/server-frames.js';
 import { codeOfFailure } from '../call-faults.js';
-import type { Caller, CallerOptions, CallerStats, CallOptions, Writes } from '../caller.js';
+import type { Caller, CallerOptions, CallerStats, CallOptions, ClientState, Writes } from '../caller.js';
 import {
   detectProtocol,
   Exchange,
@@ -179,6 +179,11 @@ export class SessionCaller implements Caller {
     this.#current = undefined;
     this.#end();
     await exchange?.closeSession(this.#ledger.nextNumber(), deadlineAt - this.#clock.now());
+  }
+
+  get state(): ClientState {
+    if (this.#current === undefined) return 'reconnecting';
+    return this.#leaderTimeout.hasLeader ? 'connected' : 'leaderless';
   }
 
   count(): void {

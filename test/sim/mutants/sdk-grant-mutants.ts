@@ -8,7 +8,7 @@ const DEADLINE = 'client/core/lease-deadline.ts';
 const ACQUIRE = 'client/grant/acquire.ts';
 const GRANT = 'client/grant/grant.ts';
 const ELECTION = 'client/recipes/election.ts';
-const MUTEX = 'client/recipes/mutex.ts';
+const RUN_UNDER = 'client/recipes/run-under.ts';
 const KEPT = 'client/recipes/kept-lock.ts';
 
 export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
@@ -204,10 +204,15 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'A long-running body continues without the lock.',
     replacements: [
       {
-        file: MUTEX,
-        find: '      result = await work;\n',
+        file: RUN_UNDER,
+        find: '  { bodies, timeoutMs }: GrantPorts,',
+        replace: '  { bodies, timeoutMs, clock }: GrantPorts,',
+      },
+      {
+        file: RUN_UNDER,
+        find: '    result = await work;\n',
         replace:
-          '      await Promise.race([work, new Promise((resolve) => this.#ports.clock.setTimer(() => resolve(undefined), 1000))]);\n' +
+          '      await Promise.race([work, new Promise((resolve) => clock.setTimer(() => resolve(undefined), 1000))]);\n' +
           '      void work.catch(() => undefined);\n' +
           '      await grant.release();\n' +
           '      result = await work;\n',
