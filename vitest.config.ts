@@ -16,6 +16,7 @@ const longTests = 'test/**/*.long.test.ts';
 const unitFolders = [
   /^server\/(config|lib|member|metrics|node|raft|rpc\/framing|state|stats|storage|testing|watch|wiring)\//,
   /^client\/(calls|core|lib|wire)\//,
+  /^testing\/virtual\//,
   /^smoke\./,
 ];
 /** Files in those folders that take many seconds or exercise a real storage engine. */

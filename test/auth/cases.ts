@@ -3,7 +3,7 @@ import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { LeaseDefinition, LeaseLeasesResponse } from '@quorate/proto/etcd/lease.js';
 import { compareBigints } from '../../server/lib/bytes.js';
 import type { Random } from '../../server/lib/random.js';
-import { pick } from '../sim/plan/draws.js';
+import { pick } from '../../testing/virtual/draws.js';
 import type { Answer, Verdict } from './answer.js';
 import { type Holdings, listedLeases, pathOf } from './call-rules.js';
 import type { Actor, Cast } from './cast.js';

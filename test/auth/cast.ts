@@ -1,6 +1,6 @@
 /** The users and roles of one run. Permissions are random, so that their ranges end and touch at different keys. */
 import type { Random } from '../../server/lib/random.js';
-import { pick } from '../sim/plan/draws.js';
+import { pick } from '../../testing/virtual/draws.js';
 import type { Caller } from './call-rules.js';
 import { MARKS, OPEN_END, type Span } from './key-space.js';
 import { type Permission, Rights } from './rights.js';

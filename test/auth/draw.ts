@@ -2,7 +2,7 @@
  * Draws the keys and ranges of requests, so that they fall inside, outside and on the edges of the user's permissions.
  */
 import type { Random } from '../../server/lib/random.js';
-import { pick } from '../sim/plan/draws.js';
+import { pick } from '../../testing/virtual/draws.js';
 import type { Actor } from './cast.js';
 import { MARKS, NAMES, OPEN_END, type Span } from './key-space.js';
 import type { Attached } from './rights.js';

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { firstSeed } from '../harness/seed.js';
 import { serveMember, type ServedMember } from '../server/rpc/served-member.js';
-import { streamOf } from '../sim/plan/draws.js';
+import { streamOf } from '../../testing/virtual/draws.js';
 import { ask, type Asked, drawCase, findingOf, groupsOf } from './cases.js';
 import { type Actor, type Cast, drawCast } from './cast.js';
 import { castCalls, type EncodedCall, ENDING_CALLS, loginCall, tokenIn } from './cast-calls.js';

@@ -2,7 +2,7 @@
  * The authorization matrix of users, requests and keys. It sends each case to every member of an in-memory cluster and
  * compares the verdicts with the model. A run is fully determined by its seed.
  */
-import { streamOf } from '../sim/plan/draws.js';
+import { streamOf } from '../../testing/virtual/draws.js';
 import type { Verdict } from './answer.js';
 import type { Holdings } from './call-rules.js';
 import { ask, type Asked, type Case, drawCase, drawWrite, findingOf, groupsOf } from './cases.js';

@@ -15,7 +15,7 @@ import * as kv from '../auth/kv-requests.js';
 import { requirePeer, targetProgram, useMembers } from '../harness/etcd.js';
 import { RawClient } from '../harness/raw-client.js';
 import { firstSeed, runs } from '../harness/seed.js';
-import { pick, streamOf } from '../sim/plan/draws.js';
+import { pick, streamOf } from '../../testing/virtual/draws.js';
 import { printable } from './printable.js';
 
 const KV = KVDefinition.methods;

@@ -1,7 +1,7 @@
 /** The drill for bootstrapping a new cluster. */
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
-import { shuffled, streamOf } from '../sim/plan/draws.js';
+import { shuffled, streamOf } from '../../testing/virtual/draws.js';
 import type { Drill } from './drill.js';
 import { clusterAt } from './membership.js';
 

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
 import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
-import { shuffled, streamOf } from '../sim/plan/draws.js';
+import { shuffled, streamOf } from '../../testing/virtual/draws.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
 import { benchStep, drillStep, kubernetesStep, mutantStep, simulatorStep, type Step, testStep } from './steps.js';
 

@@ -26,8 +26,8 @@ import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import type { LoadedMember, MemberStore } from '../../../server/storage/member-store.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
 import { type ClockProcess, VirtualClock } from './virtual-clock.js';
-import { plainDiagnosis } from './plain-diagnosis.js';
-import { plainSecrets } from './plain-secrets.js';
+import { plainDiagnosis } from '../../../testing/virtual/plain-diagnosis.js';
+import { plainSecrets } from '../../../testing/virtual/plain-secrets.js';
 
 export const TEST_OPTIONS: NodeOptions = {
   heartbeatMs: 100,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { firstSeed, runs } from '../../harness/seed.js';
-import { shuffled, streamOf } from '../../sim/plan/draws.js';
+import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
 import { cutPoints, powerCutRun, togetherScript } from './power-cut.js';
 
 /** The number of random cut points, in addition to the sample of power-cut.test.ts. `npm run explore` runs all points. */

@@ -23,8 +23,8 @@ import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
 import { TEST_OPTIONS } from '../node/node-cluster.js';
-import { plainDiagnosis } from '../node/plain-diagnosis.js';
-import { plainSecrets } from '../node/plain-secrets.js';
+import { plainDiagnosis } from '../../../testing/virtual/plain-diagnosis.js';
+import { plainSecrets } from '../../../testing/virtual/plain-secrets.js';
 import { openAuth } from './open-auth.js';
 import { grpcServer } from './server-under-test.js';
 

@@ -13,7 +13,7 @@ import {
   type BootstrapDisks,
   isDated,
 } from '../../../server/storage/data-dir/bootstrap-disks.js';
-import { chance, pick, streamOf } from '../plan/draws.js';
+import { chance, pick, streamOf } from '../../../testing/virtual/draws.js';
 
 /** The bootstrap decision logic of one member. Tests substitute broken versions. */
 export interface Rounds {

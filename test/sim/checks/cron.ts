@@ -1,6 +1,6 @@
 /** Records the committed writes of cron keys. test/checkers/cron-checker.ts checks them at the end of the run. */
 import type { CronWrite } from '../../checkers/cron-record.js';
-import { WALL_START } from '../world/member-clock.js';
+import { WALL_START } from '../../../testing/virtual/process.js';
 import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 import type { CronRecords } from '../world/workload-ports.js';
 

@@ -3,7 +3,7 @@
  * streams as in ../workload. A stream label that differs from the workload's makes the search slower, but not wrong.
  */
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
-import { longTail, streamOf } from '../plan/draws.js';
+import { longTail, streamOf } from '../../../testing/virtual/draws.js';
 import type { FaultKind, Plan } from '../plan/plan-types.js';
 import { drawCronMix } from '../workload/cron-mix.js';
 import { drawGrantMix } from '../workload/grant-mix.js';

@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { applied, type Mutant, pathOf } from './mutant.js';
 
 export const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-const COPIED = ['server', 'client', 'test', 'package.json', 'tsconfig.json', 'tsconfig.base.json'];
+const COPIED = ['server', 'client', 'testing', 'test', 'package.json', 'tsconfig.json', 'tsconfig.base.json'];
 const NOT_COPIED: ReadonlySet<string> = new Set(['dist', 'node_modules']);
 
 /** The usual compiler options, except that a mutant may leave variables unused. */

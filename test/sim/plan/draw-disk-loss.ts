@@ -2,7 +2,7 @@
  * Decides whether a run has permanent disk loss. Such runs change membership through the admin API, which the older
  * simulated release lacks, so they never mix releases.
  */
-import { between, streamOf } from './draws.js';
+import { between, streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from './plan-types.js';
 
 /** Lower seeds have no disk loss, so that recorded seeds still reproduce. */

@@ -1,5 +1,5 @@
 /** Decides whether the members' wall clocks are synchronized. Only cron schedules and rate limiters depend on them. */
-import { between, streamOf } from './draws.js';
+import { between, streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from './plan-types.js';
 
 /** The largest error of a synchronized wall clock. */

@@ -6,7 +6,7 @@ import type { Random } from '../../../server/lib/random.js';
 import { withRecipes } from './draw-recipes.js';
 import { drawQuotaBytes } from './draw-quota.js';
 import { drawDiskLoss, hasOnlyWriters } from './draw-disk-loss.js';
-import { between, chance, longTail, pick, streamOf } from './draws.js';
+import { between, chance, longTail, pick, streamOf } from '../../../testing/virtual/draws.js';
 import { FAULT_KINDS, type FaultKind, type Plan } from './plan-types.js';
 
 const VOTERS = [1, 2, 3, 3, 3, 3, 5, 5, 7] as const;

@@ -1,6 +1,6 @@
 /** Draws the storage quota of a run's members. It is small enough to be reached, so that the cluster rejects puts. */
 import { hasOnlyWriters } from './draw-disk-loss.js';
-import { longTail, streamOf } from './draws.js';
+import { longTail, streamOf } from '../../../testing/virtual/draws.js';
 
 /** Lower seeds have no quota, so that recorded seeds still reproduce. */
 const FROM_SEED = 4_200_000_000;

@@ -1,5 +1,5 @@
 /** Turns the plans of one range of seeds into short runs that have only clients of the recipes. */
-import { between, pick, streamOf } from './draws.js';
+import { between, pick, streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from './plan-types.js';
 
 export const RECIPE_SEEDS = { from: 4_270_000_000, to: 4_280_000_000 } as const;

@@ -4,7 +4,7 @@ import type { Event } from '../../../server/state/model/result.js';
 import { SKEW_MS } from '../plan/draw-member-clocks.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Findings } from '../workload/findings.js';
-import { WALL_START } from '../world/member-clock.js';
+import { WALL_START } from '../../../testing/virtual/process.js';
 import type { WorkloadPorts } from '../world/workload-ports.js';
 
 export const BOUNDED_KEYS_MAX = 3;

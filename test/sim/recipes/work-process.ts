@@ -10,7 +10,7 @@ import {
   QuorateError,
   type Queue,
 } from '../../../client/index.js';
-import { streamOf } from '../plan/draws.js';
+import { streamOf } from '../../../testing/virtual/draws.js';
 import { between, chance, pick, pickSome } from '../workload/draw.js';
 import { isExpected, numbers, type ProcessParts } from './recipe-process.js';
 import { ATTEMPTS, DEPTH_MAX, FED, PARTITIONS, type WorkChecks } from './work-checks.js';

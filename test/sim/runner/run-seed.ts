@@ -4,8 +4,8 @@
  */
 import { loadParser } from '../../../client/cron/rule-parser.js';
 import { drawPlan } from '../plan/draw-plan.js';
-import { streamOf } from '../plan/draws.js';
-import { drive } from '../world/event-loop.js';
+import { streamOf } from '../../../testing/virtual/draws.js';
+import { drive } from '../../../testing/virtual/event-loop.js';
 import { Faults } from '../world/faults.js';
 import type { Plan } from '../plan/plan-types.js';
 import { QuietPhase } from '../world/quiet-phase.js';

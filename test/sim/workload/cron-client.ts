@@ -1,8 +1,8 @@
 /** Runs a sequence of simulated cron processes: when one ends, the next one starts, until the run is over. */
 import type { Logger } from '../../../client/lib/logger.js';
 import type { Random } from '../../../server/lib/random.js';
-import { longTail } from '../plan/draws.js';
-import { WALL_START } from '../world/member-clock.js';
+import { longTail } from '../../../testing/virtual/draws.js';
+import { WALL_START } from '../../../testing/virtual/process.js';
 import { CRON_NAMESPACE } from '../checks/cron.js';
 import { connectSdk } from './sdk-connect.js';
 import { CronProcess, type CronParts } from './cron-process.js';

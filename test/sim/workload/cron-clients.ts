@@ -2,8 +2,8 @@
 import { type Random, seededRandom } from '../../../server/lib/random.js';
 import type { FinalHistory } from '../../checkers/final-history.js';
 import type { Operation } from '../../checkers/operation.js';
-import { longTail, streamOf } from '../plan/draws.js';
-import { WALL_START } from '../world/member-clock.js';
+import { longTail, streamOf } from '../../../testing/virtual/draws.js';
+import { WALL_START } from '../../../testing/virtual/process.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { WorkloadPorts } from '../world/workload-ports.js';
 import { CronClient } from './cron-client.js';

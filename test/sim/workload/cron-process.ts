@@ -1,8 +1,8 @@
 /** One simulated cron process, from its connection to its end. */
 import type { Client, CronRun, Schedule } from '../../../client/index.js';
 import type { Random } from '../../../server/lib/random.js';
-import { longTail } from '../plan/draws.js';
-import { WALL_START } from '../world/member-clock.js';
+import { longTail } from '../../../testing/virtual/draws.js';
+import { WALL_START } from '../../../testing/virtual/process.js';
 import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
 import type { CronMix, CronRelease } from './cron-mix.js';
 import type { CronRecorder } from './cron-recorder.js';

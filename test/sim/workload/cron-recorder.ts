@@ -4,7 +4,7 @@ import { checkSchedule, type CronContext } from '../../checkers/cron-checker.js'
 import type { FaultFreePeriod, CronInstance, CronStart } from '../../checkers/cron-record.js';
 import { cronHistoryFrom } from '../../checkers/cron-history.js';
 import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
-import { WALL_START } from '../world/member-clock.js';
+import { WALL_START } from '../../../testing/virtual/process.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { CronRecords, HeldRecords, Holding } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';

@@ -3,7 +3,7 @@ import { seededRandom } from '../../../server/lib/random.js';
 import { checkGrants } from '../../checkers/grant-checker.js';
 import type { GrantOperation } from '../../checkers/grant-operation.js';
 import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../plan/draws.js';
+import { streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Finding, GuardedWrite, WorkloadPorts } from '../world/workload-ports.js';
 import type { Caller } from './caller.js';

@@ -2,7 +2,7 @@
 import { seededRandom } from '../../../server/lib/random.js';
 import { checkLeases } from '../../checkers/lease-checker.js';
 import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../plan/draws.js';
+import { streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Finding, WorkloadPorts } from '../world/workload-ports.js';
 import type { Caller } from './caller.js';

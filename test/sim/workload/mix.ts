@@ -1,6 +1,6 @@
 /** The random parameters of a run's key-value clients: action weights, request rate, key counts and timeouts. */
 import type { Random } from '../../../server/lib/random.js';
-import { streamOf } from '../plan/draws.js';
+import { streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
 import { between, chance, pick, pickSome, type Weighted } from './draw.js';
 

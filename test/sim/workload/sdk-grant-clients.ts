@@ -1,7 +1,7 @@
 /** Runs the SDK grant processes of a simulation and checks their results. */
 import { seededRandom } from '../../../server/lib/random.js';
 import type { Operation } from '../../checkers/operation.js';
-import { streamOf } from '../plan/draws.js';
+import { streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';

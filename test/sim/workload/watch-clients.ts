@@ -2,7 +2,7 @@
 import { seededRandom } from '../../../server/lib/random.js';
 import type { Event } from '../../../server/state/model/result.js';
 import { checkWatches } from '../../checkers/watch-checker.js';
-import { streamOf } from '../plan/draws.js';
+import { streamOf } from '../../../testing/virtual/draws.js';
 import type { Plan } from '../plan/plan-types.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';

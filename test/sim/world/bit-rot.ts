@@ -6,11 +6,11 @@ import { logRange, metaKey, stateRange } from '../../../server/storage/codec/key
 import { openRecord } from '../../../server/storage/codec/record.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
 import { isCorruption } from '../../../server/storage/storage-errors.js';
-import { pick, streamOf } from '../plan/draws.js';
+import { pick, streamOf } from '../../../testing/virtual/draws.js';
 import type { Host } from './host.js';
-import { SimProcess } from './member-clock.js';
+import { SimProcess } from '../../../testing/virtual/process.js';
 import type { SimDisk } from './sim-disk.js';
-import { simEngine } from './sim-engine.js';
+import { simEngine } from '../../../testing/virtual/engine.js';
 import { CLUSTER_ID, type World } from './world.js';
 
 /**

@@ -3,15 +3,14 @@
  * the plan: broken streams, unreachable members, slow frames and paused processes. Every fault is temporary.
  */
 import type { Connection, Metadata, Stream, StreamHandler, Transport } from '../../../client/transport/transport.js';
-import type { Clock, Timer } from '../../../server/lib/clock.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
-import { ClientStream, type ClientStreamParts, type StreamMember } from './client-stream.js';
-import { between, chance, longTail, pick, streamOf } from '../plan/draws.js';
-import { SimProcess } from './member-clock.js';
+import { ClientStream, type ClientStreamParts, type StreamMember } from '../../../testing/virtual/client-stream.js';
+import { between, chance, longTail, pick, streamOf } from '../../../testing/virtual/draws.js';
+import { clockOf, SimProcess } from '../../../testing/virtual/process.js';
 import { type FaultKind, leaseHolders, type Plan } from '../plan/plan-types.js';
 import type { Trace } from './trace.js';
-import type { VirtualTime } from './virtual-time.js';
+import type { VirtualTime } from '../../../testing/virtual/time.js';
 import type { SdkPorts, SdkProcess, SdkProcessOptions } from './workload-ports.js';
 
 /** Mean interval between two faults of a kind, over all clients, at full strength, in true ms. */
@@ -28,8 +27,6 @@ const PAUSE_MS_MAX = [200, 3000] as const;
 const SILENCE_MS = { from: 12_000, to: 30_000 } as const;
 const SLOWDOWN = { ms: { from: 50, to: 600 }, lastsMs: { from: 1000, to: 5000 } } as const;
 const WINDOWS = [1, 4, 64] as const;
-/** Tolerance for rounding errors in timer deadlines. */
-const EARLY_MS = 0.01;
 /**
  * The clock drift that the SDK tolerates: a member's clock may run this many thousandths faster than a lease holder's.
  */
@@ -278,36 +275,6 @@ export class ClientNetwork implements SdkPorts {
     this.#parts.trace.event(() => `the wall clock of ${client.name} jumps by ${Math.round(ms)} ms`, ms);
     client.process.jumpWallClock(ms);
   }
-}
-
-/**
- * Returns the clock of a client process. A timer that came due during a pause can still be canceled by an earlier
- * callback. A timer that fires early after a suspend is set again for the remaining time.
- */
-function clockOf(process: SimProcess): Clock {
-  return {
-    now: () => process.now(),
-    wallTime: () => process.wallTime(),
-    defer: (callback) => process.defer(callback),
-    setTimer(callback, ms) {
-      const dueMs = process.now() + ms;
-      let isCanceled = false;
-      const arm = (afterMs: number): Timer =>
-        process.setTimer(() => {
-          if (isCanceled) return;
-          const leftMs = dueMs - process.now();
-          if (leftMs > EARLY_MS) timer = arm(leftMs);
-          else callback();
-        }, afterMs);
-      let timer = arm(ms);
-      return {
-        cancel() {
-          isCanceled = true;
-          timer.cancel();
-        },
-      };
-    },
-  };
 }
 
 type StreamPartsOf = (address: string) => ClientStreamParts;

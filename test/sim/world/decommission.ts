@@ -1,7 +1,7 @@
 import type { Random } from '../../../server/lib/random.js';
 import { membersOf } from '../../../server/raft/membership.js';
 import type { NodeId } from '../../../server/raft/types.js';
-import { longTail } from '../plan/draws.js';
+import { longTail } from '../../../testing/virtual/draws.js';
 import type { World } from './world.js';
 
 /** The longest time that a removed member keeps running, possibly unaware of its removal. */

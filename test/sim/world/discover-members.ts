@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../../server/raft/types.js';
 import type { DiscoveredMembers, Incarnation, Running } from './host.js';
-import type { SimProcess } from './member-clock.js';
+import type { SimProcess } from '../../../testing/virtual/process.js';
 
 const RETRY_MS = 20;
 /**

@@ -4,10 +4,10 @@
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
-import { between, chance, longTail, streamOf } from '../plan/draws.js';
+import { between, chance, longTail, streamOf } from '../../../testing/virtual/draws.js';
 import type { FaultCounts } from './fault-counts.js';
 import type { Plan } from '../plan/plan-types.js';
-import type { DiskBehavior, WriteMoment } from './sim-disk.js';
+import type { DiskBehavior, WriteMoment } from '../../../testing/virtual/disk.js';
 
 const BASE_MS = { write: 0.1, sync: 1.5, read: 0.2 } as const;
 /** Probabilities and delays at fault strength 1. */

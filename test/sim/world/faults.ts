@@ -6,12 +6,12 @@ import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import { areMemberClocksSynchronized } from '../plan/draw-member-clocks.js';
 import { hasRequestPauses } from '../plan/draw-request-pauses.js';
-import { between, chance, longTail, pick, shuffled, streamOf } from '../plan/draws.js';
+import { between, chance, longTail, pick, shuffled, streamOf } from '../../../testing/virtual/draws.js';
 import type { CrashMoment, Incarnation, Host } from './host.js';
 import { Operator } from './operator.js';
 import type { FaultKind } from '../plan/plan-types.js';
 import { Repairs } from './repairs.js';
-import { drawCut } from './sim-disk.js';
+import { drawCut } from '../../../testing/virtual/disk.js';
 import type { World } from './world.js';
 
 /** Mean interval between two faults of a kind, over the whole cluster, at full strength, in true ms. */

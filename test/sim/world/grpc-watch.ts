@@ -21,7 +21,7 @@ import { WatchEncoder } from '../../../server/rpc/watch/watch-response.js';
 import { WatchCall } from '../../../server/rpc/watch/watch-call.js';
 import type { DeleteCause, Event, KeyValue } from '../../../server/state/model/result.js';
 import { noCredentials } from '../../server/rpc/open-auth.js';
-import type { SimProcess } from './member-clock.js';
+import type { SimProcess } from '../../../testing/virtual/process.js';
 import type { Outlet, ServedWatch } from './watch-stream.js';
 import { UNKNOWN_SUB, type SimWatchRequest, type SimWatchResponse, type SimWatchOptions } from './watch-ports.js';
 

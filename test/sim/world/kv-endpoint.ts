@@ -34,11 +34,11 @@ import type {
 } from '../../../server/state/model/command.js';
 import { isReadOnlyTxn, isSerializableTxn } from '../../../server/state/read-only-txn.js';
 import type { MemberInfo } from '../../../server/state/model/result.js';
-import { longTail } from '../plan/draws.js';
-import type { SimProcess } from './member-clock.js';
+import { longTail } from '../../../testing/virtual/draws.js';
+import type { SimProcess } from '../../../testing/virtual/process.js';
 import type { AnswerChecks } from '../checks/answers.js';
 import type { Trace } from './trace.js';
-import type { VirtualTime } from './virtual-time.js';
+import type { VirtualTime } from '../../../testing/virtual/time.js';
 
 const CLIENT_LATENCY_MS = { from: 0.1, to: 2 } as const;
 /** The calls that must always complete or fail, unlike a wait for a grant. */

@@ -8,7 +8,7 @@ import type { ConfChange } from '../../../server/raft/membership.js';
 import { quorumSize } from '../../../server/raft/quorum.js';
 import type { RaftStatus } from '../../../server/raft/raft.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';
-import { pick } from '../plan/draws.js';
+import { pick } from '../../../testing/virtual/draws.js';
 import { decommissionLater } from './decommission.js';
 import type { World } from './world.js';
 

@@ -8,12 +8,12 @@ import { describeConf } from '../../server/raft/describe.js';
 import { membersOf } from '../../../server/raft/membership.js';
 import { quorumSize } from '../../../server/raft/quorum.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';
-import { pick, shuffled, streamOf } from '../plan/draws.js';
+import { pick, shuffled, streamOf } from '../../../testing/virtual/draws.js';
 import type { Faults } from './faults.js';
 import type { Incarnation, Running } from './host.js';
 import { possibleConfs } from '../checks/possible-confs.js';
 import { describeMembers } from '../checks/reference-state.js';
-import { drawCut } from './sim-disk.js';
+import { drawCut } from '../../../testing/virtual/disk.js';
 import { describeError, type World } from './world.js';
 import type { Target, Workload } from './workload-ports.js';
 

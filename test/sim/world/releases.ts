@@ -7,7 +7,7 @@ import { LEVEL_RAISED } from '../../../server/node/propose/cluster-level.js';
 import { type Features, FEATURES } from '../../../server/node/options.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Report } from '../checks/check-report.js';
-import { chance, streamOf } from '../plan/draws.js';
+import { chance, streamOf } from '../../../testing/virtual/draws.js';
 import type { FaultCounts } from './fault-counts.js';
 import type { Incarnation, Host } from './host.js';
 import type { Plan } from '../plan/plan-types.js';

@@ -8,10 +8,10 @@ import type { MemberChange } from '../../../server/member/member.js';
 import { membersOf } from '../../../server/raft/membership.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';
 import { startOnCorruptDisk } from './bit-rot.js';
-import { longTail, pick } from '../plan/draws.js';
+import { longTail, pick } from '../../../testing/virtual/draws.js';
 import type { Host } from './host.js';
 import { possibleConfs } from '../checks/possible-confs.js';
-import { drawCut } from './sim-disk.js';
+import { drawCut } from '../../../testing/virtual/disk.js';
 import { decommissionLater } from './decommission.js';
 import type { World } from './world.js';
 

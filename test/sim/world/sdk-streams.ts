@@ -21,8 +21,8 @@ import type { RequestLimiter } from '../../../server/rpc/call/request-limiter.js
 import { StreamGuard } from '../../../server/rpc/call/stream-guard.js';
 import { UnaryCalls } from '../../../server/rpc/call/unary-calls.js';
 import { serveWatches } from '../../../server/rpc/watch/watch-service.js';
-import type { ServedStream, StreamOutlet } from './client-stream.js';
-import type { SimProcess } from './member-clock.js';
+import type { ServedStream, StreamOutlet } from '../../../testing/virtual/client-stream.js';
+import type { SimProcess } from '../../../testing/virtual/process.js';
 import { memberAuth, memberCallPorts, noCredentials } from '../../server/rpc/open-auth.js';
 
 const OK: CallStatus = { name: 'OK', text: '', wasSent: true };

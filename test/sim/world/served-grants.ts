@@ -43,7 +43,7 @@ import type {
   GrantReleaseCommand,
 } from '../../../server/state/model/command.js';
 import type { GrantEntry } from '../../../server/state/model/grant-entry.js';
-import type { SimProcess } from './member-clock.js';
+import type { SimProcess } from '../../../testing/virtual/process.js';
 import { noCredentials, memberAuth, memberCallPorts } from '../../server/rpc/open-auth.js';
 
 const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };

@@ -10,8 +10,8 @@ import { LongCalls } from '../../../server/rpc/call/long-calls.js';
 import { RequestLimiter } from '../../../server/rpc/call/request-limiter.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
 import { MemberSessions } from '../../../server/rpc/session/session-service.js';
-import type { ServedStream, StreamMember, StreamOutlet } from './client-stream.js';
-import type { SimProcess } from './member-clock.js';
+import type { ServedStream, StreamMember, StreamOutlet } from '../../../testing/virtual/client-stream.js';
+import type { SimProcess } from '../../../testing/virtual/process.js';
 import { SdkStreams, type SdkStreamsOptions } from './sdk-streams.js';
 
 const EXCHANGE = '/quorate.v1.Session/Exchange';

@@ -3,12 +3,13 @@ import { seededRandom } from '../../../server/lib/random.js';
 import type { Engine, EngineOp } from '../../../server/storage/engine/engine.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
 import { metaPut } from '../../../server/storage/codec/record-ops.js';
-import { drive } from './event-loop.js';
+import { drive } from '../../../testing/virtual/event-loop.js';
 import { Entries } from '../checks/entries.js';
-import { SimProcess } from './member-clock.js';
-import { type CutKind, type DiskBehavior, SimDisk, type WriteMoment } from './sim-disk.js';
-import { simEngine } from './sim-engine.js';
-import { VirtualTime } from './virtual-time.js';
+import { SimProcess } from '../../../testing/virtual/process.js';
+import { type CutKind, type DiskBehavior, type WriteMoment } from '../../../testing/virtual/disk.js';
+import { SimDisk } from './sim-disk.js';
+import { simEngine } from '../../../testing/virtual/engine.js';
+import { VirtualTime } from '../../../testing/virtual/time.js';
 
 interface Fixture {
   readonly time: VirtualTime;

@@ -1,19 +1,17 @@
-/**
- * The network between the members. Without faults it delivers in order. It can cut links in one or both directions,
- * slow them down, and lose, duplicate, delay or replay messages.
- */
+/** The simulator's network between the members: it traces messages, and loses, duplicates, delays or replays them. */
 import { assertNever } from '../../../server/lib/assert.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { PeerMessage, StateCheck } from '../../../server/node/ports.js';
 import { describeMessage } from '../../server/raft/describe.js';
 import type { Message, NodeId } from '../../../server/raft/types.js';
-import { encodeFrames, channelOf, messagesFrom, type PeerChannel } from '../../../server/rpc/peer/peer-frames.js';
-import { between, chance, longTail, pick, streamOf } from '../plan/draws.js';
+import { encodeFrames, channelOf, messagesFrom } from '../../../server/rpc/peer/peer-frames.js';
+import { chance, longTail, pick, streamOf } from '../../../testing/virtual/draws.js';
 import type { FaultCounts } from './fault-counts.js';
 import type { Incarnation } from './host.js';
 import type { FaultKind, Plan } from '../plan/plan-types.js';
 import type { Trace } from './trace.js';
-import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
+import { type Link, VirtualNetwork } from '../../../testing/virtual/network.js';
+import type { VirtualTime } from '../../../testing/virtual/time.js';
 
 export interface NetworkPorts {
   readonly time: VirtualTime;
@@ -32,22 +30,12 @@ interface Envelope<M = TracedMessage> {
   readonly message: M;
 }
 
-interface Link {
-  /** The number of active partitions that cut this link. */
-  cuts: number;
-  /** Extra latency of every message: the sum of all active slowdowns. */
-  slowMs: number;
-  /** Arrival time of the latest message on each channel, in time units. Ordered messages never arrive before it. */
-  readonly lastAt: Record<PeerChannel, number>;
-}
-
-const LATENCY_MS = { from: 0.1, to: 1 } as const;
 /** Probabilities and delays at fault strength 1. */
 const WORST = { loss: 0.3, duplication: 0.1, delay: 0.3, delayMs: 5000, replay: 0.02 } as const;
 /** The number of old messages kept for replay. */
 const REMEMBERED = 256;
 
-export class SimNetwork {
+export class SimNetwork extends VirtualNetwork {
   readonly #ports: NetworkPorts;
   readonly #plan: Plan;
   readonly #random: Random;
@@ -55,21 +43,22 @@ export class SimNetwork {
   readonly #hashRandom: Random;
   /** Whether this run encodes and decodes every message. That is slow, so only a quarter of the runs do it. */
   readonly #isOnWire: boolean;
-  readonly #links = new Map<number, Link>();
   readonly #old: Envelope[] = [];
   /** Messages are lost, duplicated, delayed and replayed only while this is true. */
   isFaulty = true;
 
   constructor(plan: Plan, ports: NetworkPorts) {
+    const random = streamOf(plan.seed, 'network');
+    super(ports.time, random);
     this.#plan = plan;
     this.#ports = ports;
-    this.#random = streamOf(plan.seed, 'network');
+    this.#random = random;
     this.#hashRandom = streamOf(plan.seed, 'state checks');
     this.#isOnWire = streamOf(plan.seed, 'wire').below(4) === 0;
   }
 
   send(from: NodeId, to: NodeId, message: PeerMessage): void {
-    const link = this.#link(from, to);
+    const link = this.link(from, to);
     if (message.kind === 'stateCheck') {
       this.#postStateCheck({ from, to, message }, link);
       return;
@@ -83,29 +72,8 @@ export class SimNetwork {
     this.#remember(envelope);
   }
 
-  isCut(from: NodeId, to: NodeId): boolean {
-    return this.#link(from, to).cuts > 0;
-  }
-
-  cut(from: NodeId, to: NodeId): void {
-    this.#link(from, to).cuts += 1;
-  }
-  reconnect(from: NodeId, to: NodeId): void {
-    this.#link(from, to).cuts -= 1;
-  }
-
-  slow(from: NodeId, to: NodeId, ms: number): void {
-    this.#link(from, to).slowMs += ms;
-  }
-
-  /** Draws a latency for traffic other than messages: snapshot chunks and connection resets. */
-  latencyMs(from: NodeId, to: NodeId): number {
-    return between(this.#random, LATENCY_MS.from, LATENCY_MS.to) + this.#link(from, to).slowMs;
-  }
-
   #post(envelope: Envelope, link: Link): void {
-    const { time, counts } = this.#ports;
-    let ms = between(this.#random, LATENCY_MS.from, LATENCY_MS.to) + link.slowMs;
+    let ms = this.latencyMs(envelope.from, envelope.to);
     let isOrdered = this.#plan.faults.messageDelay === undefined;
     if (this.isFaulty) {
       if (this.#happens('messageLoss', WORST.loss)) return;
@@ -114,14 +82,8 @@ export class SimNetwork {
         isOrdered = false;
       }
     }
-    if (link.slowMs > 0) counts.add('slowLink');
-    let at = time.now + Math.ceil(ms * UNITS_PER_MS);
-    if (isOrdered) {
-      const lane = channelOf(envelope.message);
-      at = Math.max(at, link.lastAt[lane]);
-      link.lastAt[lane] = at;
-    }
-    time.at(at, () => this.#deliver(envelope));
+    if (link.slowMs > 0) this.#ports.counts.add('slowLink');
+    this.carry(link, isOrdered ? channelOf(envelope.message) : undefined, ms, () => this.#deliver(envelope));
   }
 
   /** Sends a state hash message with the same faults as other messages, but drawn from the separate random stream. */
@@ -138,7 +100,7 @@ export class SimNetwork {
       const delayMs = chance(this.#hashRandom, messageDelay * WORST.delay)
         ? longTail(this.#hashRandom, 0, WORST.delayMs)
         : 0;
-      const ms = between(this.#hashRandom, LATENCY_MS.from, LATENCY_MS.to) + link.slowMs + delayMs;
+      const ms = this.latencyMs(from, to, this.#hashRandom) + delayMs;
       time.after(ms, () => {
         const incarnation = this.#ports.incarnationOf(to);
         if (incarnation?.receiver === undefined || this.isCut(from, to)) return;
@@ -174,15 +136,6 @@ export class SimNetwork {
     if (strength === undefined || !chance(this.#random, strength * worst)) return false;
     this.#ports.counts.add(kind);
     return true;
-  }
-
-  #link(from: NodeId, to: NodeId): Link {
-    const key = Number(from) * 1000 + Number(to);
-    const known = this.#links.get(key);
-    if (known !== undefined) return known;
-    const link = { cuts: 0, slowMs: 0, lastAt: { control: 0, bulk: 0 } };
-    this.#links.set(key, link);
-    return link;
   }
 
   #traceMessage(arrow: string, from: NodeId, to: NodeId, message: TracedMessage): void {

@@ -3,7 +3,7 @@ import type { Random } from '../../../server/lib/random.js';
 import { AS_MEMBER } from '../../../server/member/member.js';
 import type { AuthChange } from '../../../server/state/model/command.js';
 import type { Permission, Right } from '../../../server/state/model/auth-records.js';
-import { between, pick, streamOf } from '../plan/draws.js';
+import { between, pick, streamOf } from '../../../testing/virtual/draws.js';
 import type { World } from './world.js';
 
 const EVERY_MS = [50, 300, 2_000] as const;

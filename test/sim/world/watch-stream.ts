@@ -3,9 +3,9 @@
  * until the stream breaks. Then messages in flight are lost, and either end may be notified late or never.
  */
 import type { Random } from '../../../server/lib/random.js';
-import { longTail } from '../plan/draws.js';
-import type { SimProcess } from './member-clock.js';
-import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
+import { longTail } from '../../../testing/virtual/draws.js';
+import type { SimProcess } from '../../../testing/virtual/process.js';
+import { UNITS_PER_MS, type VirtualTime } from '../../../testing/virtual/time.js';
 import type { SimWatchRequest, WatchConnection, WatchListener, SimWatchResponse } from './watch-ports.js';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;

@@ -26,7 +26,7 @@ import type { MemberStore } from '../../../server/storage/member-store.js';
 import type { MemberBootstrap } from '../../../server/storage/open-member-store.js';
 import { newOrigin } from '../../../server/storage/state-hash.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { plainSecrets } from '../../server/node/plain-secrets.js';
+import { plainSecrets } from '../../../testing/virtual/plain-secrets.js';
 import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.js';
 import { drawMemberAheadMs } from '../plan/draw-member-clocks.js';
 import { addressOfMember, ClientNetwork } from './client-network.js';
@@ -38,29 +38,30 @@ import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
 import { drawDeletionSliceKeys } from '../plan/draw-deletion-slices.js';
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
-import { between, chance, longTail, streamOf } from '../plan/draws.js';
+import { between, chance, longTail, streamOf } from '../../../testing/virtual/draws.js';
 import { FaultCounts } from './fault-counts.js';
 import { GrantEndpoint } from './grant-endpoint.js';
 import { GrantWaits } from '../checks/grant-waits.js';
 import { LeaseEndpoint } from './lease-endpoint.js';
 import { discoverMembers } from './discover-members.js';
 import type { CrashMoment, DiscoveredMembers, Incarnation, Running, Host } from './host.js';
-import { SimProcess } from './member-clock.js';
+import { SimProcess } from '../../../testing/virtual/process.js';
 import { leaseHolders, type Plan } from '../plan/plan-types.js';
 import type { Violation } from '../runner/seed-result.js';
-import { type CutKind, type DiskEvents, type DiskBehavior, drawCut, SimDisk } from './sim-disk.js';
-import { simEngine } from './sim-engine.js';
+import { type CutKind, type DiskBehavior, drawCut } from '../../../testing/virtual/disk.js';
+import { type DiskEvents, SimDisk } from './sim-disk.js';
+import { simEngine } from '../../../testing/virtual/engine.js';
 import { ServedGrants } from './served-grants.js';
 import { Releases } from './releases.js';
 import { SessionEndpoint } from './session-endpoint.js';
-import { SimIdentityFile } from './sim-identity-file.js';
+import { SimIdentityFile } from '../../../testing/virtual/identity-file.js';
 import { SimNetwork } from './sim-network.js';
-import { SnapshotStreams } from './snapshot-streams.js';
+import { type PeerProcess, SnapshotStreams } from '../../../testing/virtual/snapshot-streams.js';
 import { StepChecks } from '../checks/step-checks.js';
 import type { LeaseChecksOptions } from '../checks/leases.js';
 import type { EntryDecoder } from '../checks/durable-image.js';
 import { Trace } from './trace.js';
-import { UNITS_PER_MS, VirtualTime } from './virtual-time.js';
+import { UNITS_PER_MS, VirtualTime } from '../../../testing/virtual/time.js';
 import { WatchEndpoint } from './watch-endpoint.js';
 import type { Target } from './workload-ports.js';
 
@@ -667,7 +668,7 @@ export class World {
     return longTail(this.#random, 0, SLOW_CHUNK_MS);
   }
 
-  #chunkDue(from: Incarnation, to: Incarnation): 'arrives' | 'cut' {
+  #chunkDue(from: PeerProcess, to: PeerProcess): 'arrives' | 'cut' {
     this.reached(to.host.id, 'atChunk');
     const strength = this.plan.faults.snapshotCut;
     if (!this.isFaulty || strength === undefined || !chance(this.#random, 0.15 * strength)) return 'arrives';

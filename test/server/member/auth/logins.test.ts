@@ -4,7 +4,7 @@ import { silentLogger } from '../../../../server/lib/logger.js';
 import type { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { Logins } from '../../../../server/member/auth/logins.js';
 import type { UserRecord } from '../../../../server/state/model/auth-records.js';
-import { plainSecrets } from '../../node/plain-secrets.js';
+import { plainSecrets } from '../../../../testing/virtual/plain-secrets.js';
 
 const lines: unknown[] = [];
 let now: number;

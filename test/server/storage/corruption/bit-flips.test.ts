@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
-import { streamOf } from '../../../sim/plan/draws.js';
+import { streamOf } from '../../../../testing/virtual/draws.js';
 import { ENGINES } from '../member-kit.js';
 import { contentsOf, copyOf, damage, type LoadedSummary, isRefusal, makeMembers, startOn } from './corrupt-member.js';
 

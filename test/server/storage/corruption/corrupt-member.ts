@@ -13,7 +13,7 @@ import { startServer } from '../../../../server/server.js';
 import { openDataDirectory } from '../../../../server/storage/data-dir/data-directory.js';
 import { createEngine, type ProductionEngine } from '../../../../server/storage/choose-engine.js';
 import { openMemberStore } from '../../../../server/storage/open-member-store.js';
-import { pick } from '../../../sim/plan/draws.js';
+import { pick } from '../../../../testing/virtual/draws.js';
 import { allChunks } from '../member-kit.js';
 
 /** A summary of the data that a member loads at startup. Corruption must never silently reduce it. */

@@ -12,7 +12,7 @@ import { readFailure } from '../../../../../server/storage/engine/files/corrupti
 import { WalSequence } from '../../../../../server/storage/engine/files/wal-sequence.js';
 import { readSyncMark } from '../../../../../server/storage/engine/files/sync-mark.js';
 import { drain } from '../../../../contract/engine.contract.js';
-import { pick, streamOf } from '../../../../sim/plan/draws.js';
+import { pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, SYNC } from '../../member-kit.js';
 
 test('a place that the disk cannot read any more is damage, other failures are not', () => {

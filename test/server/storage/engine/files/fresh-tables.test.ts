@@ -10,7 +10,7 @@ import { FileWindow } from '../../../../../server/storage/engine/files/file-wind
 import { readIndex } from '../../../../../server/storage/engine/files/table-block.js';
 import { readFooter } from '../../../../../server/storage/engine/files/table-footer.js';
 import { drain } from '../../../../contract/engine.contract.js';
-import { chance, pick, streamOf } from '../../../../sim/plan/draws.js';
+import { chance, pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
 import type { Random } from '../../../../../server/lib/random.js';
 

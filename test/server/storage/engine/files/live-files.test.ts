@@ -11,7 +11,7 @@ import type { Engine, EngineOp } from '../../../../../server/storage/engine/engi
 import { EngineFolder } from '../../../../../server/storage/engine/files/engine-folder.js';
 import { openLiveFiles } from '../../../../../server/storage/engine/files/live-files.js';
 import type { TableMerge } from '../../../../../server/storage/engine/files/table-merge.js';
-import { chance, pick, streamOf } from '../../../../sim/plan/draws.js';
+import { chance, pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
 import { runs } from '../../../../harness/seed.js';
 

@@ -2,6 +2,12 @@
  * Runs simulation steps one at a time, draining the microtask queue between them. Node.js drains microtasks before the
  * next `process.nextTick` callback, so a step needs no iteration of the libuv event loop.
  */
+import * as timers from 'node:timers';
+
+// Captured at import, so that fake timers cannot stop a run. Fakes that were installed earlier have a `clock` property.
+const { setImmediate } = timers;
+const afterMicrotasks: (callback: () => void) => void =
+  'clock' in process.nextTick ? setImmediate : process.nextTick.bind(process);
 
 /** After this many steps the real event loop runs once, to deliver signals, IPC messages and unhandled rejections. */
 const STEPS_PER_ITERATION = 4096;
@@ -11,7 +17,7 @@ export function drive(step: () => boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     const settled = Promise.resolve();
     let left = STEPS_PER_ITERATION;
-    const next = (): void => process.nextTick(run);
+    const next = (): void => afterMicrotasks(run);
     const run = (): void => {
       try {
         if (!step()) {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { drive } from './event-loop.js';
+import { drive } from '../../../testing/virtual/event-loop.js';
 
 it('drains all microtasks between two steps', async () => {
   const seen: string[] = [];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { SimProcess, WALL_START } from './member-clock.js';
-import { VirtualTime } from './virtual-time.js';
+import { SimProcess, WALL_START } from '../../../testing/virtual/process.js';
+import { VirtualTime } from '../../../testing/virtual/time.js';
 
 function processOn(time: VirtualTime, rate = 1000): SimProcess {
   return new SimProcess(time, { ran: () => undefined }, { rate, start: 0 });

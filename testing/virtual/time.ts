@@ -1,6 +1,6 @@
 /** The simulation's true time and its single event queue. Events run in time order; ties run in scheduling order. */
-import type { Timer } from '../../../server/lib/clock.js';
-import { Heap } from '../../../server/lib/heap.js';
+import type { Timer } from '../../server/lib/clock.js';
+import { Heap } from '../../server/lib/heap.js';
 
 /** Time is an integer count of 1/1024 ms units, so conversions to milliseconds are exact in floating point. */
 export const UNITS_PER_MS = 1024;
@@ -55,11 +55,12 @@ export class VirtualTime {
     this.#soon.push(callback);
   }
 
-  /** Removes the next event, advances time to it and returns its callback. Returns undefined if the queue is empty. */
-  take(): (() => void) | undefined {
+  /** Removes the next event, advances time to it and returns its callback. Undefined if none is due by `limit` units. */
+  take(limit = Infinity): (() => void) | undefined {
     const soon = this.#takeSoon();
     if (soon !== undefined) return soon;
-    for (let event = this.#events.pop(); event !== undefined; event = this.#events.pop()) {
+    for (let event = this.#events.first; event !== undefined && event.at <= limit; event = this.#events.first) {
+      this.#events.pop();
       const { at, run } = event;
       if (run === undefined) continue;
       this.#now = at;

@@ -3,11 +3,13 @@
  * process is paused (as by SIGSTOP), due callbacks queue up in order. While its machine is suspended, the monotonic
  * clock stops too, and only the wall clock advances. After the process ends, none of its callbacks run.
  */
-import type { Clock, Timer } from '../../../server/lib/clock.js';
-import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
+import type { Clock, Timer } from '../../server/lib/clock.js';
+import { UNITS_PER_MS, type VirtualTime } from './time.js';
 
 /** The correct wall-clock time at the start of every run. */
 export const WALL_START = Date.UTC(2020, 0, 1);
+/** Tolerance for rounding errors in timer deadlines. */
+const EARLY_MS = 0.01;
 
 export interface ProcessEvents {
   /** Called after a callback ran inside the process, before the microtasks that it queued. */
@@ -136,4 +138,34 @@ export class SimProcess implements Clock {
   #trueAt(local: number): number {
     return Math.ceil(((local - this.#start) * 1000) / this.#rate);
   }
+}
+
+/**
+ * Returns the clock of a client process. A timer that came due during a pause can still be canceled by an earlier
+ * callback. A timer that fires early after a suspend is set again for the remaining time.
+ */
+export function clockOf(process: SimProcess): Clock {
+  return {
+    now: () => process.now(),
+    wallTime: () => process.wallTime(),
+    defer: (callback) => process.defer(callback),
+    setTimer(callback, ms) {
+      const dueMs = process.now() + ms;
+      let isCanceled = false;
+      const arm = (afterMs: number): Timer =>
+        process.setTimer(() => {
+          if (isCanceled) return;
+          const leftMs = dueMs - process.now();
+          if (leftMs > EARLY_MS) timer = arm(leftMs);
+          else callback();
+        }, afterMs);
+      let timer = arm(ms);
+      return {
+        cancel() {
+          isCanceled = true;
+          timer.cancel();
+        },
+      };
+    },
+  };
 }

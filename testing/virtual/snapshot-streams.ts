@@ -2,30 +2,38 @@
  * Transfers snapshots between members, chunk by chunk. A transfer fails at both ends when a process dies, a link is cut
  * or it stalls. The receiver's response may be lost even though all chunks arrived.
  */
-import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
-import type { OutgoingSnapshot } from '../../../server/node/ports.js';
-import type { NodeId } from '../../../server/raft/types.js';
-import type { Incarnation } from './host.js';
-import type { VirtualTime } from './virtual-time.js';
+import { createDeferred, type Deferred } from '../../server/lib/deferred.js';
+import type { OutgoingSnapshot, PeerReceiver } from '../../server/node/ports.js';
+import type { NodeId } from '../../server/raft/types.js';
+import type { SimProcess } from './process.js';
+import type { VirtualTime } from './time.js';
 
 /** A transfer that makes no progress for this long fails, as in the real transport. */
 const STALL_MS = 30_000;
 
+/** One process of a member, from its start to its exit or crash. */
+export interface PeerProcess {
+  readonly host: { readonly id: NodeId };
+  readonly process: SimProcess;
+  /** Receives peer messages. Defined from the start of the node until its stop. */
+  readonly receiver: PeerReceiver | undefined;
+}
+
 export interface StreamPorts {
   readonly time: VirtualTime;
-  incarnationOf(id: NodeId): Incarnation | undefined;
+  incarnationOf(id: NodeId): PeerProcess | undefined;
   isCut(from: NodeId, to: NodeId): boolean;
   latencyMs(from: NodeId, to: NodeId): number;
   /** Called before a chunk arrives. The transfer may be cut here, and the receiver may crash. */
-  chunkDue(from: Incarnation, to: Incarnation): 'arrives' | 'cut';
-  installed(from: NodeId, to: NodeId, index: number): void;
+  chunkDue?(from: PeerProcess, to: PeerProcess): 'arrives' | 'cut';
+  installed?(from: NodeId, to: NodeId, index: number): void;
   /** Called after a successful transfer. Calling `replay` later delivers the same snapshot again. */
-  completed(replay: () => void): void;
+  completed?(replay: () => void): void;
 }
 
 interface Stream {
-  readonly from: Incarnation;
-  readonly to: Incarnation;
+  readonly from: PeerProcess;
+  readonly to: PeerProcess;
   readonly inbox: ChunkInbox;
   /** Rejects in the sender's process when the transfer fails. */
   readonly broken: Deferred<never>;
@@ -43,7 +51,7 @@ export class SnapshotStreams {
    * Sends a snapshot. Must be called in the sender's process, and resolves there with the index that the receiver
    * reports.
    */
-  async send(from: Incarnation, toId: NodeId, snapshot: OutgoingSnapshot): Promise<number> {
+  async send(from: PeerProcess, toId: NodeId, snapshot: OutgoingSnapshot): Promise<number> {
     const to = this.#ports.incarnationOf(toId);
     if (to?.receiver === undefined || this.#isCut(from, to)) throw new Error('unreachable');
     const stream: Stream = { from, to, inbox: new ChunkInbox(), broken: createDeferred<never>() };
@@ -68,7 +76,7 @@ export class SnapshotStreams {
       }
       const index = await Promise.race([answer.promise, stream.broken.promise]);
       copy.end();
-      this.#ports.completed(() => this.#replay(stream, snapshot.term, copy));
+      this.#ports.completed?.(() => this.#replay(stream, snapshot.term, copy));
       return index;
     } finally {
       stall.cancel();
@@ -77,7 +85,7 @@ export class SnapshotStreams {
   }
 
   /** Fails all transfers from or to a process that has ended. */
-  processEnded(incarnation: Incarnation): void {
+  processEnded(incarnation: PeerProcess): void {
     for (const stream of this.#streams)
       if (stream.from === incarnation || stream.to === incarnation) this.#break(stream);
   }
@@ -97,7 +105,7 @@ export class SnapshotStreams {
     const { from, to, inbox } = stream;
     const arrived = createDeferred<void>();
     this.#later(stream, () => {
-      if (this.#ports.chunkDue(from, to) === 'cut') {
+      if (this.#ports.chunkDue?.(from, to) === 'cut') {
         this.#break(stream);
         return;
       }
@@ -121,7 +129,7 @@ export class SnapshotStreams {
     };
     receiver.receiveSnapshot({ from: id, term, chunks: inbox }).then(
       (index) => {
-        this.#ports.installed(id, to.host.id, index);
+        this.#ports.installed?.(id, to.host.id, index);
         reply(() => answer.resolve(index));
       },
       (error: unknown) => reply(() => answer.reject(error instanceof Error ? error : new Error(String(error)))),
@@ -158,7 +166,7 @@ export class SnapshotStreams {
     return stream.from.process.setTimer(() => this.#break(stream), STALL_MS);
   }
 
-  #isCut(a: Incarnation, b: Incarnation): boolean {
+  #isCut(a: PeerProcess, b: PeerProcess): boolean {
     return this.#ports.isCut(a.host.id, b.host.id) || this.#ports.isCut(b.host.id, a.host.id);
   }
 }

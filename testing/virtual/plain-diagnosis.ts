@@ -1,7 +1,7 @@
 /** Creates a NodeDiagnosis for tests, with no disk, certificates or configuration warnings. */
-import type { KvMember } from '../../../server/member/kv-member.js';
-import { silentLogger } from '../../../server/lib/logger.js';
-import { NodeDiagnosis, type NodeDiagnosisParts } from '../../../server/member/diagnosis/node-diagnosis.js';
+import type { KvMember } from '../../server/member/kv-member.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import { NodeDiagnosis, type NodeDiagnosisParts } from '../../server/member/diagnosis/node-diagnosis.js';
 
 type Needed = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'clusterId' | 'electionMs';
 

@@ -3,11 +3,11 @@
  * the stream breaks. Then frames in flight are lost, and either end may be notified late or never. A member that is
  * down refuses the stream; an unreachable member never responds.
  */
-import type { CallStatus, Metadata, Stream, StreamHandler } from '../../../client/transport/transport.js';
-import type { Random } from '../../../server/lib/random.js';
-import { between, longTail } from '../plan/draws.js';
-import type { SimProcess } from './member-clock.js';
-import { UNITS_PER_MS, type VirtualTime } from './virtual-time.js';
+import type { CallStatus, Metadata, Stream, StreamHandler } from '../../client/transport/transport.js';
+import type { Random } from '../../server/lib/random.js';
+import { between, longTail } from './draws.js';
+import type { SimProcess } from './process.js';
+import { UNITS_PER_MS, type VirtualTime } from './time.js';
 
 const LATENCY_MS = { from: 0.1, to: 2 } as const;
 /** How long a member takes to detect a client that vanished without closing the stream. */
@@ -61,8 +61,10 @@ export interface ClientStreamParts {
   readonly isCutOff: () => boolean;
   /** Whether the client's transport detects a dead connection by itself. An idle watch has no other timeout. */
   readonly hasPings: boolean;
-  /** Randomly decides whether the stream breaks at the current frame. */
-  readonly isLost: () => boolean;
+  /** Decides whether the stream breaks at the current frame, which is `reply` if the member sends it. */
+  readonly isLost: (reply?: Buffer) => boolean;
+  /** Whether the client always learns at once that a frame was lost. Default: only in two of three cases. */
+  readonly isLossNoticed?: boolean;
   readonly delayMs: () => number;
   readonly over: (stream: ClientStream) => void;
   /** Adds a line to the trace text. */
@@ -87,6 +89,8 @@ export class ClientStream implements Stream {
   #unread: Buffer[] = [];
   #inFlight = 0;
   #isBlocked = false;
+  /** The member has ended the stream with this OK status, and the client has frames left to read. */
+  #ending: CallStatus | undefined;
 
   constructor(method: string, metadata: Metadata, handler: StreamHandler, parts: ClientStreamParts) {
     this.#handler = handler;
@@ -141,8 +145,8 @@ export class ClientStream implements Stream {
     const { isLost, window } = this.#parts;
     const isGone = this.#member === undefined || !this.#member.beforeSend();
     if (isGone || this.#isBroken || this.#isClosed) return true;
-    if (isLost()) {
-      this.break();
+    if (isLost(frame)) {
+      this.break(this.#parts.isLossNoticed);
       return true;
     }
     this.#inFlight += 1;
@@ -178,19 +182,19 @@ export class ClientStream implements Stream {
   // Network
 
   /** Breaks the connection. Each end learns of it independently, possibly late. */
-  break(): void {
+  break(isNoticed = false): void {
     if (this.#isBroken) return;
-    this.#break();
+    this.#break(isNoticed);
     this.#notifyMember(this.#parts.random.below(3) > 0 ? 0 : this.#keepaliveMs());
   }
 
-  #break(): void {
+  #break(isNoticed = false): void {
     if (this.#isBroken) return;
     this.#isBroken = true;
     this.#parts.note('breaks');
     this.#parts.over(this);
     // In a third of the cases the client is not notified and must rely on its own timeout.
-    if (this.#parts.random.below(3) > 0) this.#transmit('down', () => this.#notifyClient(BROKEN));
+    if (isNoticed || this.#parts.random.below(3) > 0) this.#transmit('down', () => this.#notifyClient(BROKEN));
     else this.#pingLater();
   }
 
@@ -234,6 +238,7 @@ export class ClientStream implements Stream {
       this.#inFlight -= 1;
       this.#handler.onMessage(frame);
     }
+    if (this.#ending !== undefined && this.#unread.length === 0) this.#notifyClient(this.#ending);
     if (!this.#isBlocked || this.#inFlight > 0) return;
     this.#isBlocked = false;
     this.#transmit('up', () => {
@@ -253,6 +258,10 @@ export class ClientStream implements Stream {
   #notifyClient(status: CallStatus): void {
     this.#parts.client.run(() => {
       if (this.#isClosed) return;
+      if (status.name === 'OK' && this.#unread.length > 0) {
+        this.#ending = status;
+        return;
+      }
       this.#isClosed = true;
       this.#parts.note(`ends: ${status.name} ${status.text}`);
       this.#handler.onEnd(status);

@@ -1,27 +1,27 @@
 /** Returns the real storage engine wrapper, with its guards and write queue, on a simulated disk, for one process. */
-import { type ByteString, byteStringFrom, bytesFrom } from '../../../server/lib/bytes.js';
-import type { EngineBinding } from '../../../server/storage/engine/engine-binding.js';
+import { type ByteString, byteStringFrom, bytesFrom } from '../../server/lib/bytes.js';
+import type { EngineBinding } from '../../server/storage/engine/engine-binding.js';
 import {
   type Engine,
   type EngineIterator,
   engineLimits,
   type EngineOp,
   type KeyRange,
-} from '../../../server/storage/engine/engine.js';
-import { GuardedEngine } from '../../../server/storage/engine/guarded-engine.js';
-import type { SimProcess } from './member-clock.js';
-import type { SimDisk } from './sim-disk.js';
+} from '../../server/storage/engine/engine.js';
+import { GuardedEngine } from '../../server/storage/engine/guarded-engine.js';
+import type { SimProcess } from './process.js';
+import type { VirtualDisk } from './disk.js';
 
-export function simEngine(disk: SimDisk, process: SimProcess): Engine {
+export function simEngine(disk: VirtualDisk, process: SimProcess): Engine {
   return new GuardedEngine(new SimBinding(disk, process));
 }
 
 class SimBinding implements EngineBinding {
   readonly name = 'memory';
-  readonly #disk: SimDisk;
+  readonly #disk: VirtualDisk;
   readonly #process: SimProcess;
 
-  constructor(disk: SimDisk, process: SimProcess) {
+  constructor(disk: VirtualDisk, process: SimProcess) {
     this.#disk = disk;
     this.#process = process;
   }
@@ -60,12 +60,12 @@ class SimBinding implements EngineBinding {
 }
 
 class SimIterator implements EngineIterator {
-  readonly #disk: SimDisk;
+  readonly #disk: VirtualDisk;
   readonly #process: SimProcess;
   readonly #entries: readonly (readonly [ByteString, Buffer])[];
   #position = 0;
 
-  constructor(disk: SimDisk, process: SimProcess, range: KeyRange) {
+  constructor(disk: VirtualDisk, process: SimProcess, range: KeyRange) {
     this.#disk = disk;
     this.#process = process;
     this.#entries = disk.entries(byteStringFrom(range.gte), byteStringFrom(range.lt));

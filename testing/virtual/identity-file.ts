@@ -1,14 +1,14 @@
 /**
  * The identity file of a simulated member. A write has latency and is atomic: a crash leaves the old or the new text.
  */
-import type { IdentityFile } from '../../../server/storage/data-dir/identity.js';
-import type { SimProcess } from './member-clock.js';
-import type { SimDisk } from './sim-disk.js';
+import type { IdentityFile } from '../../server/storage/data-dir/identity.js';
+import type { SimProcess } from './process.js';
+import type { VirtualDisk } from './disk.js';
 
 export class SimIdentityFile {
   #text: string | undefined;
 
-  as(process: SimProcess, disk: SimDisk): IdentityFile {
+  as(process: SimProcess, disk: VirtualDisk): IdentityFile {
     return {
       read: () => disk.read(process, () => this.#text),
       write: (text) =>
