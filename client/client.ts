@@ -74,6 +74,7 @@ export interface ClientParts {
   readonly instance: string;
   readonly stats: () => CallerStats;
   readonly state: () => ClientState;
+  readonly abandon: (detail: string | undefined) => void;
   /** Settles when the in-process member has stopped. Undefined for network connections. */
   readonly memberEnded?: Promise<unknown> | undefined;
   /** Closes the streams and connections. */
@@ -355,6 +356,15 @@ export class Client implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /**
+   * @internal Marks the client as closed without any cleanup, for a process of a test cluster that has ended. New calls
+   * reject with CLOSED. Pending calls do so only if `detail` is given.
+   */
+  abandon(detail?: string): void {
+    this.#closing ??= Promise.resolve();
+    this.#parts.abandon(detail);
   }
 
   /** Returns the name under which the cluster stores a lock or election: the namespace, then `KIND/NAME`. */

@@ -345,6 +345,7 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
     streamRange: (request, options) => streamRange(basis, request, options),
     state: () => (caller instanceof SessionCaller ? caller.state : 'connected'),
+    abandon: (detail) => (caller instanceof SessionCaller ? caller.abandon(detail) : undefined),
     stats() {
       caller.count();
       return { ...stats };

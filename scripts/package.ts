@@ -19,8 +19,8 @@ const root = join(import.meta.dirname, '..');
 const modulesOnly = ['leven', 'strip-json-comments'];
 
 await assemble('client/dist/cjs', ['proto', 'client'], { isCommonJs: true });
-await assemble('dist', ['proto', 'client', 'server', 'ctl'], { isCommonJs: false });
-await assemble('dist/cjs', ['proto', 'client', 'server'], { isCommonJs: true });
+await assemble('dist', ['proto', 'client', 'server', 'ctl', 'testing'], { isCommonJs: false });
+await assemble('dist/cjs', ['proto', 'client', 'server', 'testing'], { isCommonJs: true });
 await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
   ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),

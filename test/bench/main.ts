@@ -13,6 +13,7 @@
  * npm run bench -- backup [--rounds 3] [--only quorate|etcd] [--keys 100000]
  * npm run bench -- scan [--rounds 3] [--keys 1000000]
  * npm run bench -- wan [--rounds 1]
+ * npm run bench -- testing [--rounds 9]
  * npm run bench -- counting
  *
  * SYSTEMS are `--only rocksdb,classic-level,etcd,zookeeper,redis`, or some of them, and `--baseline CHECKOUT`, which
@@ -44,6 +45,7 @@ import { runRecipes } from './recipes.js';
 import { runRestarts } from './restart.js';
 import { runScans } from './scan.js';
 import { type KeyLoads, sdkLoads } from './sdk.js';
+import { runTestCluster } from './test-cluster.js';
 import { startWithTls } from './tls.js';
 import { unaryLoads } from './unary.js';
 import { ROUND_TRIP_MS, runWan } from './wan.js';
@@ -127,6 +129,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);
     console.log(await runWan(rounds(1)));
   },
+  testing: async () => console.log(await runTestCluster(rounds(9))),
   counting: async () => console.log(countingReport()),
 };
 

@@ -181,6 +181,12 @@ export class SessionCaller implements Caller {
     await exchange?.closeSession(this.#ledger.nextNumber(), deadlineAt - this.#clock.now());
   }
 
+  /** See `Client.abandon`. */
+  abandon(detail: string | undefined): void {
+    this.#pending.isClosing = true;
+    if (detail !== undefined) this.#rejectAll(this.#ledger.pendingEntries(), 'CLOSED', detail);
+  }
+
   get state(): ClientState {
     if (this.#current === undefined) return 'reconnecting';
     return this.#leaderTimeout.hasLeader ? 'connected' : 'leaderless';

@@ -1,4 +1,8 @@
 /** Splits long work into short steps (slices). One waiting task runs a step per event loop iteration, FIFO. */
+import * as timers from 'node:timers';
+
+/** Captured at import, so that fake timers that a test installs later do not freeze an embedded member. */
+const { setImmediate } = timers;
 const waiting: (() => void)[] = [];
 
 /** Resolves in a later event loop iteration, when it is the caller's turn to do the next step of its long work. */
@@ -7,6 +11,10 @@ export function nextSlice(): Promise<void> {
     waiting.push(resolve);
     if (waiting.length === 1) setImmediate(runNextSlice);
   });
+}
+
+export function hasWaitingSlices(): boolean {
+  return waiting.length > 0;
 }
 
 /** The time that one event loop iteration may spend on reading client requests. */

@@ -1,0 +1,330 @@
+/** Tests the test cluster as an application's tests use it. */
+import { createServer } from 'node:http';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { put } from '../../client/index.js';
+import { explore, type ExploreOptions, ScenarioError, type TestCluster, testCluster } from '../../testing/index.js';
+
+const started: TestCluster[] = [];
+async function start(options = {}) {
+  const cluster = await testCluster(options);
+  started.push(cluster);
+  return cluster;
+}
+afterEach(async () => {
+  vi.useRealTimers();
+  for (const cluster of started.splice(0)) await cluster.close();
+});
+
+const events = (cluster: TestCluster) => cluster.timeline.map((line) => line.replace(/^.*? s {2}/, ''));
+const realDelay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+describe('requests', () => {
+  it.each([1, 3, 7])('complete without advance on %i members', async (members) => {
+    const cluster = await start({ members });
+    const client = await cluster.connect('a');
+    const watch = client.watch('k', { initial: true })[Symbol.asyncIterator]();
+    await watch.next();
+    await client.kv.put('k', 'v');
+    expect((await watch.next()).value).toMatchObject({ events: [{ key: 'k' }] });
+    expect(await client.mutex('m').run(() => client.counter('c').add(2))).toMatchObject({ value: 2 });
+    expect((await client.admin.members.list()).length).toBe(members);
+    await client.close();
+    expect(cluster.now).toBeLessThan(500);
+  });
+
+  it('can be large, with the same timing in every run', async () => {
+    const run = async () => {
+      const cluster = await start();
+      const client = await cluster.connect('a');
+      for (let place = 0; place < 12; place += 1) await client.kv.put(`k${place}`, Buffer.alloc(500_000));
+      let scanned = 0;
+      for await (const _ of client.kv.scan({ prefix: 'k' })) scanned += 1;
+      return [scanned, (await client.kv.list({ prefix: 'k' })).entries.length, cluster.now];
+    };
+    const first = await run();
+    expect(first.slice(0, 2)).toEqual([12, 12]);
+    expect(await run()).toEqual(first);
+  });
+
+  it('work with all timers faked', async () => {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'Date', 'performance', 'nextTick', 'queueMicrotask'] });
+    const cluster = await start({ startsAt: new Date('2030-01-01T02:59:00Z') });
+    const client = await cluster.connect('a');
+    const runs: Date[] = [];
+    await client.cron('report', { rule: '0 3 * * *', timezone: 'UTC' }, (run) => runs.push(run.scheduledAt));
+    await cluster.advance(61_000);
+    expect(runs).toEqual([new Date('2030-01-01T03:00:00Z')]);
+    vi.useRealTimers();
+  });
+});
+
+describe('a client', () => {
+  it('that is paused loses its lock, and notices that from its clock', async () => {
+    const cluster = await start();
+    const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
+    const lock = await a.mutex('m').acquire();
+    let hasSlept = false;
+    const { sleep } = cluster.processOf(a);
+    void sleep(1_000).then(() => (hasSlept = true));
+    cluster.pause(a);
+    expect((await cluster.advanceUntil(b.mutex('m').acquire())).token).toBeGreaterThan(lock.token);
+    expect([hasSlept, lock.signal.aborted]).toEqual([false, false]);
+    cluster.resume(a);
+    expect(() => lock.assertHeld()).toThrow(expect.objectContaining({ code: 'GRANT_LOST' }));
+    await cluster.advance(0);
+    expect([hasSlept, lock.signal.aborted]).toEqual([true, true]);
+    expect(events(cluster).slice(1)).toEqual([
+      'a acquires mutex/m with token 1',
+      'a is paused',
+      'a loses mutex/m',
+      'b acquires mutex/m with token 2',
+      'a resumes',
+    ]);
+  });
+
+  it('that is isolated times out, and works again after heal', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    cluster.isolate(a);
+    await expect(cluster.advanceUntil(a.kv.put('k', '1'))).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    await expect(cluster.advanceUntil(a.admin.members.list())).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    cluster.heal();
+    expect(await cluster.advanceUntil(a.kv.get('k', { timeout: 60_000 }))).toBeNull();
+  });
+
+  it('applies a write once although its reply is lost', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    await cluster.advance(100);
+    cluster.dropNextReply(a);
+    expect(await a.counter('c').add(1)).toMatchObject({ value: 1 });
+    expect(a.stats()).toMatchObject({ retries: 1, reconnects: 1 });
+  });
+
+  it('gets an unknown outcome if it stays isolated after a lost reply', async () => {
+    const cluster = await start();
+    const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
+    cluster.dropNextReply('a', { isolateFor: 8_000 });
+    await expect(cluster.advanceUntil(a.kv.put('k', 'v'))).rejects.toMatchObject({ outcome: 'unknown' });
+    expect((await b.kv.get('k'))?.text()).toBe('v');
+  });
+
+  it('that is killed keeps its lock until the lease expires, and its name becomes free', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    await a.mutex('m').acquire();
+    await expect(cluster.connect('a')).rejects.toThrow('the name "a" is in use');
+    cluster.kill(a);
+    const again = await cluster.connect('a');
+    await cluster.advance(9_000);
+    expect(await again.mutex('m').tryAcquire()).toBeNull();
+    await cluster.advance(2_000);
+    expect(await again.mutex('m').tryAcquire()).not.toBeNull();
+    await expect(a.kv.get('k')).rejects.toMatchObject({ code: 'CLOSED' });
+    await a.close();
+  });
+});
+
+describe('members', () => {
+  it('elect a new leader after a crash, and keep a held lock', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    const lock = await a.mutex('m').acquire();
+    const old = cluster.leader;
+    await old.crash();
+    expect(() => cluster.leader).toThrow(expect.objectContaining({ code: 'NO_LEADER' }));
+    await cluster.advance(15_000);
+    expect([old.isRunning, cluster.leader === old]).toEqual([false, false]);
+    expect((await a.txn().require(lock).then(put('k', 'v')).commit()).ok).toBe(true);
+  });
+
+  it('keep acknowledged writes when all of them lose power', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    await a.kv.put('k', 'v');
+    for (const member of cluster.members) cluster.kill(member);
+    await cluster.recover();
+    expect((await a.kv.get('k'))?.text()).toBe('v');
+  });
+
+  it('transfer the leadership when they stop', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    for (const member of cluster.members) {
+      await member.stop();
+      expect(cluster.leader).not.toBe(member);
+      await cluster.advanceUntil(a.counter('c').add(1));
+      await member.restart();
+      await cluster.advance(1_000);
+    }
+    expect(await a.counter('c').get()).toBe(3);
+  });
+
+  it('on the minority side of a partition accept no write', async () => {
+    const cluster = await start();
+    const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
+    const heal = cluster.partition([cluster.leader, a]);
+    await expect(cluster.advanceUntil(a.kv.put('k', 'a'))).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    await cluster.advanceUntil(b.kv.put('k', 'b', { timeout: 60_000 }));
+    heal();
+    expect((await cluster.advanceUntil(a.kv.get('k', { timeout: 60_000 })))?.text()).toBe('b');
+  });
+
+  it('catch up from a snapshot after a long absence', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    const [absent, other] = cluster.members.filter((member) => member !== cluster.leader);
+    await absent?.crash();
+    await cluster.advance(5_000);
+    for (let count = 0; count < 600; count += 1) await a.kv.put('k', String(count));
+    await cluster.advance(1_000);
+    await absent?.restart();
+    await other?.crash();
+    await cluster.advanceUntil(a.kv.put('k', 'v'));
+    expect(events(cluster)).toContain(`${absent?.name} catches up from a snapshot of ${cluster.leader.name}`);
+  });
+});
+
+describe('a test that cannot continue', () => {
+  it('fails with an explanation if it awaits a lock, an election or a sleep', async () => {
+    const cluster = await start({ stallTimeout: 50 });
+    const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
+    await a.mutex('m').acquire();
+    const waits = [b.mutex('m').acquire(), cluster.processOf(a).sleep(1)];
+    for (const outcome of await Promise.allSettled(waits))
+      expect(outcome).toMatchObject({ reason: { message: expect.stringContaining('only virtual time can deliver') } });
+    await expect(cluster.advance(1)).rejects.toMatchObject({ code: 'STALLED' });
+  });
+
+  it('fails at the time limit of advanceUntil', async () => {
+    const cluster = await start();
+    const never = new Promise(() => undefined);
+    await expect(cluster.advanceUntil(never, { timeLimit: 1_000 })).rejects.toMatchObject({ code: 'TIME_LIMIT' });
+  });
+
+  it('receives the error of an instance from advance, or else from close', async () => {
+    const [first, second] = [await start(), await start()];
+    first.spawn('a', () => Promise.reject(new Error('boom')));
+    await expect(first.advance(1_000)).rejects.toThrow('boom');
+    const thrown = new Promise((resolve) =>
+      second.spawn('a', () => Promise.reject(new Error('boom')).finally(() => resolve(0))),
+    );
+    await thrown;
+    await realDelay(0);
+    await expect(second.close()).rejects.toThrow('boom');
+  });
+
+  it('gets CLOSED from a closed cluster and its clients', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    await cluster.close();
+    await expect(cluster.advance(1)).rejects.toMatchObject({ code: 'CLOSED' });
+    await expect(a.kv.get('k')).rejects.toMatchObject({ code: 'CLOSED' });
+    await a.close();
+  });
+});
+
+describe('track', () => {
+  it('holds back advance, and the stall check, until real I/O has finished', async () => {
+    const cluster = await start({ stallTimeout: 20 });
+    const before = cluster.now;
+    const finishedAt = cluster.track(realDelay(100)).then(() => cluster.now);
+    await cluster.advance(5_000);
+    expect((await finishedAt) - before).toBeLessThan(100);
+  });
+
+  it('lets an HTTP handler call the cluster meanwhile', async () => {
+    const cluster = await start();
+    const a = await cluster.connect('a');
+    const server = createServer(
+      (_, response) =>
+        void a
+          .counter('c')
+          .add(1)
+          .then(({ value }) => response.end(String(value))),
+    );
+    await cluster.track(new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve)));
+    try {
+      const { port } = server.address() as { port: number };
+      expect(await cluster.track(fetch(`http://127.0.0.1:${port}`).then((response) => response.text()))).toBe('1');
+    } finally {
+      server.close();
+    }
+  });
+});
+
+describe('explore', () => {
+  const workers = async (cluster: TestCluster) => {
+    for (const name of ['a', 'b'])
+      cluster.spawn(name, async (client, { sleep, random }) => {
+        for (;;)
+          await client
+            .mutex('m')
+            .run(() => sleep(random() * 2_000))
+            .catch(() => undefined);
+      });
+    await cluster.advance(60_000);
+  };
+  const timelineOf = async (options: ExploreOptions) => {
+    const lines: string[] = [];
+    await explore(options, (cluster) => workers(cluster).then(() => lines.push(...cluster.timeline)));
+    return lines.join('\n');
+  };
+
+  it('repeats a run for its seed, and injects every kind of fault', async () => {
+    const timeline = await timelineOf({ seeds: 4 });
+    expect(await timelineOf({ seeds: [1, 2, 3, 4] })).toBe(timeline);
+    for (const fault of [
+      '[ab] is paused',
+      ' [ab] is cut off',
+      'reply to',
+      'is killed',
+      'crashes',
+      'm. is paused',
+      'm..* cut off',
+    ])
+      expect(timeline).toMatch(new RegExp(fault));
+  });
+
+  it('injects only the listed kinds', async () => {
+    const timeline = await timelineOf({ seeds: 1, faults: ['killClient'] });
+    expect(timeline).toContain('is killed');
+    expect(timeline).not.toMatch(/paused|cut off|crashes|reply/);
+  });
+
+  it('reports the seed and a short timeline', async () => {
+    const cause = new Error('two\nlines');
+    const error = await explore({ seeds: [5] }, async (cluster) => {
+      await workers(cluster);
+      cluster.note('\x1b[2Jthe\nend');
+      throw cause;
+    }).catch((reason) => reason);
+    expect(error).toBeInstanceOf(ScenarioError);
+    expect(error).toMatchObject({ seed: 5, cause, message: expect.stringContaining('{ seeds: [5] }') });
+    expect(error.message).toContain(' s   [2Jthe end\n');
+    expect(error.message.split('\n').length).toBeLessThan(50);
+    expect(error.timeline.length).toBeGreaterThan(50);
+  });
+
+  it('fails a scenario that never ends', async () => {
+    const never = explore({ seeds: 1, timeLimit: 5_000 }, () => new Promise(() => undefined));
+    await expect(never).rejects.toMatchObject({ cause: { code: 'TIME_LIMIT' } });
+  });
+});
+
+it.each<[string, (cluster: TestCluster) => unknown]>([
+  ['members must be a whole number from 1 to 7, not 8', () => testCluster({ members: 8 })],
+  ['has no option "memebers"', () => testCluster({ memebers: 3 } as never)],
+  ['startsAt must be a Date', () => testCluster({ startsAt: new Date(Number.NaN) })],
+  ['seeds must be a whole number from 1', () => explore({ seeds: 0 }, () => undefined)],
+  ['faults must be a list of', () => explore({ seeds: 1, faults: ['fire' as never] }, () => undefined)],
+  ['has no option "transport"', (cluster) => cluster.connect('a', { transport: {} } as never)],
+  ['the name "m1" is in use', (cluster) => cluster.connect('m1')],
+  ['no client or member is named "x"', (cluster) => cluster.pause('x')],
+  ['not NaN', (cluster) => cluster.advance(Number.NaN)],
+  ['expected a promise', (cluster) => cluster.track((() => undefined) as never)],
+])('rejects bad input: %s', async (message, call) => {
+  const cluster = await start({ members: 1 });
+  const expected = { code: 'INVALID_ARGUMENT', message: expect.stringContaining(message) };
+  await expect((async () => call(cluster))()).rejects.toMatchObject(expected);
+});

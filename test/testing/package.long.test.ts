@@ -1,0 +1,131 @@
+/** Uses `quorate/testing` from the packed package: the example with planted bugs, determinism, and the test runners. */
+import { execFile } from 'node:child_process';
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { installNode } from '../harness/node-release.js';
+import { npmEnvironment, pack, unpackPackage } from '../harness/package.js';
+import { isExploring, runs } from '../harness/seed.js';
+
+const root = resolve(import.meta.dirname, '../..');
+const project = await mkdtemp(join(tmpdir(), 'quorate-testing-'));
+const node24 = await installNode('24');
+const JEST = 'jest@30.2.0';
+
+beforeAll(async () => {
+  await unpackPackage(await pack(project), project);
+  const entryPoints = ['shop-service', 'shop-failover'].map((name) => join(root, `examples/${name}.ts`));
+  await build({ entryPoints, outdir: project, format: 'esm' });
+});
+afterAll(() => rm(project, { recursive: true, force: true }));
+
+/** Returns the exit code and the output. */
+async function node(args: readonly string[], program = process.execPath) {
+  const env = { ...process.env, NO_COLOR: '1' };
+  const {
+    code = 0,
+    stdout,
+    stderr,
+  } = await promisify(execFile)(program, args, { cwd: project, env }).catch((end) => end);
+  return { code, output: stdout + stderr };
+}
+
+describe('the example service', () => {
+  it.each([
+    ['unfenced-write', 'lost update'],
+    ['blind-retry', 'orders were counted as'],
+    ['stale-leader', 'two leaders'],
+  ])('fails within 50 seeds with the bug %s', async (bug, message) => {
+    const { code, output } = await node(['shop-failover.js', '50', bug]);
+    expect(output).toMatch(new RegExp(`^Seed \\d+ failed: .*${message}`));
+    expect(code).toBe(1);
+    if (bug === 'unfenced-write')
+      expect(await readFile(join(root, 'docs/guides/testing.md'), 'utf8')).toContain(output);
+  });
+
+  it('passes without the bugs', async () => {
+    const seeds = runs({ always: 3, exploring: 1_000 });
+    expect(await node(['shop-failover.js', String(seeds)])).toEqual({ code: 0, output: `${seeds} seeds passed\n` });
+  });
+
+  it.skipIf(node24 === undefined)('has the same timelines in two runs, and on Node.js 20 and 24', async () => {
+    const seeds = runs({ always: 2, exploring: 100 });
+    const program = `
+      import { createHash } from 'node:crypto';
+      import { explore } from 'quorate/testing';
+      import { runShop } from './shop-service.js';
+      await explore({ seeds: ${seeds} }, async (cluster) => {
+        const ports = { newOrderId: () => cluster.now, stock: { read: () => 0, write() {} }, sendReminder() {} };
+        for (const name of 'abc') cluster.spawn(name, (client, { sleep }) => runShop({ client, sleep, ...ports }));
+        await cluster.advance(45_000);
+        console.log(createHash('sha256').update(cluster.timeline.join()).digest('hex'));
+      });`;
+    await writeFile(join(project, 'timelines.js'), program);
+    const first = await node(['timelines.js']);
+    expect(new Set(first.output.match(/^[\da-f]{64}$/gm)).size).toBe(seeds);
+    expect(await node(['timelines.js'])).toEqual(first);
+    expect(await node(['timelines.js'], join(node24 ?? '', 'node'))).toEqual(first);
+  });
+});
+
+describe('a test runner', () => {
+  /** Two tests that pass, and two that must fail with an explanation. */
+  const tests = (fakeTimers: string): string => `
+    const start = async (options) => {
+      const cluster = await testCluster(options);
+      const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
+      await a.mutex('m').acquire();
+      return { cluster, a, b };
+    };
+    const failover = async () => {
+      const { cluster, a, b } = await start();
+      await cluster.leader.crash();
+      cluster.kill(a);
+      await cluster.advanceUntil(b.mutex('m').acquire());
+      await cluster.advanceUntil(new Promise((resolve) => b.cron('c', { rule: '* * * * * *', timezone: 'UTC' }, resolve)));
+      await cluster.close();
+    };
+    test('real timers', failover);
+    test('fake timers', () => (${fakeTimers}, failover()));
+    test('awaits a lock', async () => {
+      const { cluster, b } = await start({ stallTimeout: 300 });
+      await b.mutex('m').acquire().finally(() => cluster.close());
+    });
+    test('awaits its own promise', () => start({ stallTimeout: 300 }).then(() => new Promise(() => {})), ...limit);`;
+  const explanations = /only virtual time can deliver/g;
+
+  it('node:test', async () => {
+    const imports = `const { mock, test } = require('node:test'), { testCluster } = require('quorate/testing'), limit = [];`;
+    await writeFile(join(project, 'node.test.cjs'), imports + tests('mock.timers.enable()'));
+    const { output } = await node(['--no-experimental-require-module', '--test-reporter=tap', 'node.test.cjs']);
+    expect(output).toMatch(/# pass 2\n# fail 2\n/);
+    expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
+  });
+
+  // CI covers Vitest with cluster.test.ts.
+  it.runIf(isExploring)('Vitest', async () => {
+    const imports = `import { testCluster } from 'quorate/testing'; const limit = [3000];`;
+    await writeFile(join(project, 'vi.test.js'), imports + tests('vi.useFakeTimers()'));
+    const { output } = await node([join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', 'vi.test.js']);
+    expect(output).toContain('2 failed | 2 passed');
+    expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
+  });
+
+  // Jest has about 300 packages, so CI does not install it.
+  it.runIf(isExploring)('Jest, also with fake timers that are installed before the import', async () => {
+    const prefix = join(project, 'jest');
+    await mkdir(prefix);
+    await promisify(execFile)('npm', ['install', '--no-audit', '--prefix', prefix, JEST], { env: npmEnvironment() });
+    const imports = `const { testCluster } = require('quorate/testing'), limit = [];`;
+    await writeFile(join(project, 'jest.test.cjs'), imports + tests('jest.useFakeTimers()'));
+    for (const enableGlobally of [false, true]) {
+      const config = { testMatch: ['<rootDir>/jest.test.cjs'], transform: {}, fakeTimers: { enableGlobally } };
+      const { output } = await node(['jest/node_modules/jest/bin/jest.js', '--config', JSON.stringify(config)]);
+      expect(output).toContain('2 failed, 2 passed');
+      expect(output.match(explanations)?.length).toBeGreaterThanOrEqual(2);
+    }
+  });
+});

@@ -1,0 +1,147 @@
+/** The public types of `quorate/testing`. All durations are in milliseconds of virtual time unless stated otherwise. */
+import type { Client, Clock, ConnectOptions } from '../client/index.js';
+
+/** Options of `testCluster`. An unknown or invalid option is rejected with INVALID_ARGUMENT. */
+export interface TestClusterOptions {
+  /** The number of members, from 1 to 7. Default: 3. */
+  readonly members?: number;
+  /** Determines all latencies, timeouts and IDs, so that equal seeds give equal runs. Default: 1. */
+  readonly seed?: number;
+  /** The wall-clock time at the start, which schedules use. Default: 2020-01-01T00:00:00Z. */
+  readonly startsAt?: Date;
+  /**
+   * How long, in real milliseconds, the test may leave the cluster idle before it fails with STALLED instead of hanging.
+   * Infinity turns the check off. Default: 2,000.
+   */
+  readonly stallTimeout?: number;
+}
+
+/** The options of `connect` that apply to a client of a test cluster. By default, warnings go to the timeline. */
+export type TestClientOptions = Pick<ConnectOptions, 'namespace' | 'auth' | 'timeout' | 'connectTimeout' | 'logger'>;
+
+/** A client, a member, or the name of either. */
+export type FaultTarget = Client | TestMember | string;
+
+/** A member of a test cluster. Its methods resolve when the requests in flight have had their effect. */
+export interface TestMember {
+  /** `m1`, `m2` and so on. */
+  readonly name: string;
+  /** False after a crash or stop, until the member has restarted. A paused member counts as running. */
+  readonly isRunning: boolean;
+  /** Cuts the member's power. Its disk keeps all synced writes, and a random part of the others. */
+  crash(): Promise<void>;
+  /** Shuts the member down as SIGTERM does: a leader first transfers its leadership. Advances time as needed. */
+  stop(): Promise<void>;
+  /** Starts the member again from its disk. Does nothing if it is running. Advances time as needed. */
+  restart(): Promise<void>;
+}
+
+/**
+ * The simulated process around one client. Application code that takes its timers from here stands still while the
+ * process is paused, and never continues after it is killed.
+ */
+export interface TestProcess {
+  readonly name: string;
+  /** The process's virtual clock and timers. */
+  readonly clock: Clock;
+  /** Resolves after `ms`, which counts as at least 1. Rejects with the signal's reason if `signal` aborts first. */
+  readonly sleep: (ms: number, signal?: AbortSignal) => Promise<void>;
+  /** Like `Math.random`, but determined by the seed. */
+  readonly random: () => number;
+  /** Like {@link TestCluster.track}, but a paused process gets the result only when it resumes. */
+  readonly track: <Result>(work: PromiseLike<Result>) => Promise<Result>;
+}
+
+/** The code of one instance of an application. */
+export type InstanceMain = (client: Client, process: TestProcess) => unknown;
+
+/**
+ * Real members and clients in one process, on a virtual clock, network and disk. A request takes a few virtual
+ * milliseconds, which pass by themselves. Everything that takes longer needs `advance` or `advanceUntil`.
+ */
+export interface TestCluster extends AsyncDisposable {
+  readonly seed: number;
+  readonly members: readonly [TestMember, ...TestMember[]];
+  /** The Raft leader. Throws NO_LEADER during an election. A leader that is cut off counts until it is replaced. */
+  readonly leader: TestMember;
+  /** The virtual time since the cluster was created. */
+  readonly now: number;
+  /** The last 10,000 events, one per line: faults, Raft leaders, lock holders, clients' warnings and notes. */
+  readonly timeline: readonly string[];
+
+  /**
+   * Connects a real client in a new simulated process. `name` identifies it in the timeline and as a lock holder, and
+   * can be used again once the client is killed or closed. Rejects as `connect` does.
+   */
+  connect(name: string, options?: TestClientOptions): Promise<Client>;
+  /**
+   * Runs `main` with a client in a new simulated process, and again after each restart. It starts when time advances. If
+   * `main` throws, the test fails: `advance`, `advanceUntil` or `close` rejects with that error.
+   */
+  spawn(name: string, main: InstanceMain, options?: TestClientOptions): void;
+  /** Returns the simulated process of a client. */
+  processOf(client: Client): TestProcess;
+
+  /** Advances time by `ms`, and by up to 100 ms more while requests are in flight. Concurrent calls overlap. */
+  advance(ms: number): Promise<void>;
+  /** Advances time until `work` settles, and settles like it. Rejects with TIME_LIMIT after `timeLimit` (10 minutes). */
+  advanceUntil<Result>(work: PromiseLike<Result>, options?: { readonly timeLimit?: number }): Promise<Result>;
+  /**
+   * Holds back `advance` until `work`, which waits for real I/O, has settled. Requests to the cluster continue meanwhile.
+   * The test fails with STALLED if `work` takes over 30 real seconds.
+   *
+   * @example
+   * const { rows } = await cluster.track(pool.query('SELECT * FROM payouts'));
+   */
+  track<Result>(work: PromiseLike<Result>): Promise<Result>;
+
+  /** Freezes a process, as a long garbage collection does. Its clock keeps running, so time has jumped when it resumes. */
+  pause(target: FaultTarget): void;
+  /** Ends a pause. */
+  resume(target: FaultTarget): void;
+  /** Cuts a client or member off from all members. Returns a function that ends only this fault. */
+  isolate(target: FaultTarget): () => void;
+  /** Cuts the listed members and clients off from all others. Returns a function that ends only this partition. */
+  partition(side: readonly FaultTarget[]): () => void;
+  /** Ends all partitions and isolations. */
+  heal(): void;
+  /**
+   * Loses the next reply to a request of this client, and breaks the connection. The SDK then retries. With `isolateFor`,
+   * the client is also cut off for that long, so that its call can time out although it was applied.
+   */
+  dropNextReply(client: Client | string, options?: { readonly isolateFor?: number }): void;
+  /** Ends a process without cleanup, as SIGKILL does. A client's pending calls never settle, and new ones reject. */
+  kill(target: FaultTarget): void;
+  /** Starts a member, or an instance from `spawn`, again after it was killed. */
+  restart(target: TestMember | string): void;
+  /**
+   * Ends all faults, including the random faults of `explore`, and restarts all members and instances that are down.
+   * Resolves when the cluster has a leader and all clients are connected.
+   */
+  recover(): Promise<void>;
+
+  /** Adds a line to the timeline. */
+  note(text: string): void;
+  /** Ends all processes at once, so clients need no `close`. Rejects with a failure that was not reported yet. */
+  close(): Promise<void>;
+}
+
+/** A kind of random fault. `killClient` applies only to instances from `spawn`, which are then restarted. */
+export type FaultKind =
+  | 'pauseClient'
+  | 'isolateClient'
+  | 'dropReply'
+  | 'killClient'
+  | 'crashMember'
+  | 'pauseMember'
+  | 'partition';
+
+/** Options of `explore`. An unknown or invalid option is rejected with INVALID_ARGUMENT. */
+export interface ExploreOptions extends Pick<TestClusterOptions, 'members' | 'startsAt'> {
+  /** How many seeds to run, counting from 1, or a list of seeds. At most 1,000,000. */
+  readonly seeds: number | readonly number[];
+  /** The kinds of faults to inject. Default: all. */
+  readonly faults?: readonly FaultKind[];
+  /** How long the scenario may run for one seed before it fails with TIME_LIMIT. Default: 10 minutes. */
+  readonly timeLimit?: number;
+}

@@ -1,0 +1,107 @@
+/** One simulated process of an application: a real client with its own clock, random numbers and connections. */
+import { invalid } from '../client/core/numbers.js';
+import { messageOf, propertyOf } from '../client/core/quorate-error.js';
+import { type Client, type Clock, connect, type Logger, type Random } from '../client/index.js';
+import { onAbort } from '../client/lib/on-abort.js';
+import type { TestClientOptions, TestProcess } from './api.js';
+import { ClientTransport, type ClientTransportParts } from './client-transport.js';
+import type { Scheduler } from './scheduler.js';
+import type { Timeline } from './timeline.js';
+import { streamOf } from './virtual/draws.js';
+import { clockOf, type SimProcess } from './virtual/process.js';
+
+export interface ClientProcessParts extends Pick<ClientTransportParts, 'process' | 'memberAt' | 'isCutOff'> {
+  /** Seeds the random numbers of this process. */
+  readonly seed: number;
+  readonly scheduler: Scheduler;
+  readonly timeline: Timeline;
+}
+
+export class ClientProcess implements TestProcess {
+  readonly clock: Clock;
+  readonly process: SimProcess;
+  readonly transport: ClientTransport;
+  /** Undefined until the client has connected. */
+  client: Client | undefined;
+  readonly #parts: ClientProcessParts;
+  /** A separate stream, so that the application's draws do not change those of the SDK. */
+  readonly #random: Random;
+  /** The reject functions of the pending `sleep` calls. */
+  readonly #sleeps = new Set<(error: unknown) => void>();
+
+  constructor(
+    readonly name: string,
+    parts: ClientProcessParts,
+  ) {
+    const { seed, scheduler, process } = parts;
+    this.#parts = parts;
+    this.#random = streamOf(seed, 'application');
+    this.process = process;
+    this.transport = new ClientTransport({ ...parts, time: scheduler.time, random: streamOf(seed, 'network') });
+    const clock = clockOf(process);
+    this.clock = {
+      ...clock,
+      setTimer: (callback, ms) => {
+        if (!(typeof ms === 'number' && ms >= 0)) throw invalid('a delay must be at least 0, in milliseconds', ms);
+        // As with setTimeout, the shortest delay is 1 ms. Otherwise a polling loop would stop time.
+        return scheduler.asTimer(() => clock.setTimer(callback, Math.max(1, ms)));
+      },
+    };
+  }
+
+  readonly sleep = (ms: number, signal?: AbortSignal): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const fail = (error: unknown): void => {
+        timer.cancel();
+        this.#sleeps.delete(fail);
+        reject(error);
+      };
+      const timer = this.clock.setTimer(() => {
+        this.#sleeps.delete(fail);
+        forget();
+        resolve();
+      }, ms);
+      this.#sleeps.add(fail);
+      const forget = onAbort(signal, () => fail(signal?.reason));
+    });
+
+  readonly random = (): number => this.#random.below(2 ** 32) / 2 ** 32;
+
+  readonly track = <Result>(work: PromiseLike<Result>): Promise<Result> =>
+    this.#parts.scheduler.track(work, (callback) => this.process.run(callback));
+
+  async connect(addresses: readonly string[], options: TestClientOptions): Promise<Client> {
+    const { name, transport } = this;
+    const [clock, random] = [clockOf(this.process), streamOf(this.#parts.seed, 'client')];
+    const { logger = this.#timelineLogger() } = options;
+    this.client = await connect(addresses, { ...options, name, transport, clock, random, logger });
+    return this.client;
+  }
+
+  kill(): void {
+    if (this.process.isEnded) return;
+    const { scheduler, timeline } = this.#parts;
+    timeline.add(`${this.name} is killed`);
+    this.process.end();
+    this.transport.processEnded();
+    this.#sleeps.clear();
+    // Promise callbacks that the process has already queued still run, and must not see their calls rejected.
+    scheduler.time.soon(() => this.client?.abandon());
+  }
+
+  /** Rejects the pending calls and sleeps, because the test has failed with `error` and may be awaiting one of them. */
+  rejectPending(error: unknown): void {
+    this.client?.abandon(messageOf(error));
+    for (const fail of [...this.#sleeps]) fail(error);
+  }
+
+  #timelineLogger(): Logger {
+    const ignore = (): void => undefined;
+    const log = (message: string, ...[detail]: readonly unknown[]): void => {
+      // Warnings about lost leases repeat what the timeline shows of faults and lock holders.
+      const kind = propertyOf(detail, 'kind');
+      if (kind !== 'leaseAtRisk' && kind !== 'leaseLost') this.#parts.timeline.add(`${this.name} logs: ${message}`);
+    };
+    return { debug: ignore, info: ignore, warn: log, error: log };
+  }
+}

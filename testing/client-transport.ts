@@ -1,0 +1,158 @@
+/** The SDK transport of one simulated process: it carries gRPC calls to the members over virtual streams. */
+import type {
+  CallStatus,
+  Connection,
+  Metadata,
+  StreamHandler,
+  Transport,
+  UnaryDone,
+  UnaryOptions,
+} from '../client/transport/transport.js';
+import { serverFrame } from '../client/wire/server-frames.js';
+import type { Random } from '../server/lib/random.js';
+import type { InProcessServer } from '../server/rpc/call/in-process.js';
+import { ClientStream, type ServedStream, type StreamMember, type StreamOutlet } from './virtual/client-stream.js';
+import { clockOf, type SimProcess } from './virtual/process.js';
+import type { VirtualTime } from './virtual/time.js';
+
+export interface ClientTransportParts {
+  readonly time: VirtualTime;
+  readonly process: SimProcess;
+  readonly random: Random;
+  /** Returns the member at `address`, or undefined if it is down. */
+  readonly memberAt: (
+    address: string,
+  ) => { readonly process: SimProcess; readonly server: InProcessServer } | undefined;
+  readonly isCutOff: (address: string) => boolean;
+}
+
+const SESSION = '/quorate.v1.Session/Exchange';
+/** The number of unread frames at which a member stops writing to a stream. */
+const WINDOW_FRAMES = 64;
+const TIMED_OUT: CallStatus = { name: 'DEADLINE_EXCEEDED', text: 'the deadline passed', wasSent: true };
+
+export class ClientTransport implements Transport {
+  /** If set, the next reply to a request is lost, and this function is called. */
+  onReplyLost: (() => void) | undefined;
+  readonly #parts: ClientTransportParts;
+  readonly #streams = new Map<ClientStream, { readonly address: string }>();
+
+  constructor(parts: ClientTransportParts) {
+    this.#parts = parts;
+  }
+
+  connect(address: string): Connection {
+    const connection = { address };
+    return {
+      unary: (method, request, options, done) => this.#unary(connection, method, request, options, done),
+      stream: (method, metadata, handler) => this.#open(connection, method, metadata, handler, undefined),
+      close: () => {
+        for (const [stream, of] of [...this.#streams]) if (of === connection) stream.cancel();
+      },
+    };
+  }
+
+  /** Breaks the streams to the members from which this process is cut off. */
+  breakCutStreams(): void {
+    for (const [stream, { address }] of [...this.#streams]) if (this.#parts.isCutOff(address)) stream.break();
+  }
+
+  memberEnded(process: SimProcess): void {
+    for (const stream of [...this.#streams.keys()]) if (stream.member?.process === process) stream.break(true);
+  }
+
+  processEnded(): void {
+    for (const stream of [...this.#streams.keys()]) stream.clientEnded();
+  }
+
+  /** Sends a unary call as a stream with one message in each direction, as gRPC does. */
+  #unary(
+    connection: { readonly address: string },
+    method: string,
+    request: Uint8Array,
+    options: UnaryOptions,
+    done: UnaryDone,
+  ): () => void {
+    let response: Uint8Array | undefined;
+    let isLate = false;
+    const handler: StreamHandler = {
+      onMessage: (bytes) => {
+        response = bytes;
+      },
+      onEnd: (status) => {
+        timer.cancel();
+        done(isLate ? TIMED_OUT : status, status.name === 'OK' ? response : undefined);
+      },
+    };
+    const stream = this.#open(connection, method, options.metadata ?? {}, handler, options);
+    const timer = clockOf(this.#parts.process).setTimer(() => {
+      isLate = true;
+      stream.cancel();
+    }, options.timeoutMs);
+    stream.send(request);
+    return () => stream.cancel();
+  }
+
+  #open(
+    connection: { readonly address: string },
+    method: string,
+    metadata: Metadata,
+    handler: StreamHandler,
+    unary: UnaryOptions | undefined,
+  ): ClientStream {
+    const { time, process, random, memberAt, isCutOff } = this.#parts;
+    const member = (): StreamMember | undefined => {
+      const found = memberAt(connection.address);
+      if (found === undefined) return undefined;
+      const open: StreamMember['open'] = (...call) =>
+        unary === undefined ? serveStream(found.server, ...call) : serveUnary(found.server, method, unary, call[2]);
+      return { process: found.process, open, beforeSend: () => !found.process.isEnded };
+    };
+    const isLost = (frame?: Buffer): boolean => {
+      const { onReplyLost } = this;
+      if (onReplyLost === undefined || frame === undefined) return false;
+      if (unary === undefined && (method !== SESSION || serverFrame(frame).kind !== 'replies')) return false;
+      this.onReplyLost = undefined;
+      time.soon(onReplyLost);
+      return true;
+    };
+    const stream = new ClientStream(method, metadata, handler, {
+      ...{ time, random, member, isLost, client: process, window: WINDOW_FRAMES, hasPings: true, isLossNoticed: true },
+      isCutOff: () => isCutOff(connection.address),
+      delayMs: () => 0,
+      over: (ended) => this.#streams.delete(ended),
+      note: () => undefined,
+    });
+    this.#streams.set(stream, connection);
+    return stream;
+  }
+}
+
+function serveStream(server: InProcessServer, method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {
+  const stream = server.stream(method, metadata, {
+    onMessage: (bytes) => {
+      if (!outlet.write(Buffer.from(bytes))) stream.pause();
+    },
+    onEnd: (status) => outlet.end(status),
+  });
+  return { receive: (frame) => stream.send(frame), drained: () => stream.resume(), gone: () => stream.cancel() };
+}
+
+function serveUnary(
+  server: InProcessServer,
+  method: string,
+  options: UnaryOptions,
+  outlet: StreamOutlet,
+): ServedStream {
+  let cancel: (() => void) | undefined;
+  return {
+    receive: (request) => {
+      cancel = server.unary(method, request, options, (status, response) => {
+        if (response !== undefined) outlet.write(Buffer.from(response));
+        outlet.end(status);
+      });
+    },
+    drained: () => undefined,
+    gone: () => cancel?.(),
+  };
+}

@@ -1,0 +1,337 @@
+/** The test cluster: creates its members and clients, and applies faults to them. api.ts documents each method. */
+import { checkInteger, invalid } from '../client/core/numbers.js';
+import { checkOptionsStrictly, type NamesOf } from '../client/core/option-names.js';
+import { invalidArgument } from '../client/core/quorate-error.js';
+import { loadParser } from '../client/cron/rule-parser.js';
+import type { Client } from '../client/index.js';
+import type { Random } from '../server/lib/random.js';
+import type {
+  FaultTarget,
+  InstanceMain,
+  TestClientOptions,
+  TestCluster,
+  TestClusterOptions,
+  TestMember,
+} from './api.js';
+import { ClientProcess } from './client-process.js';
+import { TestClusterError } from './errors.js';
+import { MemberHost } from './member-host.js';
+import { PeerNetwork } from './peer-network.js';
+import { Scheduler } from './scheduler.js';
+import { Timeline } from './timeline.js';
+import { pick, streamOf } from './virtual/draws.js';
+import { drive } from './virtual/event-loop.js';
+import { SimProcess, WALL_START } from './virtual/process.js';
+
+const OPTIONS: NamesOf<TestClusterOptions> = { members: true, seed: true, startsAt: true, stallTimeout: true };
+const CLIENT_OPTIONS: NamesOf<TestClientOptions> = {
+  namespace: true,
+  auth: true,
+  timeout: true,
+  connectTimeout: true,
+  logger: true,
+};
+const MEMBERS_MAX = 7;
+const CLIENTS_MAX = 1_000;
+/** The longest span of virtual time that an argument may name: a year. */
+const SPAN_MS_MAX = 365 * 86_400_000;
+const STALL_MS = 2_000;
+/** The longest delay that setTimeout supports. */
+const STALL_MS_MAX = 2 ** 31 - 1;
+export const TIME_LIMIT_MS = 600_000;
+/** How often `recover` checks whether the cluster has recovered. */
+const POLL_MS = 100;
+
+export class VirtualCluster implements TestCluster {
+  readonly seed: number;
+  readonly members: readonly [MemberHost, ...MemberHost[]];
+  readonly scheduler: Scheduler;
+  readonly events: Timeline;
+  /** The latest process of each client name. */
+  readonly clients = new Map<string, ClientProcess>();
+  /** For each name that was passed to `spawn`, a function that starts its next process. */
+  readonly instances = new Map<string, () => void>();
+  /** True while `explore` injects random faults. */
+  isFaulty = false;
+  readonly #peers: PeerNetwork;
+  readonly #random: Random;
+  readonly #wallAheadMs: number;
+  readonly #processes = new WeakMap<object, ClientProcess>();
+  /** The active partitions: the names on one side, and the function that ends the partition. */
+  readonly #partitions = new Map<ReadonlySet<string>, () => void>();
+
+  /** Creates a cluster, and resolves when it has a leader. */
+  static async start(options: TestClusterOptions): Promise<VirtualCluster> {
+    const cluster = new VirtualCluster(options);
+    // Importing node-cron is real I/O, which must not happen during a run. Without it, `client.cron` reports the error.
+    await loadParser().catch(() => undefined);
+    await Promise.all(cluster.members.map((member) => member.restart()));
+    pick(cluster.#random, cluster.members).serving?.node.campaign();
+    await cluster.advanceUntil(Promise.all(cluster.members.map(async ({ serving }) => serving?.published)));
+    await cluster.advance(0);
+    return cluster;
+  }
+
+  private constructor(options: TestClusterOptions) {
+    if (typeof options !== 'object' || options === null) throw invalid('the options must be an object', options);
+    checkOptionsStrictly('testCluster', options, OPTIONS);
+    const { members = 3, seed = 1, startsAt = new Date(WALL_START), stallTimeout = STALL_MS } = options;
+    checkInteger('members', members, 1, MEMBERS_MAX);
+    checkInteger('seed', seed, 0);
+    if (stallTimeout !== Infinity) checkInteger('stallTimeout', stallTimeout, 1, STALL_MS_MAX);
+    if (!(startsAt?.getTime?.() >= 0)) throw invalid('startsAt must be a Date from 1970 on', startsAt);
+    this.seed = seed;
+    this.#random = streamOf(seed, 'cluster');
+    this.#wallAheadMs = startsAt.getTime() - WALL_START;
+    this.scheduler = new Scheduler(stallTimeout, (error) => this.clients.forEach((one) => one.rejectPending(error)));
+    this.events = new Timeline(this.scheduler.time);
+    this.#peers = new PeerNetwork(this.scheduler.time, seed, this.events);
+    const ids = Array.from({ length: members }, (_, place) => BigInt(place + 1));
+    const parts = {
+      ...{ seed, ids, scheduler: this.scheduler, timeline: this.events, peers: this.#peers },
+      newProcess: () => this.#newProcess(),
+      onEnded: (process: SimProcess) => this.clients.forEach(({ transport }) => transport.memberEnded(process)),
+    };
+    this.members = [new MemberHost(1n, parts), ...ids.slice(1).map((id) => new MemberHost(id, parts))];
+  }
+
+  get leader(): MemberHost {
+    const leader = this.findLeader();
+    if (leader !== undefined) return leader;
+    throw new TestClusterError('NO_LEADER', 'the cluster has no leader: an election needs a quorum and about 2,000 ms');
+  }
+  get now(): number {
+    return this.scheduler.time.nowMs;
+  }
+  get timeline(): readonly string[] {
+    return this.events.lines;
+  }
+
+  findLeader(): MemberHost | undefined {
+    const termOf = ({ serving }: MemberHost): number => serving?.node.core.term ?? 0;
+    const leaders = this.members.filter(({ serving }) => serving?.node.core.role === 'leader');
+    return leaders.toSorted((a, b) => termOf(b) - termOf(a))[0];
+  }
+
+  async connect(name: string, options: TestClientOptions = {}): Promise<Client> {
+    this.#checkNewClient('connect', name, options);
+    const process = this.#startClient(name);
+    try {
+      // A random fault must not fail the setup of a scenario.
+      return await this.advanceUntil(this.#connect(process, options, this.isFaulty));
+    } catch (error) {
+      process.process.end();
+      throw error;
+    }
+  }
+
+  spawn(name: string, main: InstanceMain, options: TestClientOptions = {}): void {
+    this.#checkNewClient('spawn', name, options);
+    if (typeof main !== 'function') throw invalid('main must be a function', main);
+    const start = (): void => {
+      const process = this.#startClient(name);
+      this.#connect(process, options, true)
+        .then((client) => main(client, process))
+        .catch((error: unknown) => {
+          if (process.process.isEnded) return;
+          this.events.add(`${name} throws ${String(error)}`);
+          this.scheduler.fail(error);
+        });
+    };
+    this.instances.set(name, start);
+    start();
+  }
+
+  processOf(client: Client): ClientProcess {
+    const process = this.#processes.get(client);
+    if (process === undefined) throw invalidArgument('the object is not a client or member of this test cluster');
+    return process;
+  }
+
+  async advance(ms: number): Promise<void> {
+    await this.scheduler.advance(checkedSpan('the time to advance', ms));
+  }
+
+  async advanceUntil<Result>(
+    work: PromiseLike<Result>,
+    options: { readonly timeLimit?: number } = {},
+  ): Promise<Result> {
+    checkOptionsStrictly('cluster.advanceUntil', options, { timeLimit: true });
+    return this.scheduler.advanceUntil(
+      checkedPromise(work),
+      checkedSpan('timeLimit', options.timeLimit ?? TIME_LIMIT_MS),
+    );
+  }
+
+  async track<Result>(work: PromiseLike<Result>): Promise<Result> {
+    return this.scheduler.track(checkedPromise(work), (callback) => callback());
+  }
+
+  pause(target: FaultTarget): void {
+    const { name, process } = this.#find(target);
+    if (process === undefined || process.isEnded || process.isPaused) return;
+    this.events.add(`${name} is paused`);
+    process.pause();
+  }
+
+  resume(target: FaultTarget): void {
+    const { name, process } = this.#find(target);
+    if (process?.isPaused !== true) return;
+    this.events.add(`${name} resumes`);
+    process.resume();
+  }
+
+  isolate(target: FaultTarget): () => void {
+    return this.partition([target]);
+  }
+
+  partition(targets: readonly FaultTarget[]): () => void {
+    if (!Array.isArray(targets) || targets.length === 0) throw invalid('a partition needs a list of targets', targets);
+    const side = new Set(targets.map((target: FaultTarget) => this.#find(target).name));
+    const links = this.members.flatMap((from) =>
+      this.members.filter((to) => side.has(from.name) !== side.has(to.name)).map((to) => [from.id, to.id] as const),
+    );
+    const subject = `${[...side].join(', ')} ${side.size === 1 ? 'is' : 'are'}`;
+    const heal = (): void => {
+      if (!this.#partitions.delete(side)) return;
+      this.events.add(`${subject} no longer cut off`);
+      for (const [from, to] of links) this.#peers.reconnect(from, to);
+    };
+    this.events.add(`${subject} cut off`);
+    this.#partitions.set(side, heal);
+    for (const [from, to] of links) this.#peers.cut(from, to);
+    for (const { transport } of this.clients.values()) transport.breakCutStreams();
+    return heal;
+  }
+
+  heal(): void {
+    this.scheduler.assertOpen();
+    for (const heal of [...this.#partitions.values()]) heal();
+  }
+
+  dropNextReply(client: Client | string, options: { readonly isolateFor?: number } = {}): void {
+    checkOptionsStrictly('cluster.dropNextReply', options, { isolateFor: true });
+    const isolateMs = checkedSpan('isolateFor', options.isolateFor ?? 0);
+    const found = this.#find(client);
+    if (found instanceof MemberHost) throw invalid('dropNextReply needs a client', found.name);
+    found.transport.onReplyLost = () => {
+      this.events.add(`a reply to ${found.name} is lost`);
+      if (isolateMs > 0) this.scheduler.time.after(isolateMs, this.isolate(found.name));
+    };
+  }
+
+  kill(target: FaultTarget): void {
+    this.#find(target).kill();
+  }
+
+  restart(target: TestMember | string): void {
+    const found = this.#find(target);
+    if (found instanceof MemberHost) return found.start();
+    const start = this.instances.get(found.name);
+    if (start === undefined) throw invalid('only members and instances from spawn can restart', found.name);
+    if (!found.process.isEnded) return;
+    this.events.add(`${found.name} restarts`);
+    start();
+  }
+
+  async recover(): Promise<void> {
+    this.isFaulty = false;
+    this.heal();
+    for (const { transport } of this.clients.values()) transport.onReplyLost = undefined;
+    for (const name of [...this.members.map((member) => member.name), ...this.clients.keys()]) this.resume(name);
+    for (const target of [...this.members, ...this.instances.keys()]) this.restart(target);
+    const isConnected = ({ process, client }: ClientProcess): boolean =>
+      process.isEnded || client?.state === 'connected' || client?.state === 'closed';
+    const isRecovered = (): boolean => {
+      const leader = this.findLeader()?.id;
+      return (
+        this.members.every(({ serving }) => leader !== undefined && serving?.node.leader === leader) &&
+        [...this.clients.values()].every(isConnected)
+      );
+    };
+    const recovered = new Promise<void>((resolve) => {
+      const poll = (): void => void this.scheduler.time.after(POLL_MS, () => (isRecovered() ? resolve() : poll()));
+      poll();
+    });
+    await this.advanceUntil(recovered);
+  }
+
+  note(text: string): void {
+    this.events.add(String(text));
+  }
+
+  async close(): Promise<void> {
+    try {
+      this.scheduler.close();
+    } finally {
+      // Promise callbacks that are already queued must not see their calls rejected, so let them run first.
+      await drive(() => false);
+      for (const { process, client } of this.clients.values()) {
+        process.end();
+        client?.abandon();
+      }
+    }
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #newProcess(): SimProcess {
+    const clock = { rate: 1000, start: 0, wallAheadMs: this.#wallAheadMs };
+    return new SimProcess(this.scheduler.time, { ran: () => undefined }, clock);
+  }
+
+  #checkNewClient(method: string, name: string, options: TestClientOptions): void {
+    this.scheduler.assertOpen();
+    checkOptionsStrictly(`cluster.${method}`, options, CLIENT_OPTIONS);
+    if (typeof name !== 'string' || name === '') throw invalid('a client needs a name', name);
+    const old = this.clients.get(name);
+    const isLive = old !== undefined && !old.process.isEnded && old.client?.state !== 'closed';
+    if (isLive || this.instances.has(name) || this.members.some((member) => member.name === name))
+      throw invalidArgument(`the name ${JSON.stringify(name)} is in use`);
+    if (old === undefined && this.clients.size >= CLIENTS_MAX)
+      throw invalidArgument(`a test cluster has at most ${CLIENTS_MAX} client names`);
+  }
+
+  #startClient(name: string): ClientProcess {
+    const memberAt = (address: string): MemberHost | undefined => this.members.find((one) => one.address === address);
+    const process = new ClientProcess(name, {
+      ...{ scheduler: this.scheduler, timeline: this.events },
+      seed: this.#random.below(2 ** 32),
+      process: this.#newProcess(),
+      memberAt: (address) => memberAt(address)?.serving,
+      isCutOff: (address) =>
+        [...this.#partitions.keys()].some((side) => side.has(name) !== side.has(memberAt(address)?.name ?? '')),
+    });
+    this.clients.set(name, process);
+    return process;
+  }
+
+  async #connect(process: ClientProcess, options: TestClientOptions, isPatient: boolean): Promise<Client> {
+    const addresses = this.members.map(({ address }) => address);
+    const client = await process.connect(addresses, isPatient ? { connectTimeout: SPAN_MS_MAX, ...options } : options);
+    this.#processes.set(client, process);
+    return client;
+  }
+
+  #find(target: FaultTarget): MemberHost | ClientProcess {
+    this.scheduler.assertOpen();
+    const member = this.members.find((one) => one === target || one.name === target);
+    if (member !== undefined) return member;
+    if (typeof target !== 'string') return this.processOf(target as Client);
+    const client = this.clients.get(target);
+    if (client === undefined) throw invalidArgument(`no client or member is named ${JSON.stringify(target)}`);
+    return client;
+  }
+}
+
+export function checkedSpan(name: string, ms: number): number {
+  if (typeof ms === 'number' && ms >= 0 && ms <= SPAN_MS_MAX) return ms;
+  throw invalid(`${name} must be from 0 to ${SPAN_MS_MAX} ms`, ms);
+}
+
+function checkedPromise<Result>(work: PromiseLike<Result>): PromiseLike<Result> {
+  if (typeof work?.then === 'function') return work;
+  throw invalid('expected a promise', typeof work);
+}

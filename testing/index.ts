@@ -1,0 +1,43 @@
+/** The public API of `quorate/testing`: a deterministic cluster with faults, for the tests of an application. */
+import type { ExploreOptions, TestCluster, TestClusterOptions } from './api.js';
+import { VirtualCluster } from './cluster.js';
+import { runSeeds } from './explore.js';
+
+export type * from './api.js';
+export { ScenarioError, TestClusterError } from './errors.js';
+
+/**
+ * Starts a cluster inside this process, without ports or files, and resolves when it has a leader.
+ *
+ * @throws INVALID_ARGUMENT for an unknown or invalid option.
+ * @example
+ * ```ts
+ * await using cluster = await testCluster({ members: 3, seed: 7 });
+ * const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
+ * await a.mutex('billing').acquire();
+ * cluster.kill(a);
+ * await cluster.advanceUntil(b.mutex('billing').acquire()); // the lock expires after 10 virtual seconds
+ * ```
+ */
+export function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  return VirtualCluster.start(options);
+}
+
+/**
+ * Runs `scenario` once per seed, each time on a new cluster with random faults. Virtual time advances by itself until
+ * the scenario ends. The faults end when the scenario calls `cluster.recover()`.
+ *
+ * @throws ScenarioError, with the seed and the timeline, for the first seed on which the scenario or an instance throws.
+ * @example
+ * ```ts
+ * await explore({ seeds: 100 }, async (cluster) => {
+ *   for (const name of ['a', 'b']) cluster.spawn(name, (client, { sleep }) => runWorker(client, sleep));
+ *   await cluster.advance(60_000);
+ *   await cluster.recover();
+ *   assertNoJobRanTwice();
+ * });
+ * ```
+ */
+export function explore(options: ExploreOptions, scenario: (cluster: TestCluster) => unknown): Promise<void> {
+  return runSeeds(options, scenario);
+}

@@ -1,0 +1,226 @@
+/** One member of a test cluster: its disk, which survives restarts, and the real services that run on it. */
+import { FEATURE_LEVEL } from '../server/lib/feature-level.js';
+import { silentLogger as logger } from '../server/lib/logger.js';
+import type { Random } from '../server/lib/random.js';
+import { NodeAuthMember } from '../server/member/auth/auth-member.js';
+import { Tokens } from '../server/member/auth/tokens.js';
+import { TransportTap } from '../server/member/diagnosis/transport-tap.js';
+import { NodeGrantMember } from '../server/member/grant-member.js';
+import { KvMember } from '../server/member/kv-member.js';
+import { NodeLeaseMember } from '../server/member/lease-member.js';
+import { NodeSessionMember } from '../server/member/session-member.js';
+import { rebuildState } from '../server/node/apply/rebuild.js';
+import type { NodeObserver } from '../server/node/node-parts.js';
+import type { NodeOptions } from '../server/node/options.js';
+import { RaftNode } from '../server/node/raft-node.js';
+import type { NodeId } from '../server/raft/types.js';
+import { InProcessServer } from '../server/rpc/call/in-process.js';
+import { RequestLimiter } from '../server/rpc/call/request-limiter.js';
+import { type ClientServices, registerClientServices } from '../server/rpc/client-services.js';
+import { Stats } from '../server/stats/stats.js';
+import type { MemberStore } from '../server/storage/member-store.js';
+import { openMemberStore } from '../server/storage/open-member-store.js';
+import type { TestMember } from './api.js';
+import type { MemberProcess, PeerNetwork } from './peer-network.js';
+import type { Scheduler } from './scheduler.js';
+import type { Timeline } from './timeline.js';
+import { drawCut, VirtualDisk } from './virtual/disk.js';
+import { between, streamOf } from './virtual/draws.js';
+import { simEngine } from './virtual/engine.js';
+import { SimIdentityFile } from './virtual/identity-file.js';
+import { plainDiagnosis } from './virtual/plain-diagnosis.js';
+import { plainSecrets as secrets } from './virtual/plain-secrets.js';
+import type { SimProcess } from './virtual/process.js';
+
+export interface MemberParts {
+  readonly seed: number;
+  readonly ids: readonly NodeId[];
+  readonly scheduler: Scheduler;
+  readonly timeline: Timeline;
+  readonly peers: PeerNetwork;
+  readonly newProcess: () => SimProcess;
+  /** Called when a member's process has ended, so that its clients' connections break. */
+  readonly onEnded: (process: SimProcess) => void;
+}
+
+/** The services of a member that has started. */
+export interface Serving {
+  readonly process: SimProcess;
+  readonly node: RaftNode;
+  readonly server: InProcessServer;
+  readonly services: ClientServices;
+  /** Resolves when the cluster has stored this member's client URL. */
+  readonly published: Promise<void>;
+}
+
+const CLUSTER_ID = 1n;
+const NODE_OPTIONS: NodeOptions = {
+  // The election timeout is the server's default. Heartbeats are rarer, because they cause most of the CPU time.
+  heartbeatMs: 250,
+  electionMs: 1_000,
+  // A short log saves memory. A member that was down for longer catches up from a snapshot.
+  snapshotCount: 500,
+  snapshotCatchUpEntries: 250,
+  checkInvariants: false,
+  // The first write enables all features. Enabling one later would fail while a member is down.
+  features: { known: FEATURE_LEVEL, levelOf: () => FEATURE_LEVEL },
+};
+/** The server's defaults. */
+const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128, watchProgressIntervalMs: 600_000 } as const;
+const TOKEN_TTL_MS = 300_000;
+/** The virtual time that a start or a shutdown may take. */
+const CHANGE_MS_MAX = 60_000;
+
+export class MemberHost implements TestMember {
+  readonly name: string;
+  readonly address: string;
+  /** Undefined while the member is down or still starting. */
+  serving: Serving | undefined;
+  readonly #parts: MemberParts;
+  readonly #random: Random;
+  readonly #disk: VirtualDisk;
+  readonly #identityFile = new SimIdentityFile();
+  #current: MemberProcess | undefined;
+  #started: Promise<void> = Promise.resolve();
+
+  constructor(
+    readonly id: NodeId,
+    parts: MemberParts,
+  ) {
+    this.name = `m${id}`;
+    this.address = `${this.name}:2379`;
+    this.#parts = parts;
+    this.#random = streamOf(parts.seed, this.name);
+    const none = (): undefined => undefined;
+    this.#disk = new VirtualDisk(parts.scheduler.time, {
+      writeMs: () => between(this.#random, 0.05, 0.2),
+      syncMs: () => between(this.#random, 0.5, 2),
+      readMs: () => 0.2,
+      ...{ writeError: none, syncError: none, reached: none, readOvertaken: none },
+    });
+  }
+
+  get process(): SimProcess | undefined {
+    return this.#current?.process;
+  }
+  get isRunning(): boolean {
+    return this.#current !== undefined;
+  }
+
+  async crash(): Promise<void> {
+    this.kill();
+    await this.#parts.scheduler.advance(0);
+  }
+
+  async stop(): Promise<void> {
+    const { scheduler } = this.#parts;
+    const current = this.#current;
+    if (current === undefined) return;
+    const stop = async (): Promise<void> => {
+      await this.#started;
+      await new Promise<void>((resolve) => current.process.run(resolve));
+      const { serving } = this;
+      serving?.server.drain();
+      await Promise.all([serving?.node.handOver(), serving?.services.stop()]);
+      await serving?.node.stop();
+    };
+    await scheduler.advanceUntil(stop(), CHANGE_MS_MAX);
+    if (this.#current === current) this.#end(current, 'stops');
+    await scheduler.advance(0);
+  }
+
+  async restart(): Promise<void> {
+    this.start();
+    await this.#parts.scheduler.advanceUntil(this.#started, CHANGE_MS_MAX);
+    await this.#parts.scheduler.advance(0);
+  }
+
+  kill(): void {
+    if (this.#current === undefined) return;
+    this.#end(this.#current, 'crashes');
+    this.#disk.cut(this.#random, drawCut(this.#random));
+  }
+
+  start(): void {
+    if (this.#current !== undefined) return;
+    const { scheduler, timeline, peers, newProcess } = this.#parts;
+    if (scheduler.time.now > 0) timeline.add(`${this.name} restarts`);
+    this.#current = peers.processStarted(this.id, newProcess());
+    this.#started = this.#boot(this.#current).catch((error: unknown) => scheduler.fail(error));
+  }
+
+  #end(current: MemberProcess, how: string): void {
+    const { timeline, peers, onEnded } = this.#parts;
+    timeline.add(`${this.name} ${how}`);
+    current.process.end();
+    this.#current = undefined;
+    this.serving = undefined;
+    peers.processEnded(current);
+    onEnded(current.process);
+  }
+
+  async #boot(current: MemberProcess): Promise<void> {
+    const { ids, peers, scheduler, timeline } = this.#parts;
+    const { process } = current;
+    const store = await openMemberStore({
+      engine: simEngine(this.#disk, process),
+      identityFile: this.#identityFile.as(process, this.#disk),
+      identity: { clusterId: CLUSTER_ID, memberId: this.id },
+      bootstrap: {
+        conf: { voters: ids, learners: [] },
+        members: ids.map((id) => ({ id, name: `m${id}`, peerUrls: [`http://m${id}:2380`], clientUrls: [] })),
+      },
+    });
+    const transport = new TransportTap(peers.transportOf(current));
+    const observer: NodeObserver = {
+      applying: () => undefined,
+      renewed: () => undefined,
+      applied: ({ kind }, { grantNames }) => {
+        if (grantNames !== undefined) timeline.locksChanged(node.machine, grantNames, kind === 'grantRelease');
+      },
+    };
+    const node: RaftNode = new RaftNode({
+      ...{ store, transport, observer, logger, clock: process, random: this.#random, options: NODE_OPTIONS },
+      loaded: await store.load(),
+      machine: await rebuildState(store),
+      rebuild: () => rebuildState(store),
+    });
+    node.onLeadershipChange(({ leader, term }) => {
+      if (leader === this.id) timeline.leaderElected(this.name, term);
+    });
+    void node.fatal.then(({ error }) => scheduler.fail(new Error(`${this.name} failed`, { cause: error })));
+    const { member, ...served } = serve({ node, store, transport, clock: process, random: this.#random });
+    await node.start();
+    if (process.isEnded) return;
+    this.serving = { ...served, process, node, published: member.admin.publish(this.name, [`http://${this.address}`]) };
+  }
+}
+
+interface ServeParts {
+  readonly node: RaftNode;
+  readonly store: MemberStore;
+  readonly transport: TransportTap;
+  readonly clock: SimProcess;
+  readonly random: Random;
+}
+
+/** Builds the member's gRPC services on its node. */
+function serve(given: ServeParts): Pick<Serving, 'server' | 'services'> & { readonly member: KvMember } {
+  const { node, store, clock } = given;
+  const parts = { ...given, logger, clusterId: CLUSTER_ID, electionMs: NODE_OPTIONS.electionMs };
+  const kv = new KvMember(node, store, clock, CLUSTER_ID);
+  const leases = new NodeLeaseMember(parts);
+  const server = new InProcessServer(clock);
+  const services = registerClientServices(server.methods, new RequestLimiter(), {
+    ...parts,
+    ...LIMITS,
+    member: kv,
+    watches: kv,
+    leases,
+    sessions: new NodeSessionMember({ ...parts, kv, leases }),
+    grants: new NodeGrantMember(parts),
+    auth: new NodeAuthMember({ ...parts, secrets, tokens: new Tokens({ secrets, ttlMs: TOKEN_TTL_MS }) }),
+    diagnosis: plainDiagnosis({ ...parts, kv, stats: new Stats(clock) }),
+  });
+  return { member: kv, server, services };
+}

@@ -1,0 +1,95 @@
+/** The timeline of a test cluster: its faults, Raft leaders and lock holders, as lines of text. */
+import { type ByteString, bytesFrom } from '../server/lib/bytes.js';
+import type { GrantEntry } from '../server/state/model/grant-entry.js';
+import type { StateMachine } from '../server/state/state-machine.js';
+import type { VirtualTime } from './virtual/time.js';
+
+const ENTRIES_MAX = 10_000;
+const TEXT_LENGTH_MAX = 200;
+const SUMMARY_LINES_MAX = 40;
+/** A summary shows a longer series of routine entries as its first and last entry. */
+const ROUTINE_MAX = 3;
+
+interface Entry {
+  readonly line: string;
+  /** Acquiring and releasing a lock are routine, unlike faults and their consequences. */
+  readonly isRoutine: boolean;
+}
+
+export class Timeline {
+  readonly #time: VirtualTime;
+  readonly #entries: Entry[] = [];
+  readonly #holders = new Map<ByteString, readonly GrantEntry[]>();
+  #lockChanges = 0;
+  #term = 0;
+
+  constructor(time: VirtualTime) {
+    this.#time = time;
+  }
+
+  get lines(): readonly string[] {
+    return this.#entries.map(({ line }) => line);
+  }
+
+  add(text: string, isRoutine = false): void {
+    // Names and notes come from the application, and must neither span lines nor control the terminal.
+    const plain = text.slice(0, TEXT_LENGTH_MAX).replaceAll(/\p{Cc}/gu, ' ');
+    if (this.#entries.length === ENTRIES_MAX) this.#entries.shift();
+    this.#entries.push({ line: `${(this.#time.nowMs / 1000).toFixed(3).padStart(8)} s  ${plain}`, isRoutine });
+  }
+
+  /** Returns whether the client of this name holds a lock. A run of a schedule appends its time to the name. */
+  isHolder(client: string): boolean {
+    return [...this.#holders.values()].flat().some(({ metadata }) => `${textOf(metadata)} `.startsWith(`${client} `));
+  }
+
+  leaderElected(member: string, term: number): void {
+    if (term <= this.#term) return;
+    this.#term = term;
+    this.add(`${member} is the Raft leader`);
+  }
+
+  /** Records the new and former holders of `names`. All members report each change, and only the first one counts. */
+  locksChanged({ grants }: StateMachine, names: readonly ByteString[], isRelease: boolean): void {
+    if (grants.clock.changes <= this.#lockChanges) return;
+    this.#lockChanges = grants.clock.changes;
+    for (const name of names) {
+      const before = this.#holders.get(name) ?? [];
+      const after = grants.queue(name)?.granted.filter(({ barsUntilMs }) => barsUntilMs === 0) ?? [];
+      for (const { metadata } of without(before, after))
+        this.add(`${textOf(metadata)} ${isRelease ? 'releases' : 'loses'} ${textOf(name)}`, isRelease);
+      for (const { metadata, token } of without(after, before))
+        this.add(`${textOf(metadata)} acquires ${textOf(name)} with token ${token}`, isRelease || before.length === 0);
+      if (after.length === 0) this.#holders.delete(name);
+      else this.#holders.set(name, after);
+    }
+  }
+
+  /** Returns the end of the timeline, with long series of routine entries shortened. */
+  summary(): string {
+    const lines: string[] = [];
+    let routine: string[] = [];
+    const endSeries = (): void => {
+      if (routine.length > ROUTINE_MAX)
+        routine.splice(1, routine.length - 2, `${' '.repeat(12)}... ${routine.length - 2} more lock changes`);
+      lines.push(...routine);
+      routine = [];
+    };
+    for (const { line, isRoutine } of this.#entries) {
+      if (!isRoutine) endSeries();
+      (isRoutine ? routine : lines).push(line);
+    }
+    endSeries();
+    const omitted = lines.length - SUMMARY_LINES_MAX;
+    if (omitted > 0) lines.splice(0, omitted, `${' '.repeat(12)}... earlier events are in the error's timeline`);
+    return lines.join('\n');
+  }
+}
+
+function without(entries: readonly GrantEntry[], others: readonly GrantEntry[]): readonly GrantEntry[] {
+  return entries.filter(({ token }) => !others.some((other) => other.token === token));
+}
+
+function textOf(bytes: ByteString): string {
+  return bytesFrom(bytes).toString();
+}
