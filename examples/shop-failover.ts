@@ -34,7 +34,9 @@ async function scenario(cluster: TestCluster): Promise<void> {
   let [orders, newestTerm] = [0, 0];
   const newOrderId = (): string => String(orders++);
   const sendReminder = (term: number): void => {
-    if (term < newestTerm) throw new Error(`two leaders: term ${term} sent a reminder after term ${newestTerm}`);
+    // `lead` ignores what a former leader throws, so the violation is reported to the cluster.
+    if (term < newestTerm)
+      cluster.fail(new Error(`two leaders: term ${term} sent a reminder after term ${newestTerm}`));
     newestTerm = term;
   };
   for (const name of ['a', 'b', 'c'])

@@ -75,7 +75,7 @@ export interface TestCluster extends AsyncDisposable {
    */
   connect(name: string, options?: TestClientOptions): Promise<Client>;
   /**
-   * Runs `main` with a client in a new simulated process, and again after each restart. It starts when time advances. If
+   * Runs `main` with a client in a new simulated process, and again after each restart. It starts once connected. If
    * `main` throws, the test fails: `advance`, `advanceUntil` or `close` rejects with that error.
    */
   spawn(name: string, main: InstanceMain, options?: TestClientOptions): void;
@@ -99,9 +99,9 @@ export interface TestCluster extends AsyncDisposable {
   pause(target: FaultTarget): void;
   /** Ends a pause. */
   resume(target: FaultTarget): void;
-  /** Cuts a client or member off from all members. Returns a function that ends only this fault. */
+  /** Cuts a client or member off from all others. Returns a function that ends only this fault. */
   isolate(target: FaultTarget): () => void;
-  /** Cuts the listed members and clients off from all others. Returns a function that ends only this partition. */
+  /** Lets the listed members and clients reach only each other. Returns a function that ends only this partition. */
   partition(side: readonly FaultTarget[]): () => void;
   /** Ends all partitions and isolations. */
   heal(): void;
@@ -122,6 +122,8 @@ export interface TestCluster extends AsyncDisposable {
 
   /** Adds a line to the timeline. */
   note(text: string): void;
+  /** Stops time and fails the test. Use it inside a cron job or a term, where the SDK would catch a thrown error. */
+  fail(error: unknown): void;
   /** Ends all processes at once, so clients need no `close`. Rejects with a failure that was not reported yet. */
   close(): Promise<void>;
 }

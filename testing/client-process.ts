@@ -13,6 +13,8 @@ import { clockOf, type SimProcess } from './virtual/process.js';
 export interface ClientProcessParts extends Pick<ClientTransportParts, 'process' | 'memberAt' | 'isCutOff'> {
   /** Seeds the random numbers of this process. */
   readonly seed: number;
+  /** True for a process from `spawn`, whose calls the test does not await itself. */
+  readonly isSpawned: boolean;
   readonly scheduler: Scheduler;
   readonly timeline: Timeline;
 }
@@ -62,7 +64,7 @@ export class ClientProcess implements TestProcess {
         resolve();
       }, ms);
       this.#sleeps.add(fail);
-      const forget = onAbort(signal, () => fail(signal?.reason));
+      const forget = onAbort(signal, () => this.process.run(() => fail(signal?.reason)));
     });
 
   readonly random = (): number => this.#random.below(2 ** 32) / 2 ** 32;
@@ -80,19 +82,19 @@ export class ClientProcess implements TestProcess {
 
   kill(): void {
     if (this.process.isEnded) return;
-    const { scheduler, timeline } = this.#parts;
-    timeline.add(`${this.name} is killed`);
+    this.#parts.timeline.add(`${this.name} is killed`);
     this.process.end();
     this.transport.processEnded();
     this.#sleeps.clear();
-    // Promise callbacks that the process has already queued still run, and must not see their calls rejected.
-    scheduler.time.soon(() => this.client?.abandon());
+    // The code of a spawned process must not run on, not even to handle a rejection.
+    if (!this.#parts.isSpawned) this.client?.abandon();
   }
 
-  /** Rejects the pending calls and sleeps, because the test has failed with `error` and may be awaiting one of them. */
-  rejectPending(error: unknown): void {
-    this.client?.abandon(messageOf(error));
-    for (const fail of [...this.#sleeps]) fail(error);
+  /** Closes the client because the test has failed. Unless the test has received `error`, its pending calls report it. */
+  abandon(error: unknown, isReported: boolean): void {
+    const isAwaited = !isReported && !this.#parts.isSpawned;
+    this.client?.abandon(isAwaited ? messageOf(error) : undefined);
+    if (isAwaited) for (const fail of [...this.#sleeps]) fail(error);
   }
 
   #timelineLogger(): Logger {

@@ -57,6 +57,12 @@ export class ClientTransport implements Transport {
     for (const [stream, { address }] of [...this.#streams]) if (this.#parts.isCutOff(address)) stream.break();
   }
 
+  /** Cancels a pending loss of a reply, and lets the client notice the streams that broke without notice. */
+  endFaults(): void {
+    this.onReplyLost = undefined;
+    for (const stream of [...this.#streams.keys()]) stream.notifyIfBroken();
+  }
+
   memberEnded(process: SimProcess): void {
     for (const stream of [...this.#streams.keys()]) if (stream.member?.process === process) stream.break(true);
   }
@@ -116,13 +122,31 @@ export class ClientTransport implements Transport {
       time.soon(onReplyLost);
       return true;
     };
-    const stream = new ClientStream(method, metadata, handler, {
-      ...{ time, random, member, isLost, client: process, window: WINDOW_FRAMES, hasPings: true, isLossNoticed: true },
-      isCutOff: () => isCutOff(connection.address),
-      delayMs: () => 0,
-      over: (ended) => this.#streams.delete(ended),
-      note: () => undefined,
-    });
+    const onEnd = (status: CallStatus): void => {
+      this.#streams.delete(stream);
+      handler.onEnd(status);
+    };
+    const stream: ClientStream = new ClientStream(
+      method,
+      metadata,
+      { onMessage: (bytes) => handler.onMessage(bytes), onEnd },
+      {
+        ...{
+          time,
+          random,
+          member,
+          isLost,
+          client: process,
+          window: WINDOW_FRAMES,
+          hasPings: true,
+          isLossNoticed: true,
+        },
+        isCutOff: () => isCutOff(connection.address),
+        delayMs: () => 0,
+        over: () => undefined,
+        note: () => undefined,
+      },
+    );
     this.#streams.set(stream, connection);
     return stream;
   }

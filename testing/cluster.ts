@@ -1,7 +1,8 @@
 /** The test cluster: creates its members and clients, and applies faults to them. api.ts documents each method. */
+import { loadServices } from '../client/admin/services.js';
 import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptionsStrictly, type NamesOf } from '../client/core/option-names.js';
-import { invalidArgument } from '../client/core/quorate-error.js';
+import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
 import { loadParser } from '../client/cron/rule-parser.js';
 import type { Client } from '../client/index.js';
 import type { Random } from '../server/lib/random.js';
@@ -63,8 +64,8 @@ export class VirtualCluster implements TestCluster {
   /** Creates a cluster, and resolves when it has a leader. */
   static async start(options: TestClusterOptions): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(options);
-    // Importing node-cron is real I/O, which must not happen during a run. Without it, `client.cron` reports the error.
-    await loadParser().catch(() => undefined);
+    // An import is real I/O, which must not happen during a run. If node-cron is missing, `client.cron` reports that.
+    await Promise.all([loadParser().catch(() => undefined), loadServices()]);
     await Promise.all(cluster.members.map((member) => member.restart()));
     pick(cluster.#random, cluster.members).serving?.node.campaign();
     await cluster.advanceUntil(Promise.all(cluster.members.map(async ({ serving }) => serving?.published)));
@@ -83,7 +84,9 @@ export class VirtualCluster implements TestCluster {
     this.seed = seed;
     this.#random = streamOf(seed, 'cluster');
     this.#wallAheadMs = startsAt.getTime() - WALL_START;
-    this.scheduler = new Scheduler(stallTimeout, (error) => this.clients.forEach((one) => one.rejectPending(error)));
+    this.scheduler = new Scheduler(stallTimeout, (...failure) =>
+      this.clients.forEach((one) => one.abandon(...failure)),
+    );
     this.events = new Timeline(this.scheduler.time);
     this.#peers = new PeerNetwork(this.scheduler.time, seed, this.events);
     const ids = Array.from({ length: members }, (_, place) => BigInt(place + 1));
@@ -133,9 +136,7 @@ export class VirtualCluster implements TestCluster {
       this.#connect(process, options, true)
         .then((client) => main(client, process))
         .catch((error: unknown) => {
-          if (process.process.isEnded) return;
-          this.events.add(`${name} throws ${String(error)}`);
-          this.scheduler.fail(error);
+          if (!process.process.isEnded) this.fail(error);
         });
     };
     this.instances.set(name, start);
@@ -237,7 +238,7 @@ export class VirtualCluster implements TestCluster {
   async recover(): Promise<void> {
     this.isFaulty = false;
     this.heal();
-    for (const { transport } of this.clients.values()) transport.onReplyLost = undefined;
+    for (const { transport } of this.clients.values()) transport.endFaults();
     for (const name of [...this.members.map((member) => member.name), ...this.clients.keys()]) this.resume(name);
     for (const target of [...this.members, ...this.instances.keys()]) this.restart(target);
     const isConnected = ({ process, client }: ClientProcess): boolean =>
@@ -258,6 +259,11 @@ export class VirtualCluster implements TestCluster {
 
   note(text: string): void {
     this.events.add(String(text));
+  }
+
+  fail(error: unknown): void {
+    this.events.add(`the test fails: ${messageOf(error)}`);
+    this.scheduler.fail(error);
   }
 
   async close(): Promise<void> {
@@ -299,6 +305,7 @@ export class VirtualCluster implements TestCluster {
     const process = new ClientProcess(name, {
       ...{ scheduler: this.scheduler, timeline: this.events },
       seed: this.#random.below(2 ** 32),
+      isSpawned: this.instances.has(name),
       process: this.#newProcess(),
       memberAt: (address) => memberAt(address)?.serving,
       isCutOff: (address) =>

@@ -62,7 +62,7 @@ class ObservedTime extends VirtualTime {
 export class Scheduler {
   readonly time: VirtualTime = new ObservedTime((at) => this.#onScheduled(at));
   readonly #stallMs: number;
-  readonly #rejectPending: (error: unknown) => void;
+  readonly #onFailure: (error: unknown, isReported: boolean) => void;
   /** Events must not inherit the async context of the code that woke the scheduler, such as a lock's callback. */
   readonly #context = new AsyncResource('QuorateTestCluster');
   readonly #waits = new Set<Wait>();
@@ -75,10 +75,10 @@ export class Scheduler {
   /** Set once the cluster has failed or closed. No event runs afterward. */
   #end: { readonly error: unknown; isReported: boolean } | undefined;
 
-  /** `rejectPending` rejects whatever else the test may be awaiting, when a failure finds no `advance` to reject. */
-  constructor(stallMs: number, rejectPending: (error: unknown) => void) {
+  /** Unless `isReported`, no `advance` was pending, and `onFailure` must reject whatever else the test may await. */
+  constructor(stallMs: number, onFailure: (error: unknown, isReported: boolean) => void) {
     this.#stallMs = stallMs;
-    this.#rejectPending = rejectPending;
+    this.#onFailure = onFailure;
   }
 
   /** Calls `set`, and treats the event that it schedules as a timer, however short its delay. */
@@ -132,9 +132,8 @@ export class Scheduler {
     clearTimeout(this.#watchdog);
     this.#end = { error, isReported: this.#waits.size > 0 };
     for (const { reject } of this.#waits) reject(error);
+    this.#onFailure(error, this.#end.isReported);
     if (this.#end.isReported) return;
-    this.#end.isReported = error instanceof TestClusterError;
-    this.#rejectPending(error);
     // The test may await a promise of its own, which nothing here can reject. Test runners report uncaught exceptions.
     this.#watchdog = setTimeout(() => {
       throw error;

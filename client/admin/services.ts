@@ -1,6 +1,18 @@
 /** Loads generated services on first use, so that a program without admin calls does not load them at startup. */
-export const clusterService = async () => (await import('@quorate/proto/etcd/cluster.js')).ClusterDefinition;
-export const maintenanceService = async () =>
-  (await import('@quorate/proto/etcd/maintenance.js')).MaintenanceDefinition;
-export const diagnosisService = async () =>
-  (await import('@quorate/proto/quorate/v1/diagnosis.js')).DiagnosisDefinition;
+export const clusterService = once(async () => (await import('@quorate/proto/etcd/cluster.js')).ClusterDefinition);
+export const maintenanceService = once(
+  async () => (await import('@quorate/proto/etcd/maintenance.js')).MaintenanceDefinition,
+);
+export const diagnosisService = once(
+  async () => (await import('@quorate/proto/quorate/v1/diagnosis.js')).DiagnosisDefinition,
+);
+
+/** Loads all of them now. A test cluster needs this, because even a repeated import takes real time. */
+export async function loadServices(): Promise<void> {
+  await Promise.all([clusterService(), maintenanceService(), diagnosisService()]);
+}
+
+function once<Service>(load: () => Promise<Service>): () => Promise<Service> {
+  let loaded: Service | undefined;
+  return async () => (loaded ??= await load());
+}

@@ -12,6 +12,7 @@ export class CronRun {
   /**
    * Aborts whenever the job should return: together with {@link CronRun.signal}, and also with CLOSED when the schedule
    * or the client closes. In that case the run keeps its lock until the job has returned or `client.close` times out.
+   * A job that returns counts as succeeded, so throw to leave it unfinished: `run.stopSignal.throwIfAborted()`.
    */
   readonly stopSignal: AbortSignal;
   readonly #grant: Grant;

@@ -96,7 +96,7 @@ export class Mutex {
     acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
     options: AcquireOptions,
   ): Promise<Result | Grant> {
-    assertNotHeld(this.#keys);
+    assertNotHeld(this.#ports, this.#keys);
     // Copy the options, because they are read again later and the caller may mutate them.
     const copy = { ...options };
     const take = async (own: AcquireOptions): Promise<Result | Grant> =>

@@ -4,6 +4,7 @@ import { waitAtMost } from '../calls/waiting.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { GrantPorts } from '../grant/acquire.js';
 import type { Grant } from '../grant/grant.js';
+import type { Clock } from '../lib/clock.js';
 
 /** A callback that runs while its process holds a lock or semaphore permits. */
 export type LockCallback<Result> = (grant: Grant) => Promise<Result> | Result;
@@ -13,17 +14,20 @@ export type TryRunResult<Result> =
   | { readonly acquired: true; readonly result: Result }
   | { readonly acquired: false; readonly result?: undefined };
 
-/** For each enclosing `run` call, the keys that identify the locks it holds. */
-const held = new CallContext<readonly string[]>();
+/**
+ * For each enclosing `run` call, the keys that identify the locks it holds. Its clock identifies its process, because a
+ * test cluster simulates several processes in one.
+ */
+const held = new CallContext<{ readonly keys: readonly string[]; readonly clock: Clock }>();
 
 /** Calls `body` and then releases `grant`. While `body` runs, `assertNotHeld` rejects `keys`. */
 export async function runUnder<Result>(
-  { bodies, timeoutMs }: GrantPorts,
+  { bodies, clock, timeoutMs }: GrantPorts,
   grant: Grant,
   keys: readonly string[],
   body: LockCallback<Result>,
 ): Promise<Result> {
-  const own = [...keys];
+  const own = { keys, clock };
   // Stop tracking the callback as soon as it ends, because `client.close` loops until no callback is tracked.
   const work = held.run(own, () => body(grant)).finally(() => bodies.delete(own));
   bodies.set(own, work);
@@ -55,8 +59,8 @@ export async function tryRunUnder<Result>(
 }
 
 /** Throws GRANT_OWNED if an enclosing `run` call holds one of `keys`, because waiting for it would deadlock. */
-export function assertNotHeld(keys: readonly string[]): void {
-  if (!held.active.some((enclosing) => enclosing.some((key) => keys.includes(key)))) return;
+export function assertNotHeld({ clock }: GrantPorts, keys: readonly string[]): void {
+  if (!held.active.some((run) => run.clock === clock && run.keys.some((key) => keys.includes(key)))) return;
   throw new QuorateError('GRANT_OWNED', {
     detail: 'the code inside run() already holds this lock: use the grant that run() passes to it',
   });

@@ -45,7 +45,7 @@ export class RwLock {
    * const size = await client.rwLock('catalog').run('read', () => client.kv.count({ prefix: 'catalog/' }));
    */
   async run<Result>(mode: RwMode, body: LockCallback<Result>, options: AcquireOptions = {}): Promise<Result> {
-    return runUnder(this.#ports, await this.#acquireWith(acquireGrant, mode, options), [this.#keyOf(mode)], body);
+    return runUnder(this.#ports, await this.#acquireWith(acquireGrant, mode, options), this.#keys, body);
   }
 
   /** Like {@link RwLock.run}, but skips `body` instead of waiting if the lock has a conflicting holder or waiters. */
@@ -54,7 +54,7 @@ export class RwLock {
     body: LockCallback<Result>,
     options: AcquireOptions = {},
   ): Promise<TryRunResult<Result>> {
-    return tryRunUnder(this.#ports, this.#acquireWith(tryGrant, mode, options), [this.#keyOf(mode)], body);
+    return tryRunUnder(this.#ports, this.#acquireWith(tryGrant, mode, options), this.#keys, body);
   }
 
   #acquireWith<Result extends Grant | null>(
@@ -66,12 +66,13 @@ export class RwLock {
       return Promise.reject(invalidArgument(`mode must be 'read' or 'write', not ${String(mode)}`));
     const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
     return this.#own.take(spec.mode, () => {
-      assertNotHeld([this.#keyOf('write'), ...(mode === 'write' ? [this.#keyOf('read')] : [])]);
+      // Even a nested read would deadlock if a writer queued in between.
+      assertNotHeld(this.#ports, this.#keys);
       return acquire(this.#ports, spec, options);
     });
   }
 
-  #keyOf(mode: RwMode): string {
-    return `${this.#name.toString('hex')} ${mode}`;
+  get #keys(): readonly string[] {
+    return [this.#name.toString('hex')];
   }
 }

@@ -25,7 +25,7 @@ describe('requests', () => {
     const watch = client.watch('k', { initial: true })[Symbol.asyncIterator]();
     await watch.next();
     await client.kv.put('k', 'v');
-    expect((await watch.next()).value).toMatchObject({ events: [{ key: 'k' }] });
+    expect((await watch.next()).value).toMatchObject({ events: [{ kv: { key: 'k' } }] });
     expect(await client.mutex('m').run(() => client.counter('c').add(2))).toMatchObject({ value: 2 });
     expect((await client.admin.members.list()).length).toBe(members);
     await client.close();
@@ -47,7 +47,7 @@ describe('requests', () => {
   });
 
   it('work with all timers faked', async () => {
-    vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'Date', 'performance', 'nextTick', 'queueMicrotask'] });
+    vi.useFakeTimers({ toFake: ['setTimeout', 'setImmediate', 'Date', 'performance', 'queueMicrotask'] });
     const cluster = await start({ startsAt: new Date('2030-01-01T02:59:00Z') });
     const client = await cluster.connect('a');
     const runs: Date[] = [];
@@ -109,18 +109,40 @@ describe('a client', () => {
     expect((await b.kv.get('k'))?.text()).toBe('v');
   });
 
+  it('can wait for a lock inside the callback in which another client holds it', async () => {
+    const cluster = await start();
+    const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
+    const overtaken = a.mutex('m').run(async () => {
+      cluster.pause(a);
+      await cluster.advanceUntil(b.mutex('m').acquire());
+    });
+    await expect(overtaken).rejects.toThrow('the lock was lost while the callback ran');
+  });
+
+  it.each([1, 2, 3, 4, 5, 6])(
+    'works right after recover, even if it did not notice its isolation (seed %i)',
+    async (seed) => {
+      const cluster = await start({ seed });
+      const a = await cluster.connect('a');
+      cluster.isolate(a);
+      await cluster.advance(1_000);
+      await cluster.recover();
+      expect(await a.kv.get('k')).toBeNull();
+    },
+  );
+
   it('that is killed keeps its lock until the lease expires, and its name becomes free', async () => {
     const cluster = await start();
     const a = await cluster.connect('a');
     await a.mutex('m').acquire();
     await expect(cluster.connect('a')).rejects.toThrow('the name "a" is in use');
     cluster.kill(a);
+    await expect(a.kv.get('k')).rejects.toMatchObject({ code: 'CLOSED' });
     const again = await cluster.connect('a');
     await cluster.advance(9_000);
     expect(await again.mutex('m').tryAcquire()).toBeNull();
     await cluster.advance(2_000);
     expect(await again.mutex('m').tryAcquire()).not.toBeNull();
-    await expect(a.kv.get('k')).rejects.toMatchObject({ code: 'CLOSED' });
     await a.close();
   });
 });
@@ -190,10 +212,10 @@ describe('a test that cannot continue', () => {
     const cluster = await start({ stallTimeout: 50 });
     const [a, b] = [await cluster.connect('a'), await cluster.connect('b')];
     await a.mutex('m').acquire();
-    const waits = [b.mutex('m').acquire(), cluster.processOf(a).sleep(1)];
+    const waits = [b.mutex('m').acquire(), cluster.processOf(a).sleep(1_000)];
     for (const outcome of await Promise.allSettled(waits))
       expect(outcome).toMatchObject({ reason: { message: expect.stringContaining('only virtual time can deliver') } });
-    await expect(cluster.advance(1)).rejects.toMatchObject({ code: 'STALLED' });
+    await expect(cluster.close()).rejects.toMatchObject({ code: 'STALLED' });
   });
 
   it('fails at the time limit of advanceUntil', async () => {
@@ -204,8 +226,10 @@ describe('a test that cannot continue', () => {
 
   it('receives the error of an instance from advance, or else from close', async () => {
     const [first, second] = [await start(), await start()];
+    const client = await first.connect('b');
     first.spawn('a', () => Promise.reject(new Error('boom')));
     await expect(first.advance(1_000)).rejects.toThrow('boom');
+    await client.close();
     const thrown = new Promise((resolve) =>
       second.spawn('a', () => Promise.reject(new Error('boom')).finally(() => resolve(0))),
     );

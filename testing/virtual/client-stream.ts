@@ -188,6 +188,11 @@ export class ClientStream implements Stream {
     this.#notifyMember(this.#parts.random.below(3) > 0 ? 0 : this.#keepaliveMs());
   }
 
+  /** Ends the stream for the client if the connection is broken, as a keepalive ping would later. */
+  notifyIfBroken(): void {
+    if (this.#isBroken) this.#transmit('down', () => this.#notifyClient(BROKEN));
+  }
+
   #break(isNoticed = false): void {
     if (this.#isBroken) return;
     this.#isBroken = true;

@@ -56,9 +56,10 @@ describe.each(Object.entries(locks))('%s', (_, lockOf) => {
   });
 });
 
-it('a read-write lock shares reads, and rejects a nested write instead of deadlocking', async () => {
+it('a read-write lock shares reads, and rejects a nested acquire instead of deadlocking', async () => {
   await a.rwLock('x').run('read', async () => {
     expect((await b.rwLock('x').tryRun('read', () => 1)).acquired).toBe(true);
+    await expect(a.rwLock('x').read()).rejects.toMatchObject({ code: 'GRANT_OWNED' });
     await expect(a.rwLock('x').write()).rejects.toMatchObject({ code: 'GRANT_OWNED' });
   });
   await expect(a.rwLock('x').run('shared' as never, () => 1)).rejects.toThrow("'read' or 'write', not shared");

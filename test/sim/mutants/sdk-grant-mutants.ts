@@ -205,11 +205,6 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: RUN_UNDER,
-        find: '  { bodies, timeoutMs }: GrantPorts,',
-        replace: '  { bodies, timeoutMs, clock }: GrantPorts,',
-      },
-      {
-        file: RUN_UNDER,
         find: '    result = await work;\n',
         replace:
           '      await Promise.race([work, new Promise((resolve) => clock.setTimer(() => resolve(undefined), 1000))]);\n' +
