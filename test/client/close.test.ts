@@ -103,6 +103,7 @@ const mutex: Rows<Mutex> = {
   acquire: (client) => () => client.mutex(BUSY).acquire(),
   tryAcquire: (client) => () => client.mutex(fresh()).tryAcquire(),
   run: (client) => () => client.mutex(fresh(), { keepFor: 60_000 }).run((grant) => aborted(grant.signal)),
+  tryRun: (client) => () => client.mutex(fresh()).tryRun((grant) => aborted(grant.signal)),
 };
 
 async function grantOf(client: Client): Promise<Grant> {
@@ -135,11 +136,15 @@ const rwLock: Rows<RwLock> = {
     return () => client.rwLock(fresh()).read();
   },
   write: (client) => () => client.rwLock(BUSY).write(),
+  run: (client) => () => client.rwLock(fresh()).run('write', (grant) => aborted(grant.signal)),
+  tryRun: (client) => () => client.rwLock(fresh()).tryRun('read', (grant) => aborted(grant.signal)),
 };
 
 const semaphore: Rows<Semaphore> = {
   acquire: (client) => () => client.semaphore(BUSY, { permits: 1 }).acquire(),
   tryAcquire: (client) => () => client.semaphore(fresh(), { permits: 1 }).tryAcquire(),
+  run: (client) => () => client.semaphore(fresh(), { permits: 1 }).run((grant) => aborted(grant.signal)),
+  tryRun: (client) => () => client.semaphore(fresh(), { permits: 1 }).tryRun((grant) => aborted(grant.signal)),
 };
 
 const barrier: Rows<Barrier> & Rows<Pick<Presence, 'leave'>> = {
@@ -175,6 +180,7 @@ const election: Rows<Election> & Rows<Term> = {
   observe: (client) => () => drained(client.election(fresh()).observe()),
   assertHeld: nothing,
   stop: nothing,
+  requestStop: nothing,
   proclaim: (client) => inTerm(client, (term) => term.proclaim('x')),
   resign: (client) => inTerm(client, (term) => term.resign()),
 };
@@ -269,6 +275,7 @@ const ofClient: Rows<Client> = {
   watch: (client) => () => drained(client.watch({ prefix: '' })),
   status: (client) => () => drained(client.status()),
   stats: nothing,
+  abandon: nothing,
   close: (client) => () => client.close(),
 };
 

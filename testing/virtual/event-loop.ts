@@ -6,8 +6,9 @@ import * as timers from 'node:timers';
 
 // Captured at import, so that fake timers cannot stop a run. Fakes that were installed earlier have a `clock` property.
 const { setImmediate } = timers;
-const afterMicrotasks: (callback: () => void) => void =
-  'clock' in process.nextTick ? setImmediate : process.nextTick.bind(process);
+const afterMicrotasks: (callback: () => void) => void = Object.hasOwn(Reflect.get(process, 'nextTick'), 'clock')
+  ? setImmediate
+  : process.nextTick.bind(process);
 
 /** After this many steps the real event loop runs once, to deliver signals, IPC messages and unhandled rejections. */
 const STEPS_PER_ITERATION = 4096;

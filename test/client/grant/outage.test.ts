@@ -1,6 +1,6 @@
 /** Tests that every recipe call without a timeout survives a long outage of the cluster. */
 import { beforeAll, describe, expect, it } from 'vitest';
-import { type Client, type Grant, type Presence, put, type Term } from '../../../client/index.js';
+import { type Client, type Grant, type Presence, put, type Term, type TryRunResult } from '../../../client/index.js';
 import { loadParser } from '../../../client/cron/rule-parser.js';
 import type { Transport } from '../../../client/transport/transport.js';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -26,6 +26,8 @@ type NoRecipe =
   | 'keyspace'
   | 'status'
   | 'stats'
+  | 'state'
+  | 'abandon'
   | 'close'
   // These have rows in `more`.
   | 'counter'
@@ -74,19 +76,25 @@ const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<
     acquire: contended((client, name) => client.mutex(name).acquire()),
     tryAcquire: alone((client, name) => client.mutex(name).tryAcquire()),
     run: contended((client, name) => client.mutex(name, { keepFor: 1_000 }).run((lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.mutex(name).tryRun((lock) => lock))),
   },
   multiLock: {
     acquire: contended((client, name) => client.multiLock([name, `${name}/b`]).acquire()),
     tryAcquire: alone((client, name) => client.multiLock([name, `${name}/b`]).tryAcquire()),
     run: contended((client, name) => client.multiLock([name, `${name}/b`]).run((lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.multiLock([name, `${name}/b`]).tryRun((lock) => lock))),
   },
   rwLock: {
     read: alone((client, name) => client.rwLock(name).read()),
     write: alone((client, name) => client.rwLock(name).write()),
+    run: alone((client, name) => client.rwLock(name).run('write', (lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.rwLock(name).tryRun('read', (lock) => lock))),
   },
   semaphore: {
     acquire: alone((client, name) => client.semaphore(name, { permits: 2 }).acquire({ weight: 2 })),
     tryAcquire: alone((client, name) => client.semaphore(name, { permits: 2 }).tryAcquire()),
+    run: alone((client, name) => client.semaphore(name, { permits: 2 }).run((lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.semaphore(name, { permits: 2 }).tryRun((lock) => lock))),
   },
   election: {
     async lead({ client, name, begin, outageOver }) {
@@ -182,6 +190,11 @@ function alone(call: (client: Client, name: string) => Promise<Grant | null>): S
     await begin;
     return (await call(client, name))?.token;
   };
+}
+
+async function lockOf(running: Promise<TryRunResult<Grant>>): Promise<Grant | null> {
+  const result = await running;
+  return result.result ?? null;
 }
 
 function contended(call: (client: Client, name: string) => Promise<Grant | null>): Scenario {

@@ -43,6 +43,7 @@ class Rig {
       logger: silentLogger,
       timeoutMs: 5_000,
       kept: { count: 0 },
+      instance: 'test',
       bodies: new Map<object, Promise<unknown>>(),
       terms: new ActiveTerms(),
       nameOf: () => name,
