@@ -36,7 +36,7 @@ type KeyCondition = { readonly key: Bytes; readonly is: Relation } & (
   | { readonly target: 'lease'; readonly operand: LeaseId | undefined }
 );
 
-/** What must still be held for a transaction to run at all: a lock `name`, or a `key` written at revision `token`. */
+/** A transaction runs only if its guard is still held: a lock `name`, or a `key` written at revision `token`. */
 export type Guard = { readonly token: number } & ({ readonly name: Buffer } | { readonly key: string });
 
 export type TxnOp =

@@ -119,7 +119,7 @@ export class Registration implements AsyncDisposable {
   }
 
   /**
-   * Takes the instance out of rotation for good, and resolves when the cluster has stored that. Call it before the server
+   * Takes the instance out of rotation permanently, and resolves when the cluster has stored that. Call it before the server
    * stops accepting requests. Rejects with DEADLINE_EXCEEDED after the client's timeout, and the instance stays draining.
    */
   async drain(options: CallOptions = {}): Promise<void> {

@@ -7,7 +7,7 @@ export interface Step {
   readonly name: string;
   /** The cluster is down during the step, so calls may fail and locks may expire. */
   readonly isOutage?: boolean;
-  /** Whether the step measures the start of members. The installations then take turns, because they share the cores. */
+  /** Whether the step times the startup of members. The installations then take turns, because they share the cores. */
   readonly isTimed?: boolean;
   /** Resolves with a measurement to print, if it has one. */
   run(installation: Installation): Promise<string | undefined | void>;

@@ -52,7 +52,7 @@ const data: MakeWorkload = (plan, ports) => {
 
 const work: MakeWorkload = (plan, ports) => {
   const mix = drawWorkMix(plan.seed);
-  // A lease measures a suspend on the wall clock, so that clock must also stay within the drift that the SDK tolerates.
+  // A lease detects a suspend by the wall clock, so that clock must also stay within the drift that the SDK tolerates.
   const isDriftFree = plan.faults.clockRate === undefined;
   const pool: ProcessPool<WorkProcess> = new ProcessPool(
     ports,
