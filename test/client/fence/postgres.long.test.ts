@@ -290,4 +290,29 @@ describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
     const deliveries = (await readDeliveries(pool)).map(({ kind, key }) => `${kind} ${key}`.trim());
     expect(deliveries).toEqual(['resync', 'synced', 'put d/b', 'delete d/a']);
   });
+
+  it("delivers a feed's events again after the database has lost their commits", async () => {
+    const member = await startServer({ dataDir: ':memory:' });
+    const client = await connect(member, { timeout: 60_000 });
+    onTestFinished(() => client.close().then(() => member.stop()));
+    await pool.query('CREATE SCHEMA restored');
+    const restored = open({ options: '-c search_path=restored' });
+    await createFeedCursors(restored);
+    await restored.query(CREATE_COPY);
+    const consuming = client.feed('copy', { prefix: 'd/' }).consume(postgresSink(restored, applyBatch));
+    const write = async (key: string): ReturnType<typeof readCopy> => {
+      const { revision } = await client.kv.put(key, '1');
+      await expect.poll(async () => (await readCopy(restored)).cursor).toBeGreaterThanOrEqual(revision);
+      return readCopy(restored);
+    };
+    const backup = await write('d/a');
+    await write('d/b');
+    // The statements of one query are one transaction, which locks the fence first, as the sink does.
+    await restored.query(`
+      SELECT FROM fences FOR UPDATE;
+      DELETE FROM entries WHERE key = 'd/b';
+      UPDATE feed_cursors SET revision = ${backup.cursor}`);
+    expect((await write('d/c')).entries).toEqual({ 'd/a': '1', 'd/b': '1', 'd/c': '1' });
+    await Promise.all([client.close(), consuming]);
+  });
 });
