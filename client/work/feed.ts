@@ -45,7 +45,10 @@ export type FeedBatch = WatchBatch & {
 export interface FeedSink {
   /** Fences off the earlier consumers, then returns the stored cursor, or 0 if there is none. */
   load(claim: FeedClaim): Promise<number>;
-  /** Stores `cursor` and applies `batch` in one fenced transaction. There is no batch while the prefix is quiet. */
+  /**
+   * Stores `cursor` and applies `batch` in one fenced transaction. There is no batch while the prefix is quiet. If it
+   * rejects with GRANT_LOST, the consumer starts again at the cursor that `load` returns.
+   */
   store(claim: FeedClaim, cursor: number, batch: FeedBatch | undefined): Promise<void>;
 }
 
@@ -59,6 +62,9 @@ type Destination = FeedSink | ((batch: FeedBatch) => unknown);
 
 /** How often the cursor of a quiet prefix advances. */
 const PROGRESS_MS = 5_000;
+
+/** Carries an error of a feed's function past `runWorker`, which would take some errors for the loss of its own lease. */
+class FunctionFailure extends Error {}
 
 /** Delivers every change under a prefix to one consumer at a time, and resumes where the last consumer stopped. */
 export class Feed {
@@ -102,6 +108,8 @@ export class Feed {
       });
       onAbort(grant.signal, () => worker.end(grant.signal.reason));
       await new FeedConsumer(worker, grant, this.#parts, destination).run();
+    }).catch((error: unknown) => {
+      throw error instanceof FunctionFailure ? error.cause : error;
     });
   }
 }
@@ -199,7 +207,9 @@ class FeedConsumer {
     } catch (error) {
       // An error after the loss of the lock was most likely caused by that loss.
       grant.assertHeld();
-      throw error;
+      // A sink may request a restart with GRANT_LOST. LEASE_AT_RISK may be about this lock, if a renewal has followed it.
+      if (typeof destination !== 'function' || isQuorateError(error, 'LEASE_AT_RISK')) throw error;
+      throw new FunctionFailure('the function of a feed has failed', { cause: error });
     }
     if (!isCommitted) await commit();
     this.#cursor = cursor;

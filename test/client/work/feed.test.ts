@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type Client, del, type FeedBatch, type FeedSink, put } from '../../../client/index.js';
+import { type Client, del, type FeedBatch, type FeedSink, put, QuorateError } from '../../../client/index.js';
 import { lowestFeedCursor } from '../../../server/member/maintenance/feed-cursors.js';
 import { never, OUTAGE_MS, openCluster } from './work-cluster.js';
 
@@ -70,6 +70,27 @@ describe('a feed', () => {
     await seenIn(0);
     consume(client);
     expect(await seenIn(100)).toEqual(kind === 'events' ? ['put d/b'] : ['resync', 'd/a+d/b', 'synced']);
+  });
+
+  it.each(['GRANT_LOST', 'LEASE_LOST', 'LEASE_NOT_FOUND'] as const)(
+    'rejects if its function throws %s about another lock or lease',
+    async (code) => {
+      const { client, consume, seenIn } = await openFeed();
+      const thrown = new QuorateError(code);
+      let rejection: unknown;
+      consume(client, () => Promise.reject(thrown)).running.catch((error: unknown) => (rejection = error));
+      expect(await seenIn(5_000)).toEqual(['resync']);
+      expect(rejection).toBe(thrown);
+    },
+  );
+
+  it('starts again if its function fails because the commit found the feed reset', async () => {
+    const { cluster, client, other, consume, seenIn, write } = await openFeed();
+    consume(client, (batch) => batch.commit());
+    await seenIn(100);
+    await cluster.run(other.kv.delete('feed/f/cursor'));
+    await write('d/a');
+    expect(await seenIn(5_000)).toEqual(['put d/a', 'resync', 'd/a', 'synced']);
   });
 
   it('fences the commit of a consumer that was replaced, which resumes after a long outage', async () => {
