@@ -9,7 +9,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type Member, AS_MEMBER } from '../member.js';
 import { PeriodicTask } from '../periodic-task.js';
-import { lowestFeedCursor } from './feed-cursors.js';
+import { FeedCursors } from './feed-cursors.js';
 
 /** How much history to keep: by age in `ms`, or as a number of `revisions`. If both are 0, all history is kept. */
 export interface Retention {
@@ -40,6 +40,7 @@ export interface AutoCompactionParts {
 export class AutoCompaction extends PeriodicTask {
   readonly #parts: AutoCompactionParts;
   readonly #retention: Retention;
+  readonly #cursors = new FeedCursors();
   /** Revision samples, oldest first. Only the first can be older than the longest hold. */
   #samples: Sample[] = [];
 
@@ -69,7 +70,7 @@ export class AutoCompaction extends PeriodicTask {
     const [wanted, forced] = [this.#target(1), this.#target(HOLD_FACTOR)];
     // A feed cannot move its cursor during a NOSPACE alarm, which only a compaction may be able to end.
     const isFull = node.machine.alarms.all().some(({ type }) => type === 'noSpace');
-    const held = isFull ? Infinity : await lowestFeedCursor(node, clock, forced);
+    const held = isFull ? Infinity : await this.#cursors.lowest(node, clock, forced);
     const revision = Math.min(wanted, held);
     if (!this.#isDue(revision)) return;
     try {

@@ -10,17 +10,28 @@ const SLICE_KEYS = 4_096;
 const CURSOR_KEY = /feed\/[^/]{1,128}\/cursor$/;
 const CURSOR_VALUE = /^\{"revision":(\d{1,16}),/;
 
-/** Returns the lowest cursor from `floor` on whose later events are not compacted yet, or Infinity if there is none. */
-export async function lowestFeedCursor(node: Pick<RaftNode, 'machine'>, clock: Clock, floor: number): Promise<number> {
-  const least = Math.max(floor, node.machine.compactedRevision - 1, 1);
-  let lowest = Infinity;
-  for (let next: ByteString | undefined = ''; ; ) {
-    next = node.machine.visitKeys(next, SLICE_KEYS, ({ key, value }) => {
+export class FeedCursors {
+  /** The key of the lowest cursor at the last search. */
+  #lowestKey: ByteString = '';
+
+  /**
+   * Returns the lowest cursor from `floor` on whose later events are not compacted yet, or Infinity if there is none.
+   * While the previous lowest cursor still prevents any compaction, returns that cursor without a search.
+   */
+  async lowest(node: Pick<RaftNode, 'machine'>, clock: Clock, floor: number): Promise<number> {
+    const least = Math.max(floor, node.machine.compactedRevision - 1, 1);
+    let lowest = Infinity;
+    const visit = ({ key, value }: { readonly key: ByteString; readonly value: ByteString }): void => {
       if (!key.endsWith('/cursor') || !CURSOR_KEY.test(key)) return;
       const cursor = Number(CURSOR_VALUE.exec(value)?.[1]);
-      if (cursor >= least) lowest = Math.min(lowest, cursor);
-    });
-    if (next === undefined) return lowest;
-    await new Promise<void>((resolve) => void clock.setTimer(resolve, 0));
+      if (cursor >= least && cursor < lowest) [lowest, this.#lowestKey] = [cursor, key];
+    };
+    node.machine.visitKeys(this.#lowestKey, 1, visit);
+    if (lowest <= node.machine.compactedRevision) return lowest;
+    for (let next: ByteString | undefined = ''; ; ) {
+      next = node.machine.visitKeys(next, SLICE_KEYS, visit);
+      if (next === undefined) return lowest;
+      await new Promise<void>((resolve) => void clock.setTimer(resolve, 0));
+    }
   }
 }

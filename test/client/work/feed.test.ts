@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type Client, del, type FeedBatch, type FeedSink, put, QuorateError } from '../../../client/index.js';
-import { lowestFeedCursor } from '../../../server/member/maintenance/feed-cursors.js';
+import { FeedCursors } from '../../../server/member/maintenance/feed-cursors.js';
 import { never, OUTAGE_MS, openCluster } from './work-cluster.js';
 
 function textOf(batch: FeedBatch): string {
@@ -127,7 +127,7 @@ describe('a feed', () => {
     const { revision } = await write('d/a');
     await seenIn(100);
     const { node } = await cluster.nodes.untilLeader();
-    const lowestFrom = (floor: number) => cluster.run(lowestFeedCursor(node, cluster.clock, floor));
+    const lowestFrom = (floor: number) => cluster.run(new FeedCursors().lowest(node, cluster.clock, floor));
     expect([await lowestFrom(0), await lowestFrom(revision + 1)]).toEqual([revision, Infinity]);
   });
 

@@ -20,11 +20,13 @@ async function compactions(
     fails = () => false,
     keys = {},
     alarms = [],
+    onVisit = () => undefined,
   }: {
     leads?: (minute: number) => boolean;
     fails?: (minute: number) => boolean;
     keys?: Record<string, string>;
     alarms?: readonly object[];
+    onVisit?: (key: string, minute: number) => void;
   } = {},
 ): Promise<readonly (readonly [second: number, revision: number])[]> {
   const clock = new VirtualClock();
@@ -41,6 +43,7 @@ async function compactions(
     alarms: { all: () => alarms },
     visitKeys(from: string, _max: number, visit: (kv: object) => void) {
       const [first, next] = Object.entries(keys).filter(([key]) => key >= from);
+      if (first !== undefined) onVisit(first[0], seconds() / 60);
       if (first !== undefined) visit({ key: first[0], value: first[1] });
       return next?.[0];
     },
@@ -85,6 +88,18 @@ it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])("stops at a feed's cursor for
     [900, 300],
     [2_700, 2_101],
   ]);
+});
+
+it('reads no other key while a cursor prevents any compaction, and continues when the cursor moves', async () => {
+  const keys = { 'feed/f/cursor': '{"revision":100,', other: '' };
+  const searches: number[] = [];
+  const onVisit = (key: string, minute: number): void => {
+    if (key === 'other') searches.push(minute);
+    if (minute === 20) keys['feed/f/cursor'] = '{"revision":200,';
+  };
+  const done = await compactions({ revisions: 600 }, 25, { keys, onVisit });
+  expect(done.map(([, revision]) => revision)).toEqual([1, 61, 100, 200]);
+  expect(searches).toEqual([10, 11, 12, 21]);
 });
 
 it("ignores a feed's cursor during a NOSPACE alarm", async () => {
