@@ -6,6 +6,7 @@ const INTRODUCTION = `# Server flags
 <!-- Generated from server/config/config-options.ts by npm run docs:flags. Do not edit. -->
 
 This page lists every flag of the \`quorate\` command. [Configuration](../operations/configuration.md) has examples.
+[\`quorate dev\`](dev.md) has its own page.
 
 - You can give each setting as a flag, as an environment variable, or as a key in the config file. Flags override
   environment variables, which override the config file. An empty environment variable counts as unset.

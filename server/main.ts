@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** Connects `run`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
+/** Connects `run`, `dev`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { type ExitReason, exitCodes } from './host/exit-codes.js';
@@ -38,14 +38,20 @@ const host: HostProcess = {
 };
 
 const [command, ...rest] = host.args;
-void (command === 'restore' || command === 'import-etcd' ? restore() : serve()).then((reason) =>
-  process.exit(exitCodes[reason]),
-);
+void runCommand().then((reason) => process.exit(exitCodes[reason]));
 
-// `serve` and `restore` import lazily, so that --help and flag errors work where the storage engine cannot load.
+// The commands import lazily, so that --help and flag errors work where the storage engine cannot load.
 
-async function serve(): Promise<ExitReason> {
-  return run(host, async (config, deps) => {
+async function runCommand(): Promise<ExitReason> {
+  if (command === 'restore' || command === 'import-etcd') return restore();
+  if (command === 'dev') return (await import('./dev.js')).dev({ ...host, args: rest });
+  if (command === 'dev-member' && process.send !== undefined)
+    return serve((await import('./dev.js')).devMemberHost({ ...host, args: rest }));
+  return serve(host);
+}
+
+async function serve(memberHost: HostProcess): Promise<ExitReason> {
+  return run(memberHost, async (config, deps) => {
     const { startServer } = await import('./server.js');
     prioritizeMainThread();
     const server = await startServer(config, deps);

@@ -45,7 +45,7 @@ export function usage(): string {
     'Usage: quorate [flags]',
     '',
     'Runs one member of a Quorate cluster. To restore a member from a backup, see `quorate restore --help`.',
-    'To migrate from etcd, see `quorate import-etcd --help`.',
+    'To migrate from etcd, see `quorate import-etcd --help`. For a local development cluster, see `quorate dev --help`.',
     ...flagsByTopic().flatMap(([topic, flags]) => ['', `${topic}:`, ...flags.map(flagLines)]),
     '',
     `Each setting also has an environment variable, such as ${environmentName('data-dir')} for --data-dir.`,

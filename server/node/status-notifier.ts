@@ -8,6 +8,9 @@ import type { Raft, RaftStatus } from '../raft/raft.js';
 import type { NodeId, Term } from '../raft/types.js';
 import type { MemberInfo } from '../state/model/result.js';
 
+/** The log message for a new leader. `quorate dev` detects by it that a member is ready. */
+export const LEADER_KNOWN = 'leader known';
+
 export interface Leadership {
   /** 0n if no leader is known. */
   readonly leader: NodeId;
@@ -59,7 +62,7 @@ export class StatusNotifier {
     this.#notifyLeadership({ leader, term, members });
     if (leader === this.#lastLeader) return;
     this.#lastLeader = leader;
-    this.#logger.info(leader === 0n ? 'no leader' : 'leader known', { leader, term, role });
+    this.#logger.info(leader === 0n ? 'no leader' : LEADER_KNOWN, { leader, term, role });
   }
 
   #notifyLeadership(leadership: Leadership): void {

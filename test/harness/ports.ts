@@ -22,13 +22,20 @@ process.on('exit', () => {
 });
 
 /** Returns a port that is currently free and that no other test has reserved. */
-export async function freePort(): Promise<number> {
+export function freePort(): Promise<number> {
+  return freePorts(1);
+}
+
+/** Reserves `count` consecutive free ports, and returns the first. */
+export async function freePorts(count: number): Promise<number> {
   mkdirSync(notes, { recursive: true });
   for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
-    const port = randomInt(portMin, portMax + 1);
-    if (!note(port)) continue;
-    handedOut.add(port);
-    if (await isFree(port)) return port;
+    const first = randomInt(portMin, portMax + 2 - count);
+    for (let port = first; note(port); port += 1) {
+      handedOut.add(port);
+      if (!(await isFree(port))) break;
+      if (port === first + count - 1) return first;
+    }
   }
   throw new Error(`no free port found in ${attemptsMax} attempts`);
 }

@@ -90,7 +90,7 @@ async function untilLeader(server: ChildProcess): Promise<void> {
     const timer = setTimeout(() => reject(new Error(`no leader was elected:\n${output}`)), serveTimeoutMs);
     const onOutput = (chunk: Buffer): void => {
       output += chunk.toString();
-      if (!output.includes('leader known')) return;
+      if (!/leader known|Quorate is ready/.test(output)) return;
       clearTimeout(timer);
       resolve();
     };

@@ -4,7 +4,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import { expect } from 'vitest';
-import { freePort } from '../harness/ports.js';
+import { freePorts } from '../harness/ports.js';
 
 interface Shell {
   /** Runs a script and returns its output. Fails the test if any command in the script fails. */
@@ -37,10 +37,11 @@ function startShell(cwd: string, env: NodeJS.ProcessEnv): Shell {
 /** Returns the page's worker program and its shell blocks after the installation, with free ports substituted. */
 async function readTutorial(): Promise<{ readonly worker: string; readonly scripts: readonly string[] }> {
   let page = await readFile(resolve(import.meta.dirname, '../../docs/getting-started.md'), 'utf8');
-  const portPattern = /\b\d?23(?:79|80)\b/g;
-  const ports = new Map<string, number>();
-  for (const port of new Set(page.match(portPattern))) ports.set(port, await freePort());
-  page = page.replaceAll(portPattern, (port) => String(ports.get(port)));
+  const defaultPorts = ['2379', '2380', '22379', '22380', '32379', '32380'];
+  const first = await freePorts(defaultPorts.length);
+  page = page
+    .replaceAll(/\b\d?23(?:79|80)\b/g, (port) => String(first + defaultPorts.indexOf(port)))
+    .replace('--members 3', `--members 3 --port ${first}`);
   const scripts = [...page.matchAll(/(?<!<!-- docs: mentions -->\n)```sh\n([\s\S]*?)```/g)].map(
     ([, script = '']) => script,
   );
@@ -58,7 +59,7 @@ export async function followGettingStarted(project: string, env: NodeJS.ProcessE
   const shell = startShell(project, env);
   try {
     await shell.run(start);
-    for (const name of ['m1', 'm2', 'm3']) await expect.poll(() => logOf(name)).toContain('leader known');
+    await expect.poll(() => logOf('dev')).toContain('Quorate is ready');
     expect((await shell.run(status)).match(/(?<=^m\d +)\w+/gm)?.toSorted()).toEqual(['follower', 'follower', 'leader']);
 
     await writeFile(join(project, 'worker.mjs'), worker);
@@ -77,9 +78,8 @@ export async function followGettingStarted(project: string, env: NodeJS.ProcessE
     expect(report).not.toMatch(/^m1 +(leader|follower)/m);
     expect(report).toMatch(sameToken);
 
-    const logLength = (await logOf('m1')).length;
     await shell.run(restart);
-    await expect.poll(async () => (await logOf('m1')).slice(logLength)).toContain('leader known');
+    await expect.poll(() => logOf('m1')).toContain('leader known');
     const lines = await workerLines();
     expect(lines).toEqual(lines.map((_, index) => `step ${index + 1}, token ${token}`));
     await shell.run(cleanUp);

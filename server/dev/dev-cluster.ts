@@ -1,0 +1,137 @@
+/**
+ * Runs the member processes of `quorate dev`, and prints their logs. It never restarts a member: an in-memory member has
+ * lost its log and its vote, and must not return under its old ID.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { type ExitReason, exitCodes } from '../host/exit-codes.js';
+import type { Clock } from '../lib/clock.js';
+import { createDeferred } from '../lib/deferred.js';
+import { holdsMember } from '../storage/data-dir/data-directory.js';
+import { DEV_HOST, type DevMember, type DevPlan } from './dev-plan.js';
+
+/** The IPC message that a member sends whenever it learns of a leader. */
+export interface LeaderReport {
+  readonly isLeader: boolean;
+}
+
+export interface DevClusterParts {
+  /** The arguments of Node.js that start a member, before the member's flags. */
+  readonly command: readonly string[];
+  /** Members that still run this long after `stop` are killed. */
+  readonly killAfterMs: number;
+  readonly clock: Clock;
+  printOut(text: string): void;
+  printError(text: string): void;
+}
+
+export class DevCluster {
+  readonly #plan: DevPlan;
+  readonly #parts: DevClusterParts;
+  readonly #running = new Map<DevMember, ChildProcess>();
+  /** The members that have reported a leader. */
+  readonly #serving = new Set<DevMember>();
+  readonly #ended = createDeferred<ExitReason>();
+  /** Whether the cluster has yet to bootstrap, which needs all members. */
+  readonly #isNew: boolean;
+  #state: 'starting' | 'ready' | 'stopping' = 'starting';
+  #reason: ExitReason = 'stopped';
+
+  constructor(plan: DevPlan, parts: DevClusterParts) {
+    const { dataDir, members } = plan;
+    this.#plan = plan;
+    this.#parts = parts;
+    this.#isNew = dataDir === undefined || !members.some(({ name }) => holdsMember(join(dataDir, name)));
+  }
+
+  /** Starts the members. Resolves when all have exited, with `stopped` or the reason of the first failure. */
+  run(): Promise<ExitReason> {
+    for (const member of this.#plan.members) this.#start(member);
+    return this.#ended.promise;
+  }
+
+  /** Stops the members gracefully. Repeated calls have no effect, because npm forwards Ctrl-C as a second signal. */
+  stop(): void {
+    if (this.#state === 'stopping') return;
+    this.#state = 'stopping';
+    // Windows has no signal for a graceful stop. Sending fails only if the member is already exiting.
+    for (const child of this.#running.values()) child.send('stop', () => undefined);
+    this.#parts.clock.setTimer(() => this.#running.forEach((child) => child.kill('SIGKILL')), this.#parts.killAfterMs);
+  }
+
+  #start(member: DevMember): void {
+    const parts = this.#parts;
+    const child = spawn(process.execPath, [...parts.command, ...member.args], {
+      env: this.#plan.environment,
+      // A separate process group keeps Ctrl-C from the members, which would treat it as a second request and exit at once.
+      detached: true,
+      windowsHide: true,
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    });
+    this.#running.set(member, child);
+    const copyLines = (input: NodeJS.ReadableStream | null, print: (text: string) => void): void => {
+      if (input) createInterface({ input }).on('line', (line) => print(`${member.name} | ${line}\n`));
+    };
+    copyLines(child.stdout, (text) => parts.printOut(text));
+    copyLines(child.stderr, (text) => parts.printError(text));
+    child.on('spawn', () => this.#print(member, `starting on ${endpointOf(member)}, pid ${child.pid}`));
+    child.on('error', (error) => parts.printError(`${member.name} | ${error.message}\n`));
+    child.on('message', (report: LeaderReport) => this.#onLeader(member, report));
+    child.on('close', (code, signal) => this.#onExit(member, code, signal));
+  }
+
+  #onLeader(member: DevMember, { isLeader }: LeaderReport): void {
+    if (isLeader && this.#state !== 'stopping' && this.#plan.members.length > 1) this.#print(member, 'is the leader');
+    this.#serving.add(member);
+    this.#announceIfReady();
+  }
+
+  #onExit(member: DevMember, code: number | null, signal: string | null): void {
+    this.#running.delete(member);
+    this.#print(member, code === 0 ? 'stopped' : `ended: ${signal ?? `exit code ${code}`}`);
+    if (this.#reason === 'stopped') this.#reason = reasonOf(code);
+    if (this.#running.size === 0) this.#ended.resolve(this.#reason);
+    else if (this.#state === 'starting' && this.#isNew) this.stop();
+    else this.#announceIfReady();
+  }
+
+  #announceIfReady(): void {
+    if (this.#state !== 'starting' || ![...this.#running.keys()].every((member) => this.#serving.has(member))) return;
+    this.#state = 'ready';
+    this.#parts.printOut(readyText(this.#plan));
+  }
+
+  #print({ name }: DevMember, text: string): void {
+    this.#parts.printOut(`${name} | ${text}\n`);
+  }
+}
+
+function endpointOf({ clientPort }: DevMember): string {
+  return `${DEV_HOST}:${clientPort}`;
+}
+
+function reasonOf(code: number | null): ExitReason {
+  return (Object.keys(exitCodes) as ExitReason[]).find((reason) => exitCodes[reason] === code) ?? 'unexpected';
+}
+
+function readyText({ members, dataDir }: DevPlan): string {
+  const endpoints = members.map(endpointOf).join(',');
+  return `
+Quorate is ready. Press Ctrl-C to stop it.
+
+  Endpoints:  ${endpoints}
+  Data:       ${dataDir ?? 'in memory, lost on exit (keep it with --data-dir)'}
+  Status:     npx quoratectl status --endpoints ${endpoints}
+
+Save this program as hello.mjs, and run it with \`node hello.mjs\`:
+
+  import { connect } from 'quorate';
+
+  const client = await connect('${endpoints}');
+  await client.kv.put('greeting', 'hello');
+  console.log((await client.kv.get('greeting'))?.text());
+  await client.close();
+
+`;
+}

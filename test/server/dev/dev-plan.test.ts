@@ -1,0 +1,119 @@
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { loadConfig } from '../../../server/config/config.js';
+import type { Environment } from '../../../server/config/config-sources.js';
+import { claimDataDir } from '../../../server/dev/dev-checks.js';
+import { type DevPlan, planDev } from '../../../server/dev/dev-plan.js';
+
+function planOf(line: string, environment: Environment = {}): DevPlan {
+  const plan = planDev(line.split(' ').filter(Boolean), environment);
+  if (plan.action !== 'run') throw new Error(`the action is ${plan.action}`);
+  return plan;
+}
+
+/** Creates a temporary directory with an identity file in each of the subdirectories `members`. */
+async function folderWith(...members: readonly string[]): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'quorate-dev-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  await addMembers(folder, ...members);
+  return folder;
+}
+
+async function addMembers(folder: string, ...members: readonly string[]): Promise<void> {
+  for (const name of members) {
+    await mkdir(join(folder, name), { recursive: true });
+    await writeFile(join(folder, name, 'identity.json'), '{}');
+  }
+}
+
+describe('the flags of quorate dev', () => {
+  it('default to one quiet in-memory member on port 2379', () => {
+    expect(planOf('').members.map(({ args }) => loadConfig(args, {}))).toMatchObject([
+      { config: { dataDir: ':memory:', listenClientUrls: [{ url: 'http://127.0.0.1:2379' }], logLevel: 'warn' } },
+    ]);
+  });
+
+  it('give npm run cluster its documented ports and directories, and pass other flags to each member', async () => {
+    const script: string = JSON.parse(await readFile('package.json', 'utf8')).scripts.cluster;
+    const { members } = planOf(`${script.split(' dev ')[1]} --log-level debug`);
+    expect(members.map(({ args }) => args)).toEqual(
+      ['2', '22', '32'].map((prefix, index) => [
+        `--name=m${index + 1}`,
+        `--data-dir=data-cluster/m${index + 1}`,
+        `--listen-client-urls=http://127.0.0.1:${prefix}379`,
+        `--advertise-client-urls=http://127.0.0.1:${prefix}379`,
+        `--listen-peer-urls=http://127.0.0.1:${prefix}380`,
+        `--initial-advertise-peer-urls=http://127.0.0.1:${prefix}380`,
+        '--initial-cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.1:22380,m3=http://127.0.0.1:32380',
+        '--log-format=console',
+        '--log-level',
+        'debug',
+      ]),
+    );
+  });
+
+  it('assign consecutive ports from --port', () => {
+    const ports = planOf('--port=65530 --members 3').members.flatMap((member) => [member.clientPort, member.peerPort]);
+    expect(ports).toEqual([65_530, 65_531, 65_532, 65_533, 65_534, 65_535]);
+  });
+
+  it.each([
+    ['--members 2', '--members: "2": must be 1 or 3'],
+    ['--members --port 4000', '--members needs a value'],
+    ['--data-dir=', '--data-dir needs a value'],
+    ['--port 0', '--port: "0": must be an integer from 1 to 65534'],
+    ['--port 1e3', '--port: "1e3": must be an integer'],
+    ['--members 3 --port 65531', '--port: "65531": must be an integer from 1 to 65530'],
+    ['--listen-client-urls http://0.0.0.0:2379', '--listen-client-urls is set by quorate dev'],
+    ['--listen-metrics-urls http://0.0.0.0:2381', 'http://0.0.0.0:2381: quorate dev listens on loopback only'],
+    ['--log-level loud', '--log-level: "loud"'],
+    ['3', '"3" is not a flag'],
+  ])('reject %s', (line, message) => {
+    expect(() => planOf(line)).toThrow(message);
+  });
+
+  it('name the ignored variables and config file entries, and keep other variables', async () => {
+    const file = join(await folderWith(), 'config.yml');
+    await writeFile(file, 'name: other\nlog-level: info\n');
+    const environment = { HOME: '/home', QUORATE_DATA_DIR: '/data', ETCD_CORS: '*', QUORATE_ENDPOINTS: 'a:1' };
+    const plan = planOf(`--config-file ${file}`, environment);
+    expect(plan.environment).toEqual({ HOME: '/home' });
+    expect(plan.ignored).toEqual(['QUORATE_DATA_DIR', 'ETCD_CORS', `${file}:1: name`]);
+    expect(loadConfig(plan.members[0]?.args ?? [], {})).toMatchObject({ config: { name: 'm1', logLevel: 'info' } });
+  });
+});
+
+describe('the data directory of quorate dev', () => {
+  it('keeps the size and the ports of a cluster, once a member has used it', async () => {
+    const folder = await folderWith();
+    await claimDataDir(folder, { members: 1 });
+    await claimDataDir(folder, { members: 3, port: 4000 });
+    await addMembers(folder, 'm1');
+    await claimDataDir(folder, { members: 3, port: 4000 });
+    for (const layout of [{ members: 3 }, { members: 1, port: 4000 }])
+      await expect(claimDataDir(folder, layout)).rejects.toThrow('was created with --members 3 and --port 4000');
+  });
+
+  it('lets a single member change its port, but not become three', async () => {
+    const folder = await folderWith('m1');
+    await claimDataDir(folder, { members: 1, port: 4000 });
+    await expect(claimDataDir(folder, { members: 3 })).rejects.toThrow('was created with --members 1');
+  });
+
+  it('has the default ports if it holds three members and no dev.json', async () => {
+    const folder = await folderWith('m1', 'm2', 'm3');
+    await claimDataDir(folder, { members: 3 });
+    await expect(claimDataDir(folder, { members: 3, port: 4000 })).rejects.toThrow('--members 3 and no --port');
+  });
+
+  it("must not be a member's own directory or a file, or have a corrupt dev.json", async () => {
+    const folder = await folderWith('m1');
+    await writeFile(join(folder, 'dev.json'), '[]');
+    const claim = (path: string): Promise<void> => claimDataDir(join(folder, path), { members: 1 });
+    await expect(claim('m1')).rejects.toThrow('is the data directory of one member');
+    await expect(claim('dev.json')).rejects.toMatchObject({ reason: 'badDataDir' });
+    await expect(claim('.')).rejects.toThrow('dev.json is corrupt');
+  });
+});
