@@ -35,7 +35,7 @@ async function restock({ client, sleep, stock, bug }: Shop): Promise<void> {
         // BUG: without the token, a process that was paused overwrites the work of the next holders.
         const token = bug === 'unfenced-write' ? undefined : lock.token;
         const before = stock.read(token);
-        await sleep(1_000); // stands for a call to the supplier
+        await sleep(3_000); // stands for a call to the supplier
         stock.write(before + 1, token);
       });
     } catch (error) {
