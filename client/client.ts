@@ -166,6 +166,11 @@ export class Client implements AsyncDisposable {
     return this.#closing === undefined ? this.#parts.state() : 'closed';
   }
 
+  /** @internal The client's clock, so that the timers of the framework integrations follow a test's virtual time. */
+  get clock(): Clock {
+    return this.#parts.clock;
+  }
+
   /** Starts building a transaction, which `commit` sends. See {@link Txn} for an example. */
   txn(): Txn {
     return new Txn(this.#txnPorts);

@@ -18,6 +18,7 @@ type NoRecipe =
   | 'cron'
   | 'schedules'
   | 'isExactlyOnce'
+  | 'clock'
   | 'kv'
   | 'lease'
   | 'admin'
