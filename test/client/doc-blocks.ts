@@ -31,6 +31,7 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - no comment: runs against Quorate and against etcd
  * - `<!-- docs: grants -->`: runs against Quorate only
  * - `<!-- docs: databases -->`: needs PostgreSQL, MariaDB or Redis
+ * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.long.test.ts
  * - `<!-- docs: shows -->`: is not run
  */
 export async function runnableBlocks(needs: 'nothing' | 'databases' = 'nothing'): Promise<readonly DocBlock[]> {
