@@ -130,6 +130,15 @@ export function createAdmin(
   return Object.assign(new Admin(basis), { close: basis.end });
 }
 
+/**
+ * @internal Creates a client for a member's web console. It sends unary calls and opens no session, so it needs no leader
+ * and writes nothing to the log by itself. It does not retry a write whose outcome is unknown.
+ */
+export function createSessionlessClient(target: InProcessServer, options: ConnectOptions): Client {
+  const basis = checkedBasis(target, options);
+  return clientOf(basis, { caller: new UnaryCaller(basis), isExactlyOnce: true });
+}
+
 /** Rejects unusable certificates and keys. A missing file is accepted, because it may appear before the timeout. */
 async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   await new TlsMaterial(tls, silentLogger).read().catch((error: unknown) => {

@@ -70,7 +70,16 @@ export function runFrom(text: string): RunRecord | undefined {
   const record = objectFrom(text);
   if (record === undefined || !STATES.has(record['state']) || !Number.isSafeInteger(record['attempt']))
     return undefined;
-  return record as unknown as RunRecord;
+  // Any client with write permission can store a record, so fields of the wrong type are dropped.
+  const { state, attempt, claim, by, startedAt, endedAt, token, error } = record;
+  const numbers = Object.entries({ startedAt, endedAt, token }).filter(([, value]) => Number.isFinite(value));
+  return {
+    ...({ state, attempt } as Pick<RunRecord, 'state' | 'attempt'>),
+    claim: typeof claim === 'string' ? claim : '',
+    by: typeof by === 'string' ? by : '',
+    ...Object.fromEntries(numbers),
+    ...(typeof error === 'string' && { error }),
+  };
 }
 
 export function specText({ since, carried, ...spec }: StoredSpec): string {

@@ -19,6 +19,11 @@ export interface ClientOptions {
   readonly signal?: AbortSignal;
 }
 
+/** What the views of ctl/cluster and ctl/doctor need. The web console provides it inside a member. */
+export interface ClusterAccess extends Pick<Cluster, 'admin' | 'namespace' | 'client' | 'release'> {
+  readonly target: Pick<Target, 'memberTimeoutMs'>;
+}
+
 export class Cluster {
   readonly admin: Admin;
   readonly target: Target;

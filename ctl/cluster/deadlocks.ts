@@ -22,24 +22,33 @@ interface Link {
 /** Identifies a client by its owner string, or by its lease if it has none. */
 const identityOf = ({ owner, lease }: QueueEntry): string => (owner === '' ? `lease ${lease}` : owner);
 
+/** The most edges of the graph. A semaphore alone can have 100,000: one from each listed waiter to each holder. */
+const LINKS_MAX = 50_000;
+
 /**
- * Returns suspected deadlocks. Members report only the first waiters of each queue, so a cycle can be missed. A client
+ * Returns suspected deadlocks. Members report only the first waiters of each queue, and the graph has a limit, so a cycle can be missed. A client
  * may also wait for one lock while it works under another, in which case the cycle resolves by itself.
  */
 export function findDeadlocks(queues: readonly Queue[]): readonly Deadlock[] {
   const links = new Map<string, Link[]>();
-  for (const { kind, name, granted, waiting } of queues) {
-    // Election candidates and the standby consumers of a feed are not blocked while they wait.
-    if (kind === 'election' || kind === 'feed') continue;
-    for (const waiter of waiting) {
-      const from = identityOf(waiter);
+  // Election candidates and the standby consumers of a feed are not blocked while they wait.
+  const blocking = queues.filter(({ kind }) => kind !== 'election' && kind !== 'feed');
+  const waiters = new Set(blocking.flatMap(({ waiting }) => waiting.map(identityOf)));
+  let count = 0;
+  for (const { kind, name, granted, waiting } of blocking) {
+    // Only a holder that itself waits can be part of a cycle.
+    const holders = granted.filter((holder) => !holder.isBar && waiters.has(identityOf(holder)));
+    const waitsFor = `${kind} ${name}`;
+    for (const waiter of holders.length === 0 ? [] : waiting) {
+      if (count >= LINKS_MAX) break;
+      const [from, who] = [identityOf(waiter), describeClient(waiter)];
       const own = links.get(from) ?? [];
       links.set(from, own);
-      for (const holder of granted) {
-        if (holder.isBar || identityOf(holder) === from) continue;
-        const link = { who: describeClient(waiter), waitsFor: `${kind} ${name}`, name, token: holder.token };
-        own.push({ link, to: identityOf(holder) });
+      for (const holder of holders) {
+        if (identityOf(holder) !== from)
+          own.push({ link: { who, waitsFor, name, token: holder.token }, to: identityOf(holder) });
       }
+      count += holders.length;
     }
   }
   const done = new Set<string>();

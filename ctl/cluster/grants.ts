@@ -1,9 +1,15 @@
 /** Reads locks, semaphores and elections. Members store each as a named queue of holders and waiters. */
 import type { Admin } from '@quorate/client';
-import { CoordinationDefinition, type GrantEntry, type GrantQueue } from '@quorate/proto/quorate/v1/coordination.js';
+import {
+  CoordinationDefinition,
+  type GrantDescribeRequest,
+  type GrantEntry,
+  GrantOrder,
+  type GrantQueue,
+} from '@quorate/proto/quorate/v1/coordination.js';
 import { formatDuration } from '../core/duration.js';
 import { jsonBytes, formatBytes, textOf } from '../output/text.js';
-import type { Cluster } from './cluster.js';
+import type { ClusterAccess } from './cluster.js';
 import { formatLeaseId } from './leases.js';
 import { type Entry, readRange } from './keys.js';
 import { keyAfter, prefixRange, singleKey, type WireRange } from './ranges.js';
@@ -49,7 +55,7 @@ export interface Grants {
 }
 
 /** Lists the queues of the selected namespace, or of every namespace if none is selected. */
-export function listQueues({ admin, namespace }: Cluster, serializable: boolean): Promise<Grants> {
+export function listQueues({ admin, namespace }: ClusterAccess, serializable: boolean): Promise<Grants> {
   return readGrants(admin, prefixRange(Buffer.from(namespace)), serializable, namespace);
 }
 
@@ -63,18 +69,37 @@ export async function readGrants(
   const queues: Queue[] = [];
   let name = range.key;
   for (;;) {
-    const request = { name, rangeEnd: range.rangeEnd, serializable };
-    const { response, endpoint: member } = await admin.rpc.read(CoordinationDefinition, 'describe', request);
-    queues.push(...response.queues.map((queue) => queueFrom(queue, namespace)));
-    const last = response.queues.at(-1);
-    if (!response.more || last === undefined) return { queues, member };
-    name = keyAfter(last.name);
+    const page = await readGrantPage(admin, { name, rangeEnd: range.rangeEnd, serializable }, namespace);
+    queues.push(...page.queues);
+    if (page.next === undefined) return { queues, member: page.member };
+    name = page.next;
   }
+}
+
+/** Reads one page of queues. `next` is the `name` of the next page in the order by name, and its `after` in other orders. */
+export async function readGrantPage(
+  admin: Admin,
+  request: Partial<GrantDescribeRequest>,
+  namespace = '',
+): Promise<Grants & { readonly next: Buffer | undefined }> {
+  const { response, endpoint: member } = await admin.rpc.read(CoordinationDefinition, 'describe', request);
+  const last = response.more ? response.queues.at(-1) : undefined;
+  const next = last && (response.next.length > 0 ? response.next : keyAfter(last.name));
+  return { queues: response.queues.map((queue) => queueFrom(queue, namespace)), member, next };
+}
+
+/** Reads the queues that have waiters, which are the only ones that can block or deadlock. It needs no leader. */
+export async function readContendedQueues(admin: Admin): Promise<readonly Queue[]> {
+  const request = { order: GrantOrder.MOST_AWAITED, serializable: true };
+  const { queues, next } = await readGrantPage(admin, request);
+  // All queues are needed if there is a second page, which is also the case for older releases that ignore the order.
+  const all = next === undefined ? queues : (await readGrants(admin, undefined, true)).queues;
+  return all.filter(({ waitingCount }) => waitingCount > 0).toSorted((a, b) => a.fullName.compare(b.fullName));
 }
 
 /** Returns the non-empty queues that `name` can refer to: `KIND/name` for each kind, or `name` as a full name. */
 export async function findQueues(
-  { admin, namespace }: Cluster,
+  { admin, namespace }: ClusterAccess,
   name: string,
   kinds: readonly QueueKind[],
   serializable = false,

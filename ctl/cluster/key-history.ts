@@ -37,11 +37,22 @@ const PROGRESS_INTERVAL_MS = 100;
  */
 const IDLE_REPORTS = 3;
 
-export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number): Promise<KeyHistory> {
+/** Selects the newest `limit` changes below the revision `before`. */
+export interface HistoryPage {
+  readonly before: number;
+  readonly limit: number;
+}
+
+export async function readHistory(
+  admin: Admin,
+  key: Buffer,
+  timeoutMs: number,
+  page: HistoryPage = { before: Infinity, limit: Infinity },
+): Promise<KeyHistory> {
   const single = singleKey(key);
   const now = await readRange(admin, single);
   const [last] = now.entries;
-  const goal = { revision: now.revision, lastChange: last?.modRevision };
+  const goal = { ...page, revision: now.revision, lastChange: last?.modRevision };
   const first = await watchChanges(admin, now.member, key, 1, goal, timeoutMs);
   if (typeof first !== 'number') return { changes: first, compactedRevision: 0, revision: now.revision };
   const begin = await readRange(admin, single, { revision: BigInt(first) });
@@ -50,10 +61,11 @@ export async function readHistory(admin: Admin, key: Buffer, timeoutMs: number):
   if (typeof after === 'number') {
     throw new Failure('failed', 'the history was compacted while it was read', { hint: 'try again' });
   }
-  return { changes: [...before, ...after], compactedRevision: first, revision: now.revision };
+  const changes = [...before.filter(({ revision }) => revision < page.before), ...after].slice(-page.limit);
+  return { changes, compactedRevision: first, revision: now.revision };
 }
 
-interface Goal {
+interface Goal extends HistoryPage {
   readonly revision: number;
   /**
    * The key's current mod revision, at which reading its history can stop. Undefined if the key does not exist; then
@@ -68,7 +80,7 @@ async function watchChanges(
   member: string,
   key: Buffer,
   from: number,
-  { revision, lastChange }: Goal,
+  { revision, lastChange, before, limit }: Goal,
   timeoutMs: number,
 ): Promise<readonly Change[] | number> {
   if (lastChange !== undefined && lastChange < from) return [];
@@ -90,7 +102,10 @@ async function watchChanges(
     for await (const message of admin.rpc.stream(WatchDefinition, 'watch', start, { endpoint: member })) {
       if (isOver) break;
       if (message.canceled) return compactionOrThrow(message);
-      for (const event of message.events) changes.push(changeOf(event));
+      for (const change of message.events.map(changeOf)) {
+        if (change.revision >= before) return changes;
+        if (changes.push(change) > limit) changes.shift();
+      }
       if ((changes.at(-1)?.revision ?? 0) >= (lastChange ?? Infinity)) return changes;
       const isProgress = !message.created && message.events.length === 0;
       quiet = isProgress && Number(message.header?.revision) >= revision ? quiet + 1 : 0;

@@ -1,5 +1,5 @@
 /** Lists keys as directories separated by `/`. The keys of a large subdirectory are counted without being read. */
-import type { Cluster } from './cluster.js';
+import type { ClusterAccess } from './cluster.js';
 import { readRange } from './keys.js';
 import { endOfPrefix, keyAfter, prefixRange } from './ranges.js';
 
@@ -15,16 +15,30 @@ export interface Listing {
   readonly revision: number;
   /** The address of the member that responded. */
   readonly member: string;
+  /** The `from` of the next page, or undefined if there are no more children. */
+  readonly next: Buffer | undefined;
+}
+
+/** Selects up to `limit` children that start with `prefix` and are not below `from`. Default: all children. */
+export interface DirPage {
+  readonly prefix?: Buffer;
+  readonly from?: Buffer | undefined;
+  readonly limit?: number;
 }
 
 const PAGE = 1_000;
 
 /** Lists the direct children of `dir` at one revision. `dir` is empty or ends with a slash. */
-export async function listDir({ admin, namespace }: Cluster, dir: Buffer, serializable: boolean): Promise<Listing> {
+export async function listDir(
+  { admin, namespace }: ClusterAccess,
+  dir: Buffer,
+  serializable: boolean,
+  { prefix = dir, from, limit = Infinity }: DirPage = {},
+): Promise<Listing> {
   const options = { serializable, namespace, keysOnly: true };
-  const whole = prefixRange(dir);
+  const whole = prefixRange(prefix);
   const children: Child[] = [];
-  let { key } = whole;
+  let key = from !== undefined && from.compare(whole.key) > 0 ? from : whole.key;
   let revision = 0n;
   for (;;) {
     const page = await readRange(admin, { ...whole, key }, { ...options, limit: PAGE, revision });
@@ -34,8 +48,9 @@ export async function listDir({ admin, namespace }: Cluster, dir: Buffer, serial
       dir.length,
     );
     const last = found.at(-1);
-    if (!page.more || last === undefined) {
-      return { children: [...children, ...found], revision: Number(revision), member: page.member };
+    if (!page.more || last === undefined || children.length + found.length > limit) {
+      const all = [...children, ...found];
+      return { children: all.slice(0, limit), next: all[limit]?.path, revision: Number(revision), member: page.member };
     }
     if (last.keys === undefined) {
       children.push(...found);

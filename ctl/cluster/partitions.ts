@@ -81,3 +81,14 @@ export async function releasePartition(scope: Scope, name: string, index: number
   const { prev } = await kv.delete(`partitions/${name}/owners/${index}`, { prevKv: true });
   return prev?.[0]?.modRevision;
 }
+
+/** Formats ascending numbers as `0-3, 7`. */
+export function rangesText(indexes: readonly number[]): string {
+  const ranges: { readonly first: number; last: number }[] = [];
+  for (const index of indexes) {
+    const range = ranges.at(-1);
+    if (range?.last === index - 1) range.last = index;
+    else ranges.push({ first: index, last: index });
+  }
+  return ranges.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(', ') || 'none';
+}

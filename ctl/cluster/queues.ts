@@ -78,11 +78,18 @@ export async function readQueueDetails(scope: Scope, info: QueueInfo): Promise<Q
   return { ...info, consumers, activeJobs, isTruncated: records.more || active.more };
 }
 
-/** Returns the first `limit` dead letters, in the order of their IDs. */
-export async function readDeadLetters(scope: Scope, name: string, limit: number): Promise<readonly DeadLetter[]> {
+/** Returns `limit` dead letters in the order of their IDs, after skipping the first `offset`. */
+export async function readDeadLetters(
+  scope: Scope,
+  name: string,
+  limit: number,
+  offset = 0,
+): Promise<readonly DeadLetter[]> {
+  let skipped = 0;
   const letters: DeadLetter[] = [];
   for await (const letter of (await queueOf(scope, name)).deadLetters()) {
-    if (letters.push(letter) === limit) break;
+    if (skipped < offset) skipped += 1;
+    else if (letters.push(letter) === limit) break;
   }
   return letters;
 }

@@ -2,7 +2,7 @@
 import type { Admin, Client } from '@quorate/client';
 import { Failure, ignore, usageError } from '../core/failure.js';
 import { textOf } from '../output/text.js';
-import type { Cluster } from './cluster.js';
+import type { ClusterAccess } from './cluster.js';
 import { childrenOf } from './key-tree.js';
 import { type Entry, type Found, type ReadOptions, readRange } from './keys.js';
 import { type KeyLayout, scanNamespaces } from './namespaces.js';
@@ -38,7 +38,7 @@ export interface RecipeList<Info> {
 }
 
 /** Lists the objects of the selected namespace, or of every namespace if none is selected. */
-export async function listRecipe<Info>(cluster: Cluster, recipe: Recipe<Info>): Promise<RecipeList<Info>> {
+export async function listRecipe<Info>(cluster: ClusterAccess, recipe: Recipe<Info>): Promise<RecipeList<Info>> {
   const scan =
     cluster.namespace === ''
       ? await scanNamespaces(cluster.admin, recipe).catch(ignore('PERMISSION_DENIED'))
@@ -61,7 +61,7 @@ export async function listRecipe<Info>(cluster: Cluster, recipe: Recipe<Info>): 
 
 /** Reads the object with this plain or full name, and passes it to `use`. Throws Failure if there is none. */
 export function withRecipe<Info, Result>(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   recipe: Recipe<Info>,
   text: string,
   use: (info: Info, scope: Scope) => Result | Promise<Result>,
@@ -77,7 +77,7 @@ export function withRecipe<Info, Result>(
 }
 
 async function withScope<Result>(
-  cluster: Cluster,
+  cluster: ClusterAccess,
   namespace: string,
   use: (scope: Scope) => Promise<Result>,
 ): Promise<Result> {

@@ -1,7 +1,7 @@
 /** Finds schedules across client namespaces. */
 import type { Client, ScheduleInfo } from '@quorate/client';
 import { ignore } from '../core/failure.js';
-import type { Cluster } from './cluster.js';
+import type { ClusterAccess } from './cluster.js';
 import { splitFullName } from './grants.js';
 import { type KeyLayout, scanNamespaces } from './namespaces.js';
 
@@ -15,7 +15,7 @@ export interface ScheduleList {
 }
 
 /** Lists the schedules of the selected namespace, or of every namespace if none is selected. */
-export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
+export async function listSchedules(cluster: ClusterAccess): Promise<ScheduleList> {
   const schedules = [...(await schedulesIn(cluster, cluster.namespace))];
   if (cluster.namespace !== '') return { schedules, gap: undefined };
   const scan = await scanNamespaces(cluster.admin, SCHEDULE_LAYOUT).catch(ignore('PERMISSION_DENIED'));
@@ -29,7 +29,7 @@ export async function listSchedules(cluster: Cluster): Promise<ScheduleList> {
 }
 
 /** Finds a schedule and connects to its namespace. `text` is tried as a plain name, then as a full name. */
-export async function openSchedule(cluster: Cluster, text: string): Promise<{ client: Client; name: string }> {
+export async function openSchedule(cluster: ClusterAccess, text: string): Promise<{ client: Client; name: string }> {
   const exists = async (namespace: string, name: string): Promise<boolean> =>
     (await schedulesIn(cluster, namespace).catch(ignore('PERMISSION_DENIED')))?.some((info) => info.name === name) ===
     true;
@@ -40,7 +40,7 @@ export async function openSchedule(cluster: Cluster, text: string): Promise<{ cl
   return { client: await cluster.client(), name: text };
 }
 
-async function schedulesIn(cluster: Cluster, namespace: string): Promise<readonly ScheduleInfo[]> {
+async function schedulesIn(cluster: ClusterAccess, namespace: string): Promise<readonly ScheduleInfo[]> {
   const client = cluster.client({ namespace });
   try {
     return await (await client).schedules.list();

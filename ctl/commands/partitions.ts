@@ -1,5 +1,11 @@
 /** `partitions list`, `partitions show` and `partitions release`. */
-import { type OwnedPartition, partitionSets, type PartitionWorker, releasePartition } from '../cluster/partitions.js';
+import {
+  type OwnedPartition,
+  partitionSets,
+  type PartitionWorker,
+  rangesText,
+  releasePartition,
+} from '../cluster/partitions.js';
 import { Failure } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { type Column, grid, pairs } from '../output/grid.js';
@@ -49,15 +55,4 @@ export const release: Command = namedCommand(partitionSets, async ({ name }, sco
 
 function indexOf({ index }: OwnedPartition): number {
   return index;
-}
-
-/** Formats ascending numbers as `0-3, 7`. */
-function rangesText(indexes: readonly number[]): string {
-  const ranges: { readonly first: number; last: number }[] = [];
-  for (const index of indexes) {
-    const range = ranges.at(-1);
-    if (range?.last === index - 1) range.last = index;
-    else ranges.push({ first: index, last: index });
-  }
-  return ranges.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(', ') || 'none';
 }

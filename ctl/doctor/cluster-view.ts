@@ -48,7 +48,7 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   /** Endpoints that belong to another cluster. */
   readonly foreignEndpoints: readonly string[];
-  /** All locks and elections. Empty if they could not be read, as with etcd. */
+  /** The locks and elections that have waiters. Empty if they could not be read, as with etcd. */
   readonly queues: readonly Queue[];
   readonly deadlocks: readonly Deadlock[];
   readonly leases: readonly HeldLease[];

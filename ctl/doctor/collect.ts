@@ -1,8 +1,8 @@
 /** Collects the data for a diagnosis. It works without a leader. */
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { findDeadlocks } from '../cluster/deadlocks.js';
-import { type Queue, readGrants, describeClient } from '../cluster/grants.js';
-import type { Cluster } from '../cluster/cluster.js';
+import { type Queue, readContendedQueues, describeClient } from '../cluster/grants.js';
+import type { ClusterAccess } from '../cluster/cluster.js';
 import { parseLeaseId, readRenewals } from '../cluster/leases.js';
 import { queryMembers } from './query-members.js';
 import { isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
@@ -10,20 +10,20 @@ import { isReachable, type HeldLease, leaderOf, type MemberView, type ClusterVie
 /** Maximum number of contended locks whose lease is checked, starting with the longest queues. */
 const LEASES_MAX = 50;
 
-export async function collectClusterView(cluster: Cluster): Promise<ClusterView> {
+/** `query` returns the state of the members. Default: each member is queried at its client URL. */
+export async function collectClusterView(cluster: ClusterAccess, query = queryMembers): Promise<ClusterView> {
   const collectedAt = Date.now();
-  const { members, foreignEndpoints } = await queryMembers(cluster);
+  const { members, foreignEndpoints } = await query(cluster);
   const isQuorate = members.some(({ report }) => report !== undefined);
-  // A serializable read needs no leader. If it fails, for example for lack of permissions, the lock checks are skipped.
-  const grants = isQuorate ? await readGrants(cluster.admin, undefined, true).catch(() => undefined) : undefined;
-  const queues = grants?.queues ?? [];
+  // If the read fails, for example for lack of permissions, the lock checks are skipped.
+  const queues = isQuorate ? await readContendedQueues(cluster.admin).catch(() => []) : [];
   const leases = await heldLeases(cluster, members, queues);
   return { collectedAt, members, foreignEndpoints, queues, deadlocks: findDeadlocks(queues), leases };
 }
 
 /** Returns the leases of contended locks. It queries the leader, because only the leader knows the remaining TTLs. */
 async function heldLeases(
-  { admin, target }: Cluster,
+  { admin, target }: ClusterAccess,
   members: readonly MemberView[],
   queues: readonly Queue[],
 ): Promise<readonly HeldLease[]> {

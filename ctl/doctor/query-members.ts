@@ -1,6 +1,6 @@
 /** Queries all members concurrently. One endpoint is enough, because the member list provides the other addresses. */
 import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quorate/client';
-import type { Cluster } from '../cluster/cluster.js';
+import type { ClusterAccess } from '../cluster/cluster.js';
 import { addressesOf, nonVoterIds } from '../cluster/members.js';
 import { Failure, failureOf, ignore, ignoreUnimplemented } from '../core/failure.js';
 import { CERTIFICATE_ADVICE } from './finding.js';
@@ -20,7 +20,7 @@ type QueryResult = Reply | { readonly address: string; readonly problem: string;
 export async function queryMembers({
   admin,
   target,
-}: Cluster): Promise<Pick<ClusterView, 'members' | 'foreignEndpoints'>> {
+}: ClusterAccess): Promise<Pick<ClusterView, 'members' | 'foreignEndpoints'>> {
   const query = (address: string): Promise<QueryResult> => queryMember(admin, address, target.memberTimeoutMs);
   const first = await Promise.all(admin.endpoints.map(query));
   const newest = first

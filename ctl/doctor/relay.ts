@@ -3,7 +3,8 @@
  * port-forward. A reachable member queries them over the peer port.
  */
 import type { Admin, MemberReport } from '@quorate/client';
-import { isReachable, type MemberView } from './cluster-view.js';
+import { nonVoterIds } from '../cluster/members.js';
+import { type ClusterView, isReachable, type MemberView } from './cluster-view.js';
 import { localEvents, localReport } from './member-clock.js';
 
 export const EVENTS_MAX = 500;
@@ -38,6 +39,38 @@ export async function withRelayedMembers(
     const { by, isLeader, ...rest } = state;
     return { ...member, ...rest, problem: undefined, relay: { by, problem, isLeader } };
   });
+}
+
+/** Returns the state of all members as the member behind `admin` collects it from its peers. The web console uses this. */
+export async function collectedMembers({
+  admin,
+}: {
+  readonly admin: Admin;
+}): Promise<Pick<ClusterView, 'members' | 'foreignEndpoints'>> {
+  const sentAt = Date.now();
+  const [collected, status] = await Promise.all([
+    admin.diagnosis.collect({ events: EVENTS_MAX }),
+    admin.maintenance.status(),
+  ]);
+  const own = collected[0]?.report;
+  const nonVoters = nonVoterIds(own);
+  const members = collected.map(({ id, name, report, events, problem }): MemberView => {
+    const { clock, ...local } = report === undefined ? { report, clock: undefined } : localReport(report, sentAt);
+    return {
+      ...{
+        id,
+        name: name || id,
+        address: admin.endpoints[0] ?? '',
+        isLearner: nonVoters.has(id),
+        problem,
+        clock,
+        ...local,
+      },
+      status: id === status.header.memberId ? status : undefined,
+      events: localEvents(events, clock),
+    };
+  });
+  return { members: members.toSorted((a, b) => (a.name < b.name ? -1 : 1)), foreignEndpoints: [] };
 }
 
 async function collectThrough(admin: Admin, relay: MemberView, timeoutMs: number): Promise<readonly Relayed[]> {
