@@ -1,7 +1,7 @@
 /** Bundles a command into one file, because resolving and linking its modules takes most of its startup time. */
 import { chmod, readFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
-import { build, type Plugin } from 'esbuild';
+import { build, type Metafile, type Plugin } from 'esbuild';
 
 const root = join(import.meta.dirname, '..');
 /** Packages that stay out of the bundle: they load files of their own, or are resolved at run time. */
@@ -26,6 +26,11 @@ export async function bundleCommand(entry: string, command: string): Promise<rea
     plugins: [keepImportMeta(dirname(outfile))],
   });
   await chmod(outfile, 0o755);
+  return packagesIn(metafile);
+}
+
+/** Returns the folders of the npm packages that a bundle includes. */
+export function packagesIn(metafile: Metafile): readonly string[] {
   const packageOf = /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/;
   return Object.keys(metafile.inputs).flatMap((file) => packageOf.exec(file) ?? []);
 }

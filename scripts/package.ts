@@ -3,6 +3,7 @@
  *
  *   dist/              The package `quorate`. npm does not install the workspaces of a dependency, so they are copied
  *                      side by side and import each other by relative paths. The two commands are bundled.
+ *   dist/console/      The web console, bundled.
  *   dist/cjs/          The same code as CommonJS, because Jest and older Node.js releases cannot `require` ES modules.
  *   client/dist/cjs/   The client as CommonJS, for `@quorate/client`.
  *
@@ -13,6 +14,7 @@ import { dirname, join, relative } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
+import { buildConsole } from './console.js';
 
 const root = join(import.meta.dirname, '..');
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
@@ -25,6 +27,7 @@ await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
   ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
   ...(await bundleCommand('dist/ctl/main.js', 'dist/ctl/quoratectl.cjs')),
+  ...(await buildConsole()),
 ];
 await writeFile(join(root, 'dist/licenses.txt'), await licensesOf([...new Set(bundled)].toSorted()));
 
@@ -83,7 +86,9 @@ async function bundleWorker(file: string): Promise<void> {
 
 /** Returns the license texts of the bundled packages, which are given by their folders. */
 async function licensesOf(packages: readonly string[]): Promise<string> {
-  const parts = ['The commands of this package contain parts of other packages. These are their licenses.'];
+  const parts = [
+    'The commands and the web console of this package contain parts of other packages. These are their licenses.',
+  ];
   for (const folder of packages) {
     const { name, version, license } = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8')) as Record<
       string,

@@ -23,7 +23,7 @@ import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
 import { watchLimitsWithin } from '../watch/watch-limits.js';
-import { openClientPort } from '../wiring/client-server.js';
+import { consoleUrlOf, openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
 import { diagnosisOf } from '../wiring/diagnosis.js';
 import { initialRootOf } from '../wiring/initial-root.js';
@@ -83,7 +83,8 @@ export async function startServices(
     gate = initialRootOf(config, { node, clock, clusterId, logger });
     const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
     const peerReports = transport.reports;
-    clients = await openClientPort({ ...parts, peerReports, clock, random, logger, heap: page.heap }, config);
+    const measured = { heap: page.heap, grantStats: page.grants };
+    clients = await openClientPort({ ...parts, ...measured, peerReports, clock, random, logger }, config);
   } catch (error) {
     await transport.stop();
     throw error;
@@ -109,7 +110,7 @@ export async function startServices(
   const publishing = { admin: member.admin, certificates: certificates.client, boundUrls: clientUrls, logger };
   // Published URLs mark a cluster as no longer new, so they must wait for the gate.
   publishClientUrls(config, { ...publishing, after: gate?.opened });
-  logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls });
+  logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls, consoleUrl: consoleUrlOf(config, clients) });
   const autoDefrag = new AutoDefrag({ node, store, member: member.admin, clock, random, logger });
   autoDefrag.start();
   const tasks = [firstElection, promotions, missing, space, diagnosis, compaction, autoDefrag, stats.loopDelays];

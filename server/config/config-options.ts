@@ -128,6 +128,11 @@ const apiOptions = {
     .prefault('builtin')
     .describe('gRPC server for client and peer calls: builtin (faster) or grpc-js (@grpc/grpc-js)'),
   'enable-reflection': flag().describe('Serve gRPC server reflection to clients'),
+  console: word(['auto', 'off', 'read-only', 'on'], 'must be auto, off, read-only or on')
+    .prefault('auto')
+    .describe(
+      'Web console at /console: off, read-only, on, or auto (actions need authentication or a loopback client)',
+    ),
   cors: listOf(origin, 0, 'origins')
     .prefault('')
     .describe('Origins allowed to send CORS requests, such as https://example.com, or * for all'),

@@ -111,6 +111,8 @@ export interface ServerConfig {
   readonly storageEngine: 'auto' | 'rocksdb' | 'classic-level';
   /** The gRPC server that handles client and peer calls. Absent means `builtin`; `grpc-js` is `@grpc/grpc-js`. */
   readonly grpcServer?: 'builtin' | 'grpc-js';
+  /** Whether the web console is served, and who may use its actions. Absent means `auto`. */
+  readonly console?: 'auto' | 'off' | 'read-only' | 'on';
   readonly logLevel: 'debug' | 'info' | 'warn' | 'error';
   /** Like `logLevel` and `logOutputs`, it applies to the `quorate` command. `startServer` takes a logger instead. */
   readonly logFormat?: 'auto' | 'json' | 'console';
@@ -269,6 +271,7 @@ function configFrom(
     quotaBackendBytes: Math.max(values['quota-backend-bytes'], 0),
     storageEngine: values['storage-engine'],
     grpcServer: values['grpc-server'],
+    console: values.console,
     logLevel: values['log-level'],
     logFormat: values['log-format'],
     logOutputs: values['log-outputs'],

@@ -12,6 +12,7 @@ const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies rea
 const otherKinds: Readonly<Record<string, string>> = {
   authToken: 'object',
   grpcServer: 'undefined',
+  console: 'undefined',
   advertiseClientDomain: 'undefined',
   shortClientUrls: 'undefined',
   listenClientHttpUrls: 'undefined',
@@ -29,10 +30,12 @@ export function checkServerConfig(given: unknown): void {
   const names = Object.keys(example);
   const unknown = Object.keys(given).filter((name) => !names.includes(name));
   const wrong = names.filter((name) => ![kindOf(example[name]), otherKinds[name]].includes(kindOf(given[name])));
-  const { grpcServer } = given;
+  const { grpcServer, console: mode } = given;
+  const isUnknownMode = typeof mode === 'string' && !['auto', 'off', 'read-only', 'on'].includes(mode);
   const isUnknownServer = typeof grpcServer === 'string' && grpcServer !== 'builtin' && grpcServer !== 'grpc-js';
   throwIfAny([
     ...(isUnknownServer ? [`grpcServer: ${inspect(grpcServer)}: must be builtin or grpc-js`] : []),
+    ...(isUnknownMode ? [`console: ${inspect(mode)}: must be auto, off, read-only or on`] : []),
     ...unknown.map((name) => `${name} is not a ServerConfig field${suggestion(name, names)}`),
     ...wrong.map((name) => `${name}: ${inspect(given[name])}: must be of type ${kindOf(example[name])}`),
   ]);

@@ -115,12 +115,13 @@ function reasonOf(code: number | null): ExitReason {
   return (Object.keys(exitCodes) as ExitReason[]).find((reason) => exitCodes[reason] === code) ?? 'unexpected';
 }
 
-function readyText({ members, dataDir }: DevPlan): string {
+function readyText({ members, dataDir, hasConsole }: DevPlan): string {
   const endpoints = members.map(endpointOf).join(',');
   return `
 Quorate is ready. Press Ctrl-C to stop it.
 
   Endpoints:  ${endpoints}
+  Console:    ${hasConsole ? `http://${members.map(endpointOf)[0]}/console/` : 'off'}
   Data:       ${dataDir ?? 'in memory, lost on exit (keep it with --data-dir)'}
   Status:     npx quoratectl status --endpoints ${endpoints}
 

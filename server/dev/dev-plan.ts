@@ -27,6 +27,8 @@ export interface DevPlan {
   readonly members: readonly DevMember[];
   /** The parent of the members' data directories, or undefined if the members keep their data in memory. */
   readonly dataDir: string | undefined;
+  /** False with `--console=off`. */
+  readonly hasConsole: boolean;
   readonly environment: Environment;
   /** The environment variables and config file entries that the members do not use. */
   readonly ignored: readonly string[];
@@ -71,15 +73,17 @@ export function planDev(
     ([name, value]) => `--${name}=${value}`,
   );
   const members = planMembers(layout, dataDir, [...logFlags, ...others]);
-  for (const member of members) {
+  const configs = members.flatMap((member) => {
     const loaded = loadConfig(member.args, {});
-    if (loaded.action === 'run') throwIfAny(listenerProblems(loaded.config));
-  }
+    return loaded.action === 'run' ? [loaded.config] : [];
+  });
+  for (const config of configs) throwIfAny(listenerProblems(config));
   return {
     action,
     layout,
     members,
     dataDir,
+    hasConsole: configs[0]?.console !== 'off',
     environment: Object.fromEntries(Object.entries(environment).filter(([name]) => !/^(QUORATE|ETCD)_/i.test(name))),
     ignored: [...settingVariables(environment), ...fixed],
   };

@@ -1,6 +1,6 @@
 /**
  * Plain HTTP on the client port. Checks the Origin and Host headers, and routes each request by path to the JSON
- * gateway, the REST API or the probes. The client port's listeners accept and limit the connections.
+ * gateway, the REST API, the web console or the probes. The client port's listeners accept and limit the connections.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createHttp2Server } from 'node:http2';
@@ -12,6 +12,7 @@ import type { Logger } from '../lib/logger.js';
 import { LogThrottle } from '../lib/log-throttle.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
 import type { OriginCheck } from './origin-check.js';
+import { ConsoleHttp, type ConsoleParts } from './console/console-http.js';
 import type { Gateway } from './gateway/gateway.js';
 import { logLimitCloses } from './limit-closes.js';
 import { restApi, type RestApiParts } from './rest/rest-api.js';
@@ -25,6 +26,8 @@ export interface ClientHttpParts extends RestApiParts {
   readonly routes: Routes;
   readonly originCheck: OriginCheck;
   readonly logger: Logger;
+  /** Default: the web console is not served. */
+  readonly webConsole?: ConsoleParts | undefined;
 }
 
 /** The maximum size of the request headers, the same as for gRPC clients. */
@@ -49,12 +52,15 @@ export class ClientHttp {
   /** Loaded on first use, because most members never receive a gateway request. */
   #gateway: Promise<Gateway> | undefined;
   readonly #restApi: ReturnType<typeof restApi>;
+  readonly #console: ConsoleHttp | undefined;
   #isDraining = false;
 
   constructor(parts: ClientHttpParts) {
     this.#parts = parts;
     this.#restApi = restApi(parts);
-    this.#ownRoutes.add('/', () => text(200, overview(parts.routes.paths)));
+    this.#console = parts.webConsole && new ConsoleHttp({ ...parts, ...parts.webConsole });
+    const more = this.#console === undefined ? [] : ['/console/               the web console'];
+    this.#ownRoutes.add('/', () => text(200, overview([...more, ...parts.routes.paths])));
     this.#log = new LogThrottle(parts.clock, LOG_INTERVAL_MS);
     this.#closeLog = new CloseLog(parts.clock, parts.logger);
     this.#server = createServer({
@@ -148,6 +154,7 @@ export class ClientHttp {
       await (await this.#loadGateway()).answer(exchange);
       return;
     }
+    if (this.#console !== undefined && /^\/console(?:[/?]|$)/.test(url)) return this.#console.answer(exchange);
     if (await this.#restApi(exchange)) return;
     const answer = this.#parts.routes.respondTo(method, url) ?? this.#ownRoutes.respondTo(method, url);
     reply(exchange, (await answer) ?? text(404, 'not found: GET / lists the available paths\n'));

@@ -1,9 +1,10 @@
 /**
  * Measures how long clients wait for and hold locks, semaphores and leaderships. It uses the local clock, because the
- * replicated one advances in steps of seconds. Every member measures, as any may become leader. Lock names are not
- * recorded.
+ * replicated one advances in steps of seconds. Every member measures, as any may become leader. The metrics do not
+ * contain lock names. The last holders are kept for the web console.
  */
-import type { Clock } from '../lib/clock.js';
+import type { ByteString } from '../lib/bytes.js';
+import { type Clock, wallTimeOf } from '../lib/clock.js';
 import { Histogram, exponentialBounds } from '../stats/histogram.js';
 import type { Command } from '../state/model/command.js';
 import type { GrantEntry } from '../state/model/grant-entry.js';
@@ -43,7 +44,18 @@ export interface GrantLoad {
 interface Times {
   readonly kind: GrantKind;
   readonly since: number;
+  readonly entry: GrantEntry;
 }
+
+/** A holder that has released or lost its lock. `from` and `to` are Unix milliseconds. */
+interface FormerHolder extends Pick<GrantEntry, 'metadata' | 'token'> {
+  readonly from: number;
+  readonly to: number;
+  readonly end: Exclude<GrantEndCause, 'gave_up'>;
+}
+
+/** The number of former holders that a member remembers, over all locks. */
+const FORMER_HOLDERS_MAX = 1_000;
 
 const SECONDS = exponentialBounds(0.001, 4, 12);
 
@@ -51,12 +63,15 @@ export class GrantStats {
   readonly waits = distributions();
   readonly holds = distributions();
   readonly ended: Record<GrantEndCause, number> = { released: 0, expired: 0, forced: 0, gave_up: 0 };
-  readonly #clock: Pick<Clock, 'now'>;
+  readonly #clock: Pick<Clock, 'now' | 'wallTime'>;
   /** The waiting acquire requests by arrival number (`place`), oldest first. */
   readonly #waiting = new Map<number, Times>();
   readonly #held = new Map<number, Times>();
+  /** A ring buffer, whose oldest item is at `#formerCount % FORMER_HOLDERS_MAX` once it is full. */
+  readonly #former: { readonly held: Times; readonly until: number; readonly end: FormerHolder['end'] }[] = [];
+  #formerCount = 0;
 
-  constructor(clock: Pick<Clock, 'now'>) {
+  constructor(clock: Pick<Clock, 'now' | 'wallTime'>) {
     this.#clock = clock;
   }
 
@@ -74,7 +89,7 @@ export class GrantStats {
     const startOf = ({ token, grantedMs, cameMs }: GrantEntry): number => (token > 0 ? grantedMs : cameMs);
     for (const entry of alive.sort((a, b) => startOf(a) - startOf(b))) {
       const since = now - (sessions.timeMs - startOf(entry));
-      (entry.token > 0 ? this.#held : this.#waiting).set(entry.place, { kind: kindOf(entry), since });
+      (entry.token > 0 ? this.#held : this.#waiting).set(entry.place, { kind: kindOf(entry), since, entry });
     }
   }
 
@@ -93,6 +108,24 @@ export class GrantStats {
         else if (!this.#held.has(place)) this.#granted(write.entry, now, isCounted);
       }
     }
+  }
+
+  /** The number of clients that wait for a lock or a semaphore. Candidates of elections do not count. */
+  get lockWaiters(): number {
+    let count = 0;
+    for (const { kind } of this.#waiting.values()) if (kind !== 'election') count += 1;
+    return count;
+  }
+
+  /** Returns the remembered former holders of the lock `name`, oldest first. */
+  formerHolders(name: ByteString): readonly FormerHolder[] {
+    return this.#former
+      .filter(({ held }) => held.entry.names.includes(name))
+      .map(({ held: { entry, since }, until, end }) => {
+        const [from, to] = [wallTimeOf(since, this.#clock), wallTimeOf(until, this.#clock)];
+        return { metadata: entry.metadata, token: entry.token, from, to, end };
+      })
+      .sort((a, b) => a.token - b.token);
   }
 
   load(): Readonly<Record<GrantKind, GrantLoad>> {
@@ -114,19 +147,23 @@ export class GrantStats {
 
   #enqueued(entry: GrantEntry, now: number): void {
     // A waiter's entry is written again when it reaches the front of the queue. Do not restart its wait time then.
-    if (!this.#waiting.has(entry.place)) this.#waiting.set(entry.place, { kind: kindOf(entry), since: now });
+    if (!this.#waiting.has(entry.place)) this.#waiting.set(entry.place, { kind: kindOf(entry), since: now, entry });
   }
 
   #granted(entry: GrantEntry, now: number, isCounted: boolean): void {
     const { kind, since } = this.#waiting.get(entry.place) ?? { kind: kindOf(entry), since: now };
     this.#waiting.delete(entry.place);
-    this.#held.set(entry.place, { kind, since: now });
+    this.#held.set(entry.place, { kind, since: now, entry });
     if (isCounted) this.waits[kind].add((now - since) / 1000);
   }
 
   #ended(place: number, command: Command, now: number, isCounted: boolean): void {
     const held = this.#held.get(place);
     const isKnown = this.#waiting.delete(place) || this.#held.delete(place);
+    if (held !== undefined) {
+      this.#former[this.#formerCount % FORMER_HOLDERS_MAX] = { held, until: now, end: causeOf(command) };
+      this.#formerCount += 1;
+    }
     if (!isKnown || !isCounted) return;
     this.ended[held === undefined ? 'gave_up' : causeOf(command)] += 1;
     if (held !== undefined) this.holds[held.kind].add((now - held.since) / 1000);
@@ -138,7 +175,7 @@ function distributions(): Readonly<Record<GrantKind, Histogram>> {
   return { mutex: empty(), rw_lock: empty(), semaphore: empty(), election: empty() };
 }
 
-function causeOf({ kind }: Command): GrantEndCause {
+function causeOf({ kind }: Command): FormerHolder['end'] {
   if (kind === 'leaseExpire') return 'expired';
   return kind === 'grantForce' ? 'forced' : 'released';
 }

@@ -35,15 +35,15 @@ export class MetricsPage {
   #ofMember = new MetricSet();
   readonly #gc = new GcStats();
   readonly #parts: MetricsPageParts;
-  readonly #grants: GrantStats;
+  readonly grants: GrantStats;
   readonly #cluster: ClusterStats;
   #node: RaftNode | undefined;
 
   constructor(parts: MetricsPageParts) {
     const { stats, certificates, clock } = parts;
     this.#parts = parts;
-    this.#grants = new GrantStats(clock);
-    this.#cluster = new ClusterStats(clock, this.#grants, () => this.#node?.core.role === 'leader');
+    this.grants = new GrantStats(clock);
+    this.#cluster = new ClusterStats(clock, this.grants, () => this.#node?.core.role === 'leader');
     addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc);
     this.#gc.start();
     addCertificateMetrics(this.#ofProcess, certificates);
@@ -67,11 +67,11 @@ export class MetricsPage {
   attach(member: MemberSources): void {
     const { node } = member;
     const { calls, traffic } = this.#parts.stats;
-    const sources = { ...this.#parts, ...member, cluster: this.#cluster, grants: this.#grants };
+    const sources = { ...this.#parts, ...member, cluster: this.#cluster, grants: this.grants };
     const metrics = new MetricSet();
     this.#ofMember = metrics;
     this.#node = node;
-    const begin = (): void => this.#grants.begin(node.machine);
+    const begin = (): void => this.grants.begin(node.machine);
     begin();
     node.onEvents(() => undefined, begin);
     addMemberMetrics(metrics, sources);

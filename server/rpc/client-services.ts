@@ -40,7 +40,7 @@ import type { SessionSource } from './session/session-port.js';
 import { MemberSessions, serveSessions } from './session/session-service.js';
 import { StreamGuard } from './call/stream-guard.js';
 import { UnaryCalls } from './call/unary-calls.js';
-import { serveWatches } from './watch/watch-service.js';
+import { serveWatches, type WatchCalls } from './watch/watch-service.js';
 
 export interface ClientServicesOptions {
   readonly member: Member;
@@ -63,6 +63,8 @@ export interface ClientServicesOptions {
   readonly quotaBytes?: number;
   /** The interval of progress notifications for idle watchers that requested them. */
   readonly watchProgressIntervalMs: number;
+  /** Receives the open watch streams. Default: they are not listed. */
+  readonly watchCalls?: WatchCalls;
   /** Collects the call metrics. Default: they are discarded. */
   readonly stats?: CallStats;
 }
@@ -126,6 +128,7 @@ export function registerClientServices(
     random,
     progressIntervalMs: options.watchProgressIntervalMs,
     fragmentBytes,
+    watchCalls: options.watchCalls,
   });
   const sessions = new MemberSessions({ ...options, limiter, longCalls, limits: options, stats });
   serveSessions(streams, sessions, auth);

@@ -78,6 +78,12 @@ export class WatchStream {
   get watchers(): number {
     return this.#watchers.size;
   }
+  /** How many revisions the slowest watcher has yet to queue. Events in the output queue do not count. */
+  get lag(): number {
+    let lag = 0;
+    for (const { next } of this.behind) lag = Math.max(lag, this.#host.revision + 1 - next);
+    return lag;
+  }
   get isOpen(): boolean {
     return this.#isOpen;
   }

@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto';
 import { hostname } from 'node:os';
 import type { ServerConfig } from '../config/config.js';
 import { ClientHttp, type ClientHttpParts } from '../http/client-http.js';
+import { isWildcard } from '../lib/endpoint-url.js';
 import { OriginCheck } from '../http/origin-check.js';
 import type { ProbeServer } from '../http/probe-server.js';
 import { receiveOverheadBytes } from '../rpc/client-services.js';
@@ -14,13 +15,16 @@ import type { KvMember } from '../member/kv-member.js';
 import { NodeLeaseMember } from '../member/lease-member.js';
 import { NodeSessionMember } from '../member/session-member.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
+import type { GrantStats } from '../metrics/grant-stats.js';
 import type { MetricsPage } from '../metrics/metrics-page.js';
 import type { NodeParts } from '../node/node-parts.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { PortCertificates } from './certificates.js';
+import { consoleOpener, performTask } from './console-access.js';
 import type { StartGate } from '../rpc/call/start-gate.js';
 import { type ClientServer, type PlainHttp, startClientServer } from '../rpc/client-server.js';
 import type { PeerReports } from '../rpc/peer/peer-reports.js';
+import { WatchCalls } from '../rpc/watch/watch-service.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
 export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'>, Pick<MetricsPage, 'heap'> {
@@ -30,6 +34,7 @@ export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'l
   readonly diagnosis: NodeDiagnosis;
   readonly peerReports: PeerReports;
   readonly stats: Stats;
+  readonly grantStats: GrantStats;
   readonly tokens: TokenScheme;
   readonly certificates: PortCertificates;
   readonly probes: ProbeServer;
@@ -42,13 +47,20 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
   // Lease IDs use a secure generator. The seeded `random` has only 32 bits of state, so members' IDs would collide.
   const ids = { below: (bound: number) => randomInt(bound) };
   const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs, heap });
+  const auth = new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: parts.tokens, logger });
+  const watchCalls = new WatchCalls();
+  const sources = { ...parts, name: config.name, auth, watchCalls };
+  // The consoles of other members need this even if this member serves none.
+  parts.peerReports.acceptTasks((task) => performTask(sources, task));
+  const { console: mode = 'auto' } = config;
   return startClientServer({
     member,
     watches: member,
     leases,
     sessions: new NodeSessionMember({ node, clock, clusterId, kv: member, leases }),
     grants: new NodeGrantMember({ node, clock, clusterId }),
-    auth: new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: parts.tokens, logger }),
+    auth,
+    watchCalls,
     electionMs,
     clock,
     random,
@@ -59,7 +71,10 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     gate: parts.gate,
     grpcServer: config.grpcServer,
     certificates: parts.certificates.client,
-    plainHttp: (inProcess) => plainHttpOf(config, { routes: parts.probes.routes, inProcess, leases, clock, logger }),
+    plainHttp: (inProcess) => {
+      const webConsole = mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, inProcess) };
+      return plainHttpOf(config, { routes: parts.probes.routes, inProcess, leases, clock, logger, webConsole });
+    },
     maxRequestBytes: config.maxRequestBytes,
     maxTxnOps: config.maxTxnOps,
     enableReflection: config.enableReflection,
@@ -74,6 +89,15 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     },
     traffic: stats.traffic,
   });
+}
+
+/** Returns a URL at which a browser on this machine finds the web console, or undefined if there is none. */
+export function consoleUrlOf(config: ServerConfig, { addresses }: ClientServer): string | undefined {
+  const endpoint = addresses.find(({ path }) => path === undefined);
+  if (config.console === 'off' || endpoint === undefined) return undefined;
+  const url = new URL('/console/', endpoint.url);
+  if (isWildcard(endpoint)) url.hostname = '127.0.0.1';
+  return url.href;
 }
 
 function plainHttpOf(config: ServerConfig, parts: Omit<ClientHttpParts, 'originCheck' | 'messageBytesMax'>): PlainHttp {

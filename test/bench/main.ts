@@ -14,6 +14,7 @@
  * npm run bench -- scan [--rounds 3] [--keys 1000000]
  * npm run bench -- wan [--rounds 1]
  * npm run bench -- testing [--rounds 9]
+ * npm run bench -- console [--minutes 10] [--rounds 15] [--part heap,puts]
  * npm run bench -- counting
  *
  * SYSTEMS are `--only rocksdb,classic-level,etcd,zookeeper,redis`, or some of them, and `--baseline CHECKOUT`, which
@@ -31,6 +32,7 @@ import { startWithAuth } from './auth.js';
 import { runBackups } from './backup.js';
 import { withBusyProcesses } from './busy-processes.js';
 import { compare, type Load, type Schedule } from './compare.js';
+import { runConsole } from './console.js';
 import type { Contender } from './contender.js';
 import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
 import { countingReport } from './counting.js';
@@ -55,6 +57,7 @@ const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     seconds: { type: 'string' },
+    minutes: { type: 'string' },
     rounds: { type: 'string' },
     only: { type: 'string' },
     operation: { type: 'string' },
@@ -130,6 +133,10 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     console.log(await runWan(rounds(1)));
   },
   testing: async () => console.log(await runTestCluster(rounds(9))),
+  async console() {
+    const parts = chosen('part', values.part, ['heap', 'puts']);
+    console.log(await runConsole(positive('minutes', values.minutes ?? '10'), rounds(15), parts));
+  },
   counting: async () => console.log(countingReport()),
 };
 

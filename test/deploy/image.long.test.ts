@@ -113,6 +113,8 @@ it.skipIf(node === undefined)('the image builds from its context, serves clients
   await client.kv.put('greeting', 'hello');
   expect((await client.kv.get('greeting'))?.text()).toBe('hello');
   await client.close();
+  const request = { method: 'POST', headers: { 'quorate-console': '1' }, body: '{}' };
+  expect(await (await fetch(`http://${spec.endpoint}/console/api/view/keys`, request)).text()).toContain('greeting');
   // The backup runs in a worker thread, which loads its own files.
   // The PATH has only the image's folder, so the commands also find `node` there.
   const inImage = { env: { PATH: join(folder, 'usr/local/bin'), QUORATE_ENDPOINTS: spec.endpoint } };

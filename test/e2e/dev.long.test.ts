@@ -52,6 +52,8 @@ describe.skipIf(!requirePeer('quorate'))('quorate dev', () => {
     // In the checkout, `quorate` resolves to the built package.
     const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', program], { cwd: root });
     expect(stdout).toBe('hello\n');
+    const consoleUrl = /Console: +(\S+)/.exec(first.log())?.[1] ?? '';
+    expect(await (await fetch(consoleUrl)).text()).toContain('<title>Quorate');
     first.signal('SIGINT');
     expect(await first.exited).toEqual({ code: 0, signal: null });
     expect(first.log()).toContain('ignoring ETCD_CERT_FILE');

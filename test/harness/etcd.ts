@@ -52,7 +52,15 @@ export const coredns = join(cacheFolder, 'coredns-1.8/coredns');
 export const etcdCommands = { etcd: join(newerEtcdFolder, 'etcd'), 'etcd 3.4': 'etcd' } as const;
 
 /** An external program, or the built Quorate, that a suite requires. `etcd 3.5` stands for all of `newerEtcdFolder`. */
-export type Needed = Program | 'actionlint' | 'etcdctl' | 'etcd 3.5' | 'kube-apiserver' | 'promtool' | 'strace';
+export type Needed =
+  | Program
+  | 'actionlint'
+  | 'chromium'
+  | 'etcdctl'
+  | 'etcd 3.5'
+  | 'kube-apiserver'
+  | 'promtool'
+  | 'strace';
 
 /**
  * Returns whether all named programs are installed, for `describe.skipIf(!requirePeer('etcd'))`. With QUORATE_CI=1 it
@@ -62,7 +70,7 @@ export function requirePeer(...names: readonly Needed[]): boolean {
   const missing = names.filter((name) => !isInstalled(name));
   if (missing.length > 0 && process.env['QUORATE_CI'] === '1') {
     const sources = [
-      'Debian: etcd-server (3.4), etcd-client, prometheus, strace',
+      'Debian: chromium, etcd-server (3.4), etcd-client, prometheus, strace',
       'etcd 3.5: scripts/newer-etcd.sh',
       'kube-apiserver: scripts/kubernetes-server.sh',
       'actionlint: scripts/actionlint.sh',

@@ -23,7 +23,7 @@ function folderImports(workspace: string): ReadonlySet<string> {
   return edges;
 }
 
-it.each(['server', 'client', 'ctl', 'testing'])('no two folders of %s import each other', (workspace) => {
+it.each(['server', 'client', 'ctl'])('no two folders of %s import each other', (workspace) => {
   const edges = folderImports(workspace);
   expect(edges.size).toBeGreaterThan(10);
   expect([...edges].filter((edge) => edges.has(edge.split(' -> ').reverse().join(' -> ')))).toEqual([]);

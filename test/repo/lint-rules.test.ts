@@ -63,6 +63,8 @@ const validFiles: Readonly<Record<string, string>> = {
   'server/metrics/x.ts': "import { member } from '../member/x.js';\nexport const metrics = member;",
   'client/fence/x.ts': "import { core } from '../core/x.js';\nexport const fence = core;",
   'client/otel/x.ts': 'export const otel = 1;',
+  'testing/x.ts': 'export const testing = 1;',
+  'console/api/x.ts': 'export const api = 1;',
   'client/nestjs/x.ts': 'export const nestjs = 1;',
   'client/fastify/x.ts': 'export const fastify = 1;',
   'client/api/x.ts': "import { calls } from '../calls/x.js';\nexport const api = calls;",
@@ -149,6 +151,9 @@ const importViolations: readonly Violation[] = [
   imports('ctl/commands/to-table.ts', '../spec/x.js', 'ctl-imports-inward'),
   imports('client/connect.ts', '../server/server.js', 'entry-point-importers'),
   imports('proto/gen/to-server.ts', '../../server/lib/x.js', 'proto-has-no-logic'),
+  imports('client/to-testing.ts', '../testing/x.js', 'testing-importers'),
+  imports('server/to-console.ts', '../console/api/x.js', 'console-importers'),
+  imports('console/api/to-server.ts', '../../server/lib/x.js', 'console-api-imports'),
   imports('server/to-test.ts', '../test/x.js', 'product-without-tests'),
   {
     file: 'server/lib/cycle-a.ts',
@@ -210,6 +215,11 @@ const lintViolations: readonly Violation[] = [
   {
     file: 'server/rpc/value-of-state.ts',
     text: "import { state } from '../state/x.js';\nexport const s = state;",
+    rule: 'no-restricted-imports',
+  },
+  {
+    file: 'console/page/to-api.ts',
+    text: "import { api } from '../api/x.js';\nexport const a = api;",
     rule: 'no-restricted-imports',
   },
   { file: 'server/node/floating.ts', text: 'const f = async () => 1;\nf();', rule: 'no-floating-promises' },

@@ -1,17 +1,19 @@
-/** The audit log: one line for each backup, and for each call that access-rules.ts marks as a `change`. */
+/** The audit log: one line for each backup, each action of the web console, and each call that access-rules.ts marks as a `change`. */
 import type { Logger } from '../../lib/logger.js';
 import { traceFields } from '../../lib/trace-context.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 
 export interface AuditedCall {
-  /** The gRPC method path: `/package.Service/Method`. */
+  /** The gRPC method path: `/package.Service/Method`, or `/console/ACTION`. */
   readonly path: string;
   /** The authenticated user's name, or '' if the client is not authenticated. */
   readonly user: string;
   readonly credentials: Credentials;
+  /** For an action of the web console: the object that it applies to. */
+  readonly target?: string;
 }
 
-export function audit(logger: Logger, { path, user, credentials }: AuditedCall, outcome: string): void {
-  const facts = { call: path, user, address: credentials.address(), outcome };
+export function audit(logger: Logger, { path, user, credentials, target }: AuditedCall, outcome: string): void {
+  const facts = { call: path, user, address: credentials.address(), ...(target !== undefined && { target }), outcome };
   logger.info('audit', { ...facts, ...traceFields(credentials.traceparent?.()) });
 }

@@ -1,6 +1,13 @@
-/** The Inspect RPC, with which a member fetches the diagnosis of its peers to serve Diagnosis.Collect. */
+/** The RPCs with which a member serves an operator for its peers: Inspect for Diagnosis.Collect, Delegate for the console. */
 import { type ServiceError, status } from '@grpc/grpc-js';
-import { type Hello, InspectReply, InspectRequest, PeerDefinition } from '@quorate/proto/quorate/internal/peer.js';
+import {
+  DelegateReply,
+  DelegateRequest,
+  type Hello,
+  InspectReply,
+  InspectRequest,
+  PeerDefinition,
+} from '@quorate/proto/quorate/internal/peer.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import { type MethodRegistry, methodPath } from '../call/registry.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
@@ -10,6 +17,9 @@ import type { PeerTarget } from './peer-client.js';
 import { hello, type PeerIdentity } from './peer-frames.js';
 
 const INSPECT_PATH = methodPath(PeerDefinition, PeerDefinition.methods.inspect);
+const DELEGATE_PATH = methodPath(PeerDefinition, PeerDefinition.methods.delegate);
+/** Longer than the time in which a leadership transfer normally succeeds or fails. */
+const TRANSFER_TIMEOUT_MS = 10_000;
 /** Shorter than the 2 seconds after which the SDK retries a read on another member. */
 const TIMEOUT_MS = 1_500;
 /** The maximum size of one member's report. A member omits its oldest events to stay below it. */
@@ -19,6 +29,8 @@ const REPORT_BYTES_MAX = 512 * 1024;
 export interface PeerReport extends InspectReply {
   readonly problem: string;
 }
+
+export type DelegatedTask = Omit<DelegateRequest, 'hello'>;
 
 export interface PeerReportsParts {
   readonly identity: PeerIdentity;
@@ -31,16 +43,44 @@ export interface PeerReportsParts {
 export class PeerReports {
   readonly #parts: PeerReportsParts;
   readonly #pending = new Map<bigint, Promise<PeerReport>>();
-  #own: () => Promise<InspectReply> = () => Promise.reject(new Error('this member is starting'));
+  #own: () => Promise<InspectReply> = starting;
+  #perform: (task: DelegatedTask) => Promise<DelegateReply> = starting;
 
   constructor(methods: MethodRegistry, parts: PeerReportsParts) {
     this.#parts = parts;
-    methods.unary.set(INSPECT_PATH, (call) => {
-      this.#reply(call.request).then(
-        (reply) => call.respond(reply),
-        (error: unknown) => call.fail({ code: status.FAILED_PRECONDITION, details: messageOf(error) }),
-      );
+    const serve = (path: string, reply: (request: Buffer) => Promise<Buffer>): void => {
+      methods.unary.set(path, (call) => {
+        reply(call.request).then(
+          (response) => call.respond(response),
+          (error: unknown) => call.fail({ code: status.FAILED_PRECONDITION, details: messageOf(error) }),
+        );
+      });
+    };
+    serve(INSPECT_PATH, (request) => this.#reply(request));
+    serve(DELEGATE_PATH, async (request) => {
+      const { hello: greeting, ...task } = decodeMessage(DelegateRequest, request);
+      this.#assertMember(greeting);
+      return encodeMessage(DelegateReply, await this.#perform(task));
     });
+  }
+
+  /** Sets the function that performs the tasks that peers delegate to this member. */
+  acceptTasks(perform: (task: DelegatedTask) => Promise<DelegateReply>): void {
+    this.#perform = perform;
+  }
+
+  /** Has a peer perform a task. Rejects with an Error that names the reason. */
+  async delegate(peer: bigint, task: DelegatedTask): Promise<DelegateReply> {
+    const target = this.#parts.targetOf(peer);
+    if (typeof target === 'string') throw new Error(target);
+    const greeting = hello(this.#parts.identity, peer, 'inspect', target.directoryId);
+    const request = encodeMessage(DelegateRequest, { ...task, hello: greeting });
+    const timeoutMs = task.transferTo === 0n ? TIMEOUT_MS : TRANSFER_TIMEOUT_MS;
+    const reply = await callPeer(target, DELEGATE_PATH, request, timeoutMs).catch((error: Partial<ServiceError>) => {
+      const isOld = error.code === status.UNIMPLEMENTED;
+      throw new Error(isOld ? 'the other member runs an older release' : error.details || messageOf(error));
+    });
+    return decodeMessage(DelegateReply, reply);
   }
 
   /** Sets the source of the report that this member sends to its peers. */
@@ -72,15 +112,23 @@ export class PeerReports {
     }
   }
 
-  async #reply(request: Buffer): Promise<Buffer> {
-    const refusal = this.#parts.refusalOf(decodeMessage(InspectRequest, request).hello);
+  #assertMember(greeting: Hello | undefined): void {
+    const refusal = this.#parts.refusalOf(greeting);
     if (refusal !== undefined) throw new Error(refusal);
+  }
+
+  async #reply(request: Buffer): Promise<Buffer> {
+    this.#assertMember(decodeMessage(InspectRequest, request).hello);
     const { look, events } = await this.#own();
     for (let count = events.length; ; count = Math.floor(count / 2)) {
       const reply = encodeMessage(InspectReply, { look, events: events.slice(events.length - count) });
       if (reply.length <= REPORT_BYTES_MAX || count === 0) return reply;
     }
   }
+}
+
+function starting(): Promise<never> {
+  return Promise.reject(new Error('this member is starting'));
 }
 
 export function noReport(problem: string): PeerReport {

@@ -59,6 +59,12 @@ export class WatchCall implements StreamReader {
     this.#armTimer();
   }
 
+  /** The client's address, and how far its watchers are behind. `lag` counts revisions. */
+  get progress(): { caller: string; watchers: number; lag: number; queuedBytes: number } {
+    const { watchers, lag, queued } = this.#stream;
+    return { caller: this.#call.credentials.address(), watchers, lag, queuedBytes: queued.bytes };
+  }
+
   /** Ends the call with an error. Outputs that have not been written yet are dropped. */
   end(error: unknown): void {
     if (this.#isOver) return;

@@ -10,18 +10,33 @@ export interface WatchServiceOptions extends Omit<WatchCallParts, 'caller' | 'en
   readonly guard: StreamGuard;
   /** Responses are split at this size for watchers that allow fragments. */
   readonly fragmentBytes: number;
+  /** Receives the open streams. Default: they are not listed. */
+  readonly watchCalls?: WatchCalls | undefined;
 }
 
-export function serveWatches({ streams, guard, fragmentBytes, ...parts }: WatchServiceOptions): void {
+/** The open watch streams of a member, for the web console. */
+export class WatchCalls extends Set<WatchCall> {
+  /** Returns up to `max` streams, the one with the highest lag first. */
+  slowest(max: number): WatchCall['progress'][] {
+    const all = [...this].map(({ progress }) => progress);
+    return all.sort((a, b) => b.lag - a.lag || b.queuedBytes - a.queuedBytes).slice(0, max);
+  }
+}
+
+export function serveWatches({ streams, guard, fragmentBytes, watchCalls, ...parts }: WatchServiceOptions): void {
   const encoder = new WatchEncoder({ headerAt: (revision) => parts.source.header(revision), fragmentBytes });
   streams.serve(WatchDefinition, WatchDefinition.methods.watch, (stream) => {
     let unsubscribe = (): void => undefined;
-    const call = new WatchCall(stream, {
+    const call: WatchCall = new WatchCall(stream, {
       ...parts,
       encoder,
       caller: guard.callerOf(stream),
-      over: () => unsubscribe(),
+      over: () => {
+        watchCalls?.delete(call);
+        unsubscribe();
+      },
     });
+    watchCalls?.add(call);
     unsubscribe = guard.subscribe(stream, (error) => call.end(error));
     return call;
   });

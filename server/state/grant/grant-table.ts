@@ -49,7 +49,7 @@ export type GrantRecord = Extract<StateWrite, { readonly kind: 'grantClock' | 'p
 /** The read-only part of the table, for code outside apply. */
 export type GrantView = Pick<
   GrantTable,
-  'clock' | 'size' | 'needsClusterTime' | 'queue' | 'names' | 'find' | 'isCurrent' | 'onLease'
+  'clock' | 'size' | 'needsClusterTime' | 'queue' | 'names' | 'find' | 'isCurrent' | 'onLease' | 'namesOnLease'
 >;
 
 export class GrantTable {

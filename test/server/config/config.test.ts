@@ -55,6 +55,7 @@ describe('defaults', () => {
       quotaBackendBytes: 0,
       storageEngine: 'auto',
       grpcServer: 'builtin',
+      console: 'auto',
       logLevel: 'info',
       enableReflection: false,
       checkInvariants: false,

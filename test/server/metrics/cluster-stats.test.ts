@@ -17,7 +17,7 @@ beforeEach(() => {
   leads = true;
   index = 0;
   machine = StateMachine.create({ members: [] });
-  const clock = { now: () => now };
+  const clock = { now: () => now, wallTime: () => 0 };
   grants = new GrantStats(clock);
   cluster = new ClusterStats(clock, grants, () => leads);
 });
@@ -110,7 +110,7 @@ describe('grants', () => {
     apply(acquire('one', { mode: 'shared', capacity: 3 }));
     apply(acquire('two'));
     apply(acquire('three', { names: ['team/election/a'] }));
-    const later = new GrantStats({ now: () => now });
+    const later = new GrantStats({ now: () => now, wallTime: () => 0 });
     later.begin(machine);
     const { semaphore, mutex, election } = later.load();
     expect([semaphore.held, mutex.waiting, election.held]).toEqual([1, 1, 1]);

@@ -21,7 +21,7 @@ import {
   type ServiceError,
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
-import { ClusterEvent, LookResponse } from "../v1/diagnosis.js";
+import { ClusterEvent, LookResponse, Renewal } from "../v1/diagnosis.js";
 import { RaftMessage } from "./raft.js";
 import { MemberRecord, StateSum } from "./storage.js";
 
@@ -347,6 +347,40 @@ export interface InspectReply {
     | undefined;
   /** The member's newest events, oldest first. */
   events: ClusterEvent[];
+}
+
+/** The tasks that a member's web console delegates to another member. */
+export interface DelegateRequest {
+  /** Identifies the requesting member and the receiver. */
+  hello:
+    | Hello
+    | undefined;
+  /** The leases whose last keepalive the leader returns, at most 1,000. */
+  leases: bigint[];
+  /** If not 0, the leader transfers its leadership to the member with this ID. */
+  transferTo: bigint;
+  /** Whether to list the watch streams that lag the most. */
+  watches: boolean;
+}
+
+/** The results of the delegated tasks. */
+export interface DelegateReply {
+  /** The last keepalives of the requested leases. */
+  renewals: Renewal[];
+  /** The watch streams, the one with the highest lag first. */
+  watches: WatchLag[];
+}
+
+/** The progress of one client's watch stream. */
+export interface WatchLag {
+  /** The client's address. */
+  caller: string;
+  /** The number of watchers on the stream. */
+  watchers: number;
+  /** How many revisions the slowest watcher is behind the member. */
+  lag: number;
+  /** The size of the events that wait to be sent. */
+  queuedBytes: number;
 }
 
 /** Confirms that a snapshot was received. */
@@ -2385,6 +2419,277 @@ export const InspectReply: MessageFns<InspectReply> = {
   },
 };
 
+function createBaseDelegateRequest(): DelegateRequest {
+  return { hello: undefined, leases: [], transferTo: 0n, watches: false };
+}
+
+export const DelegateRequest: MessageFns<DelegateRequest> = {
+  encode(message: DelegateRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.hello !== undefined) {
+      Hello.encode(message.hello, writer.uint32(10).fork()).join();
+    }
+    if (message.leases.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.leases) {
+        if (BigInt.asIntN(64, v) !== v) {
+          throw new globalThis.Error("a value provided in array field leases of type int64 is too large");
+        }
+        writer.int64(v);
+      }
+      writer.join();
+    }
+    if (message.transferTo !== 0n) {
+      if (BigInt.asUintN(64, message.transferTo) !== message.transferTo) {
+        throw new globalThis.Error("value provided for field message.transferTo of type fixed64 too large");
+      }
+      writer.uint32(25).fixed64(message.transferTo);
+    }
+    if (message.watches !== false) {
+      writer.uint32(32).bool(message.watches);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DelegateRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDelegateRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.hello = Hello.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.leases.push(reader.int64() as bigint);
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.leases.push(reader.int64() as bigint);
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.transferTo = reader.fixed64() as bigint;
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.watches = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DelegateRequest>): DelegateRequest {
+    return DelegateRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DelegateRequest>): DelegateRequest {
+    const message = createBaseDelegateRequest();
+    message.hello = (object.hello !== undefined && object.hello !== null) ? Hello.fromPartial(object.hello) : undefined;
+    message.leases = object.leases?.map((e) => BigInt(e)) || [];
+    message.transferTo = (object.transferTo !== undefined && object.transferTo !== null)
+      ? BigInt(object.transferTo)
+      : 0n;
+    message.watches = object.watches ?? false;
+    return message;
+  },
+};
+
+function createBaseDelegateReply(): DelegateReply {
+  return { renewals: [], watches: [] };
+}
+
+export const DelegateReply: MessageFns<DelegateReply> = {
+  encode(message: DelegateReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.renewals) {
+      Renewal.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.watches) {
+      WatchLag.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DelegateReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDelegateReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.renewals.push(Renewal.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.watches.push(WatchLag.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<DelegateReply>): DelegateReply {
+    return DelegateReply.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<DelegateReply>): DelegateReply {
+    const message = createBaseDelegateReply();
+    message.renewals = object.renewals?.map((e) => Renewal.fromPartial(e)) || [];
+    message.watches = object.watches?.map((e) => WatchLag.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseWatchLag(): WatchLag {
+  return { caller: "", watchers: 0, lag: 0, queuedBytes: 0 };
+}
+
+export const WatchLag: MessageFns<WatchLag> = {
+  encode(message: WatchLag, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.caller !== "") {
+      writer.uint32(10).string(message.caller);
+    }
+    if (message.watchers !== 0) {
+      writer.uint32(16).uint32(message.watchers);
+    }
+    if (message.lag !== 0) {
+      writer.uint32(25).double(message.lag);
+    }
+    if (message.queuedBytes !== 0) {
+      writer.uint32(33).double(message.queuedBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): WatchLag {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseWatchLag();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.caller = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.watchers = reader.uint32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.lag = reader.double();
+            continue;
+          }
+          case 4: {
+            if (tag !== 33) {
+              break;
+            }
+
+            message.queuedBytes = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<WatchLag>): WatchLag {
+    return WatchLag.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<WatchLag>): WatchLag {
+    const message = createBaseWatchLag();
+    message.caller = object.caller ?? "";
+    message.watchers = object.watchers ?? 0;
+    message.lag = object.lag ?? 0;
+    message.queuedBytes = object.queuedBytes ?? 0;
+    return message;
+  },
+};
+
 function createBaseSnapshotReply(): SnapshotReply {
   return { index: 0n };
 }
@@ -2506,6 +2811,15 @@ export const PeerDefinition = {
       responseStream: false,
       options: {},
     },
+    /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+    delegate: {
+      name: "Delegate",
+      requestType: DelegateRequest as typeof DelegateRequest,
+      requestStream: false,
+      responseType: DelegateReply as typeof DelegateReply,
+      responseStream: false,
+      options: {},
+    },
   },
 } as const;
 
@@ -2575,6 +2889,16 @@ export const PeerService = {
     responseSerialize: (value: InspectReply): Buffer => Buffer.from(InspectReply.encode(value).finish()),
     responseDeserialize: (value: Buffer): InspectReply => InspectReply.decode(value),
   },
+  /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+  delegate: {
+    path: "/quorate.internal.Peer/Delegate" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: DelegateRequest): Buffer => Buffer.from(DelegateRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): DelegateRequest => DelegateRequest.decode(value),
+    responseSerialize: (value: DelegateReply): Buffer => Buffer.from(DelegateReply.encode(value).finish()),
+    responseDeserialize: (value: Buffer): DelegateReply => DelegateReply.decode(value),
+  },
 } as const;
 
 export interface PeerServer extends UntypedServiceImplementation {
@@ -2593,6 +2917,8 @@ export interface PeerServer extends UntypedServiceImplementation {
   admit: handleUnaryCall<AdmitRequest, AdmitReply>;
   /** Returns this member's diagnosis to another member, which serves Diagnosis.Collect. */
   inspect: handleUnaryCall<InspectRequest, InspectReply>;
+  /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+  delegate: handleUnaryCall<DelegateRequest, DelegateReply>;
 }
 
 export interface PeerClient extends Client {
@@ -2671,6 +2997,22 @@ export interface PeerClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: InspectReply) => void,
+  ): ClientUnaryCall;
+  /** Does the part of a web console's request that only this member can do. The requesting member has authorized it. */
+  delegate(
+    request: DelegateRequest,
+    callback: (error: ServiceError | null, response: DelegateReply) => void,
+  ): ClientUnaryCall;
+  delegate(
+    request: DelegateRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: DelegateReply) => void,
+  ): ClientUnaryCall;
+  delegate(
+    request: DelegateRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: DelegateReply) => void,
   ): ClientUnaryCall;
 }
 

@@ -1,0 +1,125 @@
+/** The API of the web console. A member loads it on the first request, and passes each request with the user's access. */
+import { type ErrorCode, QuorateError } from '../../client/index.js';
+import type { Exit } from '../../ctl/core/exit.js';
+import { Failure, failureOf } from '../../ctl/core/failure.js';
+import { formatBytes, jsonText } from '../../ctl/output/text.js';
+import type { ConsoleAccess, ConsoleApi, ConsoleReply } from '../../server/http/console/console-port.js';
+import type { ActionReply, Text, ViewReply } from '../protocol.js';
+import { code, printable } from './blocks.js';
+import { events, members, overview, removeMember, transferLeadership } from './cluster.js';
+import { deleteKey, editKey, key, keys, restoreKey } from './keys.js';
+import { clients, lease, leases, revokeLease } from './leases.js';
+import { forceRelease, lock, locks } from './locks.js';
+import { type Act, idOf, type Params, paramsOf, Request, type View } from './request.js';
+import { removeSchedule, runSchedule, schedule, schedules } from './schedules.js';
+import { feeds, partitions, partitionSet, queue, queues, retryDeadLetter, service, services } from './work.js';
+
+const VIEWS = new Map<string, View>([
+  ...Object.entries({ overview, members, locks, lock, keys, key, schedules, schedule, services, service }),
+  ...Object.entries({
+    partitions,
+    'partition-set': partitionSet,
+    queues,
+    queue,
+    feeds,
+    leases,
+    lease,
+    clients,
+    events,
+  }),
+]);
+const ACTIONS = new Map<string, Act>([
+  ['transfer-leadership', transferLeadership],
+  ['remove-member', removeMember],
+  ['force-release', forceRelease],
+  ['edit-key', editKey],
+  ['restore-key', restoreKey],
+  ['delete-key', deleteKey],
+  ['run-schedule', runSchedule],
+  ['remove-schedule', removeSchedule],
+  ['retry-dead-letter', retryDeadLetter],
+  ['revoke-lease', revokeLease],
+]);
+const STATUSES: Readonly<Partial<Record<Exit, number>>> = {
+  usage: 400,
+  denied: 403,
+  notFound: 404,
+  conditionFalse: 409,
+  unavailable: 503,
+  unknownOutcome: 504,
+};
+/** The status of a request that the cluster rejected for another reason. */
+const REJECTED = 422;
+/** The parameters that the audit log records. The new value of a key may be a secret, so it is not among them. */
+const TARGET_PARAMS = ['key', 'name', 'namespace', 'member', 'lease', 'job', 'token', 'revision', 'source'];
+const NAMESPACED = ['locks', 'schedules', 'services', 'partitions', 'queues', 'feeds'];
+
+export const view: ConsoleApi['view'] = async (name, params, access) => {
+  const { member, user, isRoot, hasLeader, refusal } = access;
+  const session = () => ({ member, user, isRoot, hasLeader, refusal, now: Date.now() });
+  try {
+    const screen = await perform(VIEWS.get(name), 'view', name, paramsOf(params), access);
+    return replyOf(200, { session: session(), screen });
+  } catch (error) {
+    const { exit, message } = consoleFailure(error);
+    const suggestions = exit === 'denied' ? suggestionsFor(name, access) : [];
+    return replyOf(STATUSES[exit] ?? REJECTED, { session: session(), error: message, suggestions });
+  }
+};
+
+export const act: ConsoleApi['act'] = async (name, body, access) => {
+  let params: Params = {};
+  const audit = (outcome: string): void => {
+    const target = Object.fromEntries(
+      TARGET_PARAMS.flatMap((param) => (params[param] ? [[param, params[param]]] : [])),
+    );
+    access.audit(name, jsonText(target), printable(outcome));
+  };
+  try {
+    params = paramsOf(body);
+    if (access.refusal !== undefined) throw new Failure('denied', access.refusal);
+    const result = await perform(ACTIONS.get(name), 'action', name, params, access);
+    audit('done');
+    return replyOf(200, result);
+  } catch (error) {
+    const { exit, message } = consoleFailure(error);
+    audit(message);
+    return replyOf(STATUSES[exit] ?? REJECTED, { error: message });
+  }
+};
+
+async function perform<Result>(
+  handler: ((request: Request) => Promise<Result>) | undefined,
+  ...[kind, name, params, access]: ConstructorParameters<typeof Request>
+): Promise<Result> {
+  if (handler === undefined) throw new Failure('notFound', `there is no ${kind} ${JSON.stringify(name)}`);
+  const request = new Request(kind, name, params, access);
+  try {
+    return await handler(request);
+  } catch (error) {
+    // The error of an action is kept, because it says whether the change may have been applied.
+    throw (kind === 'view' && request.overrun) || error;
+  } finally {
+    await request.close();
+  }
+}
+
+function replyOf(status: number, body: ViewReply | ActionReply): ConsoleReply {
+  return { status, body: printable(body) };
+}
+
+/** The member's own errors have the same codes as the SDK's, but no outcome. */
+function consoleFailure(error: unknown): Failure {
+  if (!(error instanceof Error) || error.name !== 'QuorateError' || 'outcome' in error) return failureOf(error);
+  const { code: errorCode, detail } = error as Error & { readonly code: ErrorCode; readonly detail: string };
+  return failureOf(new QuorateError(errorCode, { detail }));
+}
+
+/** Links to the prefixes that the user may read, for a screen that was denied because it covers more. */
+function suggestionsFor(screen: string, { readable }: ConsoleAccess): readonly Text[] {
+  return readable.flatMap((first) => {
+    const bytes = Buffer.from(first, 'latin1');
+    if (screen === 'keys') return [code(bytes, { screen, search: idOf(bytes) })];
+    return NAMESPACED.includes(screen) ? [code(bytes, { screen, namespace: formatBytes(bytes) })] : [];
+  });
+}

@@ -1,0 +1,123 @@
+/** The screens of cron schedules. */
+import type { PastRun } from '../../client/index.js';
+import { listSchedules, openSchedule } from '../../ctl/cluster/schedules.js';
+import { Failure } from '../../ctl/core/failure.js';
+import type { Action, Cell, Tone } from '../protocol.js';
+import { code, duration, facts, gapNotice, LIST_REFRESH_MS, NAMESPACE_FILTER, paged, state, table } from './blocks.js';
+import type { Act, Request, View } from './request.js';
+
+const TONES: Readonly<Record<PastRun['state'], Tone>> = {
+  succeeded: 'good',
+  running: 'neutral',
+  overlapped: 'warning',
+  missed: 'warning',
+  failed: 'critical',
+  lost: 'critical',
+};
+/** A run counts as overdue after this time. It exceeds the time for which the list may be out of date. */
+const OVERDUE_MS = 15_000;
+
+const runState = ({ state: name }: PastRun): Cell => state(TONES[name], name);
+
+function nextRun(next: Date | undefined): Cell | undefined {
+  if (next === undefined) return undefined;
+  const lateMs = Date.now() - next.getTime();
+  return lateMs > OVERDUE_MS ? state('warning', `overdue for ${duration(lateMs)}`) : { at: next.getTime() };
+}
+
+export const schedules: View = async (request) => {
+  const { schedules: all, gap } = await listSchedules(request.cluster);
+  const rows = table({
+    title: 'Schedules',
+    ...paged(
+      request,
+      all.filter(({ name }) => name.includes(request.text('search'))),
+    ),
+    id: ({ name }) => name,
+    empty: 'No schedule matches. A schedule appears here when a client registers it.',
+    example: "quoratectl cron run demo --rule '* * * * *' --timezone UTC -- date",
+    columns: {
+      Name: ({ name }) => code(name, request.to('schedule', { name })),
+      Rule: ({ rule }) => (rule === undefined ? 'set by node-cron' : code(rule)),
+      'Time zone': ({ timezone }) => timezone,
+      'Next run': ({ next }) => nextRun(next),
+      'Last run': ({ lastRun }) => lastRun && runState(lastRun),
+      By: ({ lastRun }) => lastRun && code(lastRun.by),
+      Failures: ({ failures }) => failures,
+    },
+  });
+  const filters = [{ name: 'search', label: 'Search' }, NAMESPACE_FILTER];
+  return { title: 'Schedules', filters, blocks: [rows, ...gapNotice(gap)], refreshMs: LIST_REFRESH_MS };
+};
+
+async function open(request: Request) {
+  const fullName = request.required('name');
+  const { client, name } = await openSchedule(request.cluster, fullName);
+  const info = (await client.schedules.list()).find((one) => one.name === name);
+  if (info === undefined) throw new Failure('notFound', `there is no schedule ${JSON.stringify(fullName)}`);
+  return { fullName, info, schedules: client.schedules };
+}
+
+export const schedule: View = async (request) => {
+  const { fullName, info, schedules: api } = await open(request);
+  const { rows, pages } = paged(request, await api.history(info.name));
+  const args = { name: fullName, namespace: request.cluster.namespace };
+  const run: Action = {
+    ...{ name: 'run-schedule', label: 'Run now', args, question: `Run ${fullName} now?` },
+    consequence: 'One instance of the schedule starts an extra run. The regular runs stay as they are.',
+  };
+  const remove: Action = {
+    ...{ name: 'remove-schedule', label: 'Remove', args, question: `Remove ${fullName}?`, typed: fullName },
+    consequence: 'The schedule and its history are deleted. An instance that still runs it registers it again.',
+  };
+  const spans = rows.toReversed().map((one) => {
+    const from = (one.startedAt ?? one.scheduledAt).getTime();
+    return {
+      lane: one.state,
+      from,
+      to: one.endedAt?.getTime() ?? (one.state === 'running' ? Date.now() : from),
+      tone: TONES[one.state],
+    };
+  });
+  return {
+    title: fullName,
+    parents: [{ text: 'Schedules', to: request.to('schedules') }],
+    actions: info.rule === undefined ? [remove] : [run, remove],
+    refreshMs: LIST_REFRESH_MS,
+    blocks: [
+      facts({
+        Rule: info.rule && code(info.rule),
+        'Time zone': info.timezone,
+        'Next run': nextRun(info.next),
+        Failures: info.failures,
+      }),
+      ...(spans.length === 0 ? [] : [{ kind: 'timeline', title: 'Timeline', spans } as const]),
+      table({
+        ...{ title: 'Runs, newest first', rows, pages },
+        id: ({ scheduledAt }) => scheduledAt.getTime(),
+        empty: 'The schedule has not run yet.',
+        columns: {
+          Scheduled: ({ scheduledAt }) => ({ at: scheduledAt.getTime() }),
+          State: runState,
+          Attempt: ({ attempt }) => attempt,
+          By: ({ by }) => code(by),
+          Delay: ({ lateMs }) => duration(lateMs),
+          Duration: ({ startedAt, endedAt }) =>
+            startedAt && endedAt && duration(endedAt.getTime() - startedAt.getTime()),
+          Error: ({ error }) => error,
+        },
+      }),
+    ],
+  };
+};
+
+export const runSchedule: Act = async (request) => {
+  const { info, schedules: api } = await open(request);
+  return { done: `A run was requested for ${(await api.trigger(info.name)).toISOString()}.` };
+};
+
+export const removeSchedule: Act = async (request) => {
+  const { fullName, info, schedules: api } = await open(request);
+  await api.remove(info.name);
+  return { done: `The schedule ${fullName} was removed.`, to: request.to('schedules') };
+};

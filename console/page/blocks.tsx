@@ -1,0 +1,162 @@
+/** Renders the blocks of a screen. */
+import { diffLines } from 'diff';
+import type { JSX } from 'preact';
+import { useMemo } from 'preact/hooks';
+import type { Block, Cell, Notice, Table } from '../protocol.js';
+import { CellView, Icon, TextView } from './cells.js';
+import { Charts } from './charts.js';
+import { DiagramView, TimelineView } from './graphics.js';
+import { hrefOf } from './routes.js';
+
+/** A diff with more changed lines than this is shown as a complete replacement, so that it cannot freeze the page. */
+const DIFF_EDITS_MAX = 500;
+/** The unchanged lines that are shown before and after a change. */
+const CONTEXT_LINES = 3;
+
+export function BlockView({ block }: { readonly block: Block }): JSX.Element {
+  switch (block.kind) {
+    case 'table':
+      return <TableView {...block} />;
+    case 'notice':
+      return <NoticeView {...block} />;
+    case 'charts':
+      return <Charts sample={block} />;
+    case 'diagram':
+      return <DiagramView {...block} />;
+    case 'timeline':
+      return <TimelineView {...block} />;
+    case 'value':
+      return (
+        <pre class="card value">
+          {block.content === '' ? <span class="muted">The value is empty.</span> : block.content}
+        </pre>
+      );
+    case 'diff':
+      return (
+        <section>
+          <h2>{block.title}</h2>
+          <Diff before={block.before} after={block.content} />
+        </section>
+      );
+    case 'facts':
+      return (
+        <dl class="card facts">
+          {block.items.map(([label, cell]) => (
+            <div key={label}>
+              <dt>{label}</dt>
+              <dd>
+                <CellView cell={cell} />
+              </dd>
+            </div>
+          ))}
+        </dl>
+      );
+    case 'tabs':
+      return (
+        <nav class="tabs" aria-label={block.label}>
+          {block.tabs.map(({ text, to, isCurrent }) => (
+            <a key={text} href={to ? hrefOf(to) : '#'} aria-current={isCurrent}>
+              {text}
+            </a>
+          ))}
+        </nav>
+      );
+    default:
+      // After an update, a page that is still open can receive blocks of a newer release.
+      return <NoticeView tone="neutral" title="Reload the page to see this part." lines={[]} />;
+  }
+}
+
+export function NoticeView({ tone, title, lines }: Omit<Notice, 'kind'>): JSX.Element {
+  return (
+    <div class={`card notice ${tone}`}>
+      <Icon tone={tone} />
+      <div>
+        <p class="title">{title}</p>
+        {lines.map((line, place) => (
+          <p key={place}>
+            <CellView cell={line} />
+          </p>
+        ))}
+      </div>
+    </div>
+  );
+}
+
+/** A count that has a warning icon is sent as text, and is aligned like the other counts. */
+function isNumber(cell: Cell | undefined): boolean {
+  if (cell === null || typeof cell !== 'object') return typeof cell === 'number';
+  return 'text' in cell && cell.tone !== undefined && /^[\d,]+$/.test(cell.text);
+}
+
+function TableView({ title, columns, rows, empty, pages }: Table): JSX.Element {
+  const classes = columns.map((name, place) =>
+    name === 'Actions' ? 'actions' : rows.some(({ cells }) => isNumber(cells[place])) ? 'number' : undefined,
+  );
+  return (
+    <section>
+      <h2>{title}</h2>
+      {rows.length === 0 ? (
+        <div class="card empty">
+          <p>{empty.text}</p>
+          {empty.example !== undefined && <code>{empty.example}</code>}
+        </div>
+      ) : (
+        <table class="card" aria-label={title}>
+          <thead>
+            <tr>
+              {columns.map((name, place) => (
+                <th key={name} scope="col" class={classes[place]}>
+                  {name}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.map(({ id, cells }) => (
+              <tr key={id}>
+                {cells.map((cell, place) => (
+                  <td key={columns[place]} data-label={columns[place]} class={classes[place]}>
+                    <CellView cell={cell} />
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      )}
+      {pages.length > 0 && (
+        <p class="pages">
+          {pages.map((page) => (
+            <TextView key={page.text} {...page} />
+          ))}
+        </p>
+      )}
+    </section>
+  );
+}
+
+export function Diff({ before, after }: { readonly before: string; readonly after: string }): JSX.Element {
+  const parts = useMemo(() => {
+    const replaced = [
+      { value: before, removed: true, added: false },
+      { value: after, removed: false, added: true },
+    ];
+    return (diffLines(before, after, { maxEditLength: DIFF_EDITS_MAX }) ?? replaced).map(
+      ({ value, added, removed }, place) => {
+        const lines = value.replace(/\n$/, '').split('\n');
+        const skipped = lines.length - 2 * CONTEXT_LINES;
+        if (!added && !removed && skipped > 1) lines.splice(CONTEXT_LINES, skipped, `... ${skipped} unchanged lines`);
+        const [Tag, sign] = added
+          ? (['ins', '+'] as const)
+          : removed
+            ? (['del', '-'] as const)
+            : (['span', ' '] as const);
+        return <Tag key={place}>{lines.map((line) => `${sign} ${line}`).join('\n')}</Tag>;
+      },
+    );
+  }, [before, after]);
+  return (
+    <pre class="card value diff">{before === after ? <span class="muted">The value is unchanged.</span> : parts}</pre>
+  );
+}

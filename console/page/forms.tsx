@@ -1,0 +1,184 @@
+/** The forms of the console: the login, a screen's filters, and the confirmation of an action. */
+import type { JSX } from 'preact';
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Action, ActionReply, Filter, Route } from '../protocol.js';
+import { Diff, NoticeView } from './blocks.js';
+import { Page } from './cells.js';
+import { NO_RESPONSE, post } from './requests.js';
+import { hrefOf } from './routes.js';
+
+function Failure({ error }: { readonly error: string | undefined }): JSX.Element {
+  return (
+    <div role="alert">{error !== undefined && <NoticeView tone="critical" title={sentence(error)} lines={[]} />}</div>
+  );
+}
+
+export function sentence(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith('.') ? '' : '.');
+}
+
+export function Login({ onDone }: { readonly onDone: () => void }): JSX.Element {
+  const [error, setError] = useState<string | undefined>(undefined);
+  const submit = async (form: HTMLFormElement): Promise<void> => {
+    const { reply } = await post<ActionReply>('login', Object.fromEntries(new FormData(form)));
+    setError(reply.error);
+    if (reply.error === undefined) onDone();
+  };
+  return (
+    <main class="login">
+      <form
+        class="card"
+        onSubmit={(event) => {
+          event.preventDefault();
+          void submit(event.currentTarget);
+        }}
+      >
+        <h1>Log in to Quorate</h1>
+        <label>
+          User
+          <input name="user" autocomplete="username" autocapitalize="none" required />
+        </label>
+        <label>
+          Password
+          <input name="password" type="password" autocomplete="current-password" required />
+        </label>
+        <Failure error={error} />
+        <button type="submit" class="primary">
+          Log in
+        </button>
+      </form>
+    </main>
+  );
+}
+
+/** Enter, or a new choice, applies the filters and returns to the first page. */
+export function Filters({
+  filters,
+  route,
+}: {
+  readonly filters: readonly Filter[];
+  readonly route: Route;
+}): JSX.Element {
+  const form = useRef<HTMLFormElement>(null);
+  const apply = (event: Event): void => {
+    event.preventDefault();
+    const values = [...new FormData(form.current ?? undefined)].filter(([, value]) => value !== '') as [
+      string,
+      string,
+    ][];
+    location.hash = hrefOf({ ...Object.fromEntries(values), screen: route.screen });
+  };
+  // The fields follow the route, but a refresh of the screen must not overwrite what the user is typing.
+  useLayoutEffect(() => {
+    for (const { name } of filters) {
+      const field = form.current?.elements.namedItem(name);
+      if (field) (field as HTMLInputElement).value = route[name] ?? '';
+    }
+  }, [route]);
+  return (
+    <search>
+      <form ref={form} onSubmit={apply}>
+        {filters.map(({ name, label, placeholder, options }) => (
+          <label key={name}>
+            {label}
+            {options === undefined ? (
+              <input
+                name={name}
+                placeholder={placeholder}
+                autocomplete="off"
+                autocapitalize="none"
+                spellcheck={false}
+              />
+            ) : (
+              <select name={name} onChange={apply}>
+                {options.map(([value, text]) => (
+                  <option key={value} value={value}>
+                    {text}
+                  </option>
+                ))}
+              </select>
+            )}
+          </label>
+        ))}
+        <button type="submit">Search</button>
+      </form>
+    </search>
+  );
+}
+
+interface ConfirmationProps {
+  readonly action: Action;
+  /** Called when the dialog has closed, with the reply if the action was done. */
+  readonly onClose: (reply: ActionReply | undefined) => void;
+}
+
+export function Confirmation({ action, onClose }: ConfirmationProps): JSX.Element {
+  const { name, label, args, question, consequence, typed, content } = action;
+  const refusal = useContext(Page).refusalOf(action);
+  const dialog = useRef<HTMLDialogElement>(null);
+  const done = useRef<ActionReply | undefined>(undefined);
+  const [text, setText] = useState(content ?? '');
+  const [{ isBusy, error }, setProgress] = useState<{ isBusy: boolean; error?: string }>({ isBusy: false });
+  useEffect(() => dialog.current?.showModal(), []);
+  const isReady = refusal === undefined && !isBusy && (typed === undefined ? text !== content : text === typed);
+  const submit = async (): Promise<void> => {
+    if (!isReady) return;
+    setProgress({ isBusy: true });
+    const { status, reply } = await post<ActionReply>(`action/${name}`, {
+      ...args,
+      ...(content !== undefined && { value: text }),
+    });
+    if (reply.error !== undefined) {
+      const doubt = status === NO_RESPONSE ? ', so the action may or may not have happened' : '';
+      return setProgress({ isBusy: false, error: reply.error + doubt });
+    }
+    done.current = reply;
+    dialog.current?.close();
+  };
+  const onInput = (event: { readonly currentTarget: { readonly value: string } }): void =>
+    setText(event.currentTarget.value);
+  return (
+    <dialog
+      ref={dialog}
+      class="card"
+      aria-labelledby="question"
+      onClose={() => onClose(done.current)}
+      onCancel={(event) => isBusy && event.preventDefault()}
+    >
+      <form
+        onSubmit={(event) => {
+          event.preventDefault();
+          void submit();
+        }}
+      >
+        <h2 id="question">{question}</h2>
+        <p>{consequence}</p>
+        {refusal !== undefined && <NoticeView tone="warning" title={refusal} lines={[]} />}
+        {content !== undefined && (
+          <label>
+            New value
+            <textarea rows={8} value={text} onInput={onInput} spellcheck={false} />
+          </label>
+        )}
+        {content !== undefined && <Diff before={content} after={text} />}
+        {typed !== undefined && (
+          <label>
+            <span>
+              Type <code>{typed}</code> to confirm
+            </span>
+            <input value={text} onInput={onInput} autocomplete="off" autocapitalize="none" spellcheck={false} />
+          </label>
+        )}
+        <Failure error={error} />
+        <span class="buttons">
+          <button type="button" disabled={isBusy} onClick={() => dialog.current?.close()}>
+            Cancel
+          </button>
+          <button type="submit" class="primary" aria-disabled={!isReady}>
+            {content === undefined ? label : 'Save'}
+          </button>
+        </span>
+      </form>
+    </dialog>
+  );
+}

@@ -1,0 +1,196 @@
+/** The console's page: the navigation, the state of the connection, and the current screen. */
+import { type JSX, render } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Action, ActionReply, Filter, Route, Session } from '../protocol.js';
+import { BlockView, NoticeView } from './blocks.js';
+import { Buttons, clockText, Page, spanText, TextView, useNow } from './cells.js';
+import { Confirmation, Filters, Login, sentence } from './forms.js';
+import { post, useView, type ViewState } from './requests.js';
+import { hrefOf, installShortcuts, SECTIONS, useRoute } from './routes.js';
+
+const THEMES = ['system', 'light', 'dark'] as const;
+
+function Console(): JSX.Element {
+  const route = useRoute();
+  const [state, reload] = useView(route);
+  const [action, setAction] = useState<Action | undefined>(undefined);
+  const [result, setResult] = useState<{ readonly text: string; readonly href: string } | undefined>(undefined);
+  if (state.failure?.status === 401) return <Login onDone={reload} />;
+  const { session, failure, aheadMs = 0 } = state;
+  const refusalOf = ({ needsRoot }: Action): string | undefined => {
+    if (failure !== undefined) return 'The data on this screen is out of date.';
+    return (
+      session?.refusal ??
+      (needsRoot === true && session?.isRoot === false ? 'This action needs the root role.' : undefined)
+    );
+  };
+  const onClose = (reply: ActionReply | undefined): void => {
+    setAction(undefined);
+    if (reply === undefined) return;
+    const href = hrefOf(reply.to ?? route);
+    setResult({ text: reply.done ?? '', href });
+    if (href === hrefOf(route)) reload();
+    else location.hash = href;
+  };
+  return (
+    <Page.Provider value={{ aheadMs, refusalOf, ask: setAction }}>
+      <Sidebar route={route} session={session} onLogout={reload} />
+      <main>
+        <div role="status" class="banners">
+          {result?.href === hrefOf(route) && <NoticeView tone="good" title={result.text} lines={[]} />}
+          {session?.hasLeader === false && failure === undefined && (
+            <NoticeView
+              tone="warning"
+              title={`${session.member} has no leader.`}
+              lines={["This page shows the member's own data, which may be stale. Actions are off."]}
+            />
+          )}
+          {failure !== undefined && state.screen !== undefined && <Stale {...state} />}
+        </div>
+        <Content
+          key={route.screen}
+          route={route}
+          state={state.route?.screen === route.screen ? state : {}}
+          reload={reload}
+        />
+      </main>
+      {action !== undefined && <Confirmation action={action} onClose={onClose} />}
+    </Page.Provider>
+  );
+}
+
+function Stale({ loadedAt = 0, failure }: ViewState): JSX.Element {
+  const age = spanText(useNow() - loadedAt);
+  return (
+    <div>
+      <NoticeView tone="critical" title={`The data is from ${clockText(loadedAt)}: ${failure?.error}.`} lines={[]} />
+      {/* A screen reader announces the banner once, and not every second. */}
+      <p class="muted" aria-hidden="true">
+        Retrying. No new data for {age}.
+      </p>
+    </div>
+  );
+}
+
+function Content({
+  route,
+  state,
+  reload,
+}: {
+  readonly route: Route;
+  readonly state: ViewState;
+  readonly reload: () => void;
+}): JSX.Element {
+  const { screen, failure, session } = state;
+  const heading = useRef<HTMLHeadingElement>(null);
+  // The filters stay after a failed search, so that the user can correct it.
+  const filters = useRef<readonly Filter[] | undefined>(undefined);
+  if (screen !== undefined) filters.current = screen.filters;
+  const title = screen?.title ?? sectionOf(route)?.label ?? 'Not found';
+  useEffect(() => {
+    document.title = `${title} - Quorate`;
+    // After a link has replaced the screen that contained it, the focus continues at the new heading.
+    if (document.activeElement === document.body) heading.current?.focus({ preventScroll: true });
+  }, [title, state.route]);
+  const counts = new Map<string, number>();
+  const keyOf = (kind: string): string => `${kind} ${counts.set(kind, (counts.get(kind) ?? 0) + 1).get(kind)}`;
+  return (
+    <div
+      class={failure !== undefined && screen !== undefined ? 'screen stale' : 'screen'}
+      aria-busy={state.route !== route}
+    >
+      <header>
+        <div>
+          {screen?.parents?.length ? (
+            <nav class="parents" aria-label="Breadcrumb">
+              {screen.parents.map((parent, place) => (
+                <TextView key={place} {...parent} />
+              ))}
+            </nav>
+          ) : null}
+          <h1 ref={heading} tabIndex={-1}>
+            {title}
+          </h1>
+        </div>
+        <Buttons actions={screen?.actions ?? []} />
+      </header>
+      {filters.current !== undefined && <Filters filters={filters.current} route={route} />}
+      {screen?.blocks.map((block) => (
+        <BlockView key={keyOf(block.kind)} block={block} />
+      ))}
+      {screen === undefined && failure === undefined && <div class="card skeleton" />}
+      {screen === undefined && failure !== undefined && (
+        <>
+          <NoticeView
+            tone={failure.status === 403 || failure.status === 404 ? 'warning' : 'critical'}
+            title={sentence(failure.error ?? '')}
+            lines={[
+              ...(failure.suggestions?.length ? ['You may read these prefixes:', ...failure.suggestions] : []),
+              ...(failure.session ? [`Reported by ${session?.member}.`] : []),
+            ]}
+          />
+          <p>
+            <button type="button" onClick={reload}>
+              Try again
+            </button>
+          </p>
+        </>
+      )}
+    </div>
+  );
+}
+
+function sectionOf({ screen }: Route): (typeof SECTIONS)[number] | undefined {
+  return SECTIONS.find((section) => section.screen === screen || ('detail' in section && section.detail === screen));
+}
+
+function Sidebar({
+  route,
+  session,
+  onLogout,
+}: {
+  readonly route: Route;
+  readonly session: Session | undefined;
+  readonly onLogout: () => void;
+}): JSX.Element {
+  const [theme, setTheme] = useState(() => THEMES.find((name) => name === localStorage.getItem('theme')) ?? 'system');
+  useEffect(() => {
+    document.documentElement.style.colorScheme = theme === 'system' ? '' : theme;
+    localStorage.setItem('theme', theme);
+  }, [theme]);
+  const { namespace } = route;
+  return (
+    <header class="sidebar">
+      <p class="brand">
+        <img src="icon.svg" alt="" width="20" height="20" />
+        <strong>Quorate</strong>
+        <span class="muted">{session?.member}</span>
+      </p>
+      <nav aria-label="Screens">
+        {SECTIONS.map((section) => (
+          <a
+            key={section.screen}
+            href={hrefOf({ screen: section.screen, ...(namespace !== undefined && { namespace }) })}
+            aria-current={section === sectionOf(route) ? 'page' : undefined}
+            title={`Shortcut: g ${section.key}`}
+          >
+            {section.label}
+          </a>
+        ))}
+      </nav>
+      <p class="buttons">
+        <button type="button" onClick={() => setTheme(THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length] ?? 'system')}>
+          Theme: {theme}
+        </button>
+        {session?.user !== undefined && (
+          <button type="button" onClick={() => void post('logout', {}).then(onLogout)}>
+            Log out {session.user}
+          </button>
+        )}
+      </p>
+    </header>
+  );
+}
+
+installShortcuts();
+render(<Console />, document.body);

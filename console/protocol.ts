@@ -1,0 +1,141 @@
+/**
+ * What the console's API sends to its page. A screen is a list of blocks, such as tables and notices, which the page
+ * renders without knowing their subject. All times are Unix milliseconds on the member's clock.
+ */
+
+/** The address of a screen: its name in `screen`, and its filters. The page keeps it in the URL. */
+export type Route = { readonly screen: string } & Readonly<Record<string, string>>;
+
+export type Tone = 'good' | 'neutral' | 'warning' | 'critical';
+
+/** Text that may be a link, a state with an icon, or a user's name or value in a monospaced font. */
+export interface Text {
+  readonly text: string;
+  readonly to?: Route | undefined;
+  readonly tone?: Tone | undefined;
+  readonly isCode?: boolean;
+}
+
+export type Cell = string | number | Text | { readonly at: number } | { readonly actions: readonly Action[] } | null;
+
+/** A change that the user can request. The page asks for confirmation, and then posts `args` to `action/NAME`. */
+export interface Action {
+  readonly name: string;
+  readonly label: string;
+  readonly args: Readonly<Record<string, string>>;
+  readonly question: string;
+  readonly consequence: string;
+  /** The text that the user must type to confirm a destructive action. */
+  readonly typed?: string;
+  readonly needsRoot?: boolean;
+  /** A value that the user edits in the dialog. The page sends the result as the argument `value`. */
+  readonly content?: string;
+}
+
+export interface Table {
+  readonly kind: 'table';
+  readonly title: string;
+  readonly columns: readonly string[];
+  /** `id` keeps the focus in a row while the table is refreshed. */
+  readonly rows: readonly { readonly id: string; readonly cells: readonly Cell[] }[];
+  /** What an empty table would contain, and a command or code that creates it. */
+  readonly empty: { readonly text: string; readonly example?: string };
+  readonly pages: readonly Text[];
+}
+
+export interface Notice {
+  readonly kind: 'notice';
+  readonly tone: Tone;
+  readonly title: string;
+  readonly lines: readonly Cell[];
+}
+
+/** Cumulative totals and current values of the whole cluster. The page computes rates from consecutive samples. */
+export interface Sample {
+  readonly kind: 'charts';
+  /** The members whose totals are included. Rates need two samples of the same members. */
+  readonly members: string;
+  readonly requests: number;
+  readonly timedRequests: number;
+  readonly requestMs: number;
+  readonly syncMs: number | null;
+  readonly lockWaiters: number;
+}
+
+export interface Diagram {
+  readonly kind: 'diagram';
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly role: string;
+    readonly note: string;
+    readonly tone: Tone;
+  }[];
+  /** `from` and `to` are indexes into `nodes`. */
+  readonly links: readonly { readonly from: number; readonly to: number; readonly isBroken: boolean }[];
+}
+
+export interface Timeline {
+  readonly kind: 'timeline';
+  readonly title: string;
+  readonly spans: readonly { readonly lane: string; readonly from: number; readonly to: number; readonly tone: Tone }[];
+}
+
+export type Block =
+  | Table
+  | Notice
+  | Sample
+  | Diagram
+  | Timeline
+  | { readonly kind: 'facts'; readonly items: readonly (readonly [label: string, value: Cell])[] }
+  | {
+      readonly kind: 'tabs';
+      readonly label: string;
+      readonly tabs: readonly (Text & { readonly isCurrent: boolean })[];
+    }
+  | { readonly kind: 'value'; readonly content: string }
+  | { readonly kind: 'diff'; readonly title: string; readonly before: string; readonly content: string };
+
+/** A search field, or a choice if it has `options`. Its value is the route's parameter `name`. */
+export interface Filter {
+  readonly name: string;
+  readonly label: string;
+  readonly placeholder?: string;
+  readonly options?: readonly (readonly [value: string, label: string])[];
+}
+
+export interface Screen {
+  readonly title: string;
+  /** The screens above this one. */
+  readonly parents?: readonly Text[];
+  readonly filters?: readonly Filter[];
+  readonly actions?: readonly Action[];
+  readonly blocks: readonly Block[];
+  /** How often the page reloads the screen. Default: 2,000. With 0, only after an action. */
+  readonly refreshMs?: number;
+}
+
+export interface Session {
+  readonly member: string;
+  readonly user?: string | undefined;
+  readonly isRoot: boolean;
+  readonly hasLeader: boolean;
+  /** Why all actions are disabled. */
+  readonly refusal?: string | undefined;
+  readonly now: number;
+}
+
+/** The response to `view/SCREEN`. A failed request has `error` instead of `screen`. */
+export interface ViewReply {
+  readonly session?: Session;
+  readonly screen?: Screen;
+  readonly error?: string;
+  /** For a user who may not see the screen, the parts of it that the user may be able to see. */
+  readonly suggestions?: readonly Text[];
+}
+
+/** The response to `action/NAME`: what was done and where to go next, or an error. */
+export interface ActionReply {
+  readonly done?: string;
+  readonly to?: Route | undefined;
+  readonly error?: string;
+}

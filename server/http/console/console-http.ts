@@ -1,0 +1,174 @@
+/**
+ * Serves the web console under `/console/`: its static files, the login, and the API that its page calls. The login
+ * cookie holds an ordinary auth token, so every member accepts it, also without a leader.
+ */
+import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { QuorateError } from '../../lib/quorate-error.js';
+import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.js';
+import { BadBody, bodyOf } from '../body.js';
+import type { ApiParts } from '../caller.js';
+import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
+import { CallFailed, Calls } from '../rest/calls.js';
+import { JSON_TYPE, text } from '../routes.js';
+import { type ConsoleFiles, loadConsole } from './console-files.js';
+import type { ConsoleAccess, ConsoleReply } from './console-port.js';
+
+export interface ConsoleParts {
+  /** The value of `--console`. */
+  readonly mode: 'auto' | 'read-only' | 'on';
+  readonly clusterId: bigint;
+  /** Identifies the user. Throws USER_EMPTY or INVALID_AUTH_TOKEN if a login is needed, and NO_LEADER during startup. */
+  readonly open: (token: string | undefined, socket: Socket) => Omit<ConsoleAccess, 'refusal'>;
+}
+
+const HEADERS = {
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; " +
+    "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  'cross-origin-opener-policy': 'same-origin',
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+} as const;
+/** A page of another origin cannot send this header, because the CORS headers never allow it. That prevents CSRF. */
+const CSRF_HEADER = 'quorate-console';
+const BODY_BYTES_MAX = 1024 * 1024;
+/** The most views, and the most actions, that the member works on at a time. An open page loads one view. */
+const REQUESTS_MAX = 16;
+const LOGIN_MS = 5_000;
+const API_PATH = /^api\/(login|logout|view|action)(?:\/([a-z-]{1,32}))?$/;
+
+export class ConsoleHttp {
+  readonly #parts: ConsoleParts & ApiParts;
+  /** Browsers send a cookie to all ports of a host, so its name includes the cluster's ID. */
+  readonly #cookie: string;
+  #loading: Promise<ConsoleFiles | undefined> | undefined;
+  readonly #requests = { view: 0, action: 0 };
+
+  constructor(parts: ConsoleParts & ApiParts) {
+    this.#parts = parts;
+    this.#cookie = `quorate-${parts.clusterId.toString(16)}`;
+  }
+
+  /** Responds to a request for `/console` or a path below it. */
+  async answer(exchange: Exchange): Promise<void> {
+    const { request, response } = exchange;
+    for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
+    // `--cors` opens the gateway and the REST API to other sites, but never the console.
+    response.removeHeader('access-control-allow-origin');
+    const [, path] = /^\/console\/([^?]*)/.exec(request.url ?? '') ?? [];
+    if (path === undefined) return reply(exchange, text(308, ''), { location: 'console/' });
+    const loaded = await (this.#loading ??= loadConsole());
+    if (loaded === undefined) return replyAndDiscardRequest(exchange, text(404, 'the web console is not installed\n'));
+    const [, kind, name = ''] = API_PATH.exec(path) ?? [];
+    if (kind === undefined) return serveFile(exchange, loaded, path);
+    if (request.method !== 'POST')
+      return replyAndDiscardRequest(exchange, text(405, 'only POST is allowed\n'), { allow: 'POST' });
+    const { status, body } = await this.#call(exchange, loaded, kind, name).catch(failureOf);
+    const answer = { status, type: JSON_TYPE, body: JSON.stringify(body) };
+    if (request.readableEnded) reply(exchange, answer);
+    else replyAndDiscardRequest(exchange, answer);
+  }
+
+  async #call(exchange: Exchange, { api }: ConsoleFiles, kind: string, name: string): Promise<ConsoleReply> {
+    const { request } = exchange;
+    const { headers, socket } = request;
+    if (headers[CSRF_HEADER] === undefined || (headers['sec-fetch-site'] ?? 'same-origin') !== 'same-origin')
+      return failure(403, `only the console's own page may call its API, with the header ${CSRF_HEADER}`);
+    // The body is read first, so that slow senders cannot use up REQUESTS_MAX.
+    const params = parsed(await bodyOf(request, BODY_BYTES_MAX, this.#parts.clock));
+    if (kind === 'login') return this.#login(exchange, params);
+    if (kind === 'logout') return this.#setCookie(exchange, '; Max-Age=0');
+    const member = this.#parts.open(this.#tokenOf(request), socket);
+    const access = { ...member, refusal: this.#refusalOf(request, member) };
+    const pool = kind === 'view' ? 'view' : 'action';
+    if (this.#requests[pool] >= REQUESTS_MAX)
+      return failure(503, `the console is busy with ${REQUESTS_MAX} other requests`);
+    this.#requests[pool] += 1;
+    try {
+      return await (kind === 'view' ? api.view(name, params, access) : api.act(name, params, access));
+    } finally {
+      this.#requests[pool] -= 1;
+    }
+  }
+
+  #refusalOf(request: IncomingMessage, { user, hasLeader }: Omit<ConsoleAccess, 'refusal'>): string | undefined {
+    const { mode } = this.#parts;
+    if (mode === 'read-only') return 'The member runs with --console=read-only.';
+    if (mode === 'auto' && user === undefined && !isLocal(request))
+      return "Without authentication, actions work only from the member's own machine, or with --console=on.";
+    return hasLeader ? undefined : 'Actions need a leader.';
+  }
+
+  async #login(exchange: Exchange, params: unknown): Promise<ConsoleReply> {
+    const { user: name, password } = Object(params) as Readonly<Record<string, unknown>>;
+    if (typeof name !== 'string' || typeof password !== 'string')
+      return failure(400, 'a login needs the strings user and password');
+    const calls = new Calls(exchange, this.#parts.inProcess);
+    const { token } = await calls.unary(
+      AuthDefinition,
+      AuthDefinition.methods.authenticate,
+      { name, password },
+      LOGIN_MS,
+    );
+    return this.#setCookie(exchange, token);
+  }
+
+  /** Without a `Path`, the browser sends the cookie only to the API, wherever a proxy has mounted it. */
+  #setCookie({ request, response }: Exchange, value: string): ConsoleReply {
+    const isSecure = request.socket instanceof TLSSocket || request.headers.origin?.startsWith('https:') === true;
+    response.setHeader(
+      'set-cookie',
+      `${this.#cookie}=${value}; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`,
+    );
+    return { status: 200, body: {} };
+  }
+
+  #tokenOf({ headers }: IncomingMessage): string | undefined {
+    return new RegExp(`(?:^|;\\s*)${this.#cookie}=([\\w.-]+)`).exec(headers.cookie ?? '')?.[1];
+  }
+}
+
+function serveFile(exchange: Exchange, { files }: ConsoleFiles, path: string): void {
+  const { method, headers } = exchange.request;
+  const file = files.get(path);
+  if (file === undefined) return replyAndDiscardRequest(exchange, text(404, 'not found\n'));
+  if (method !== 'GET' && method !== 'HEAD')
+    return replyAndDiscardRequest(exchange, text(405, 'only GET and HEAD are allowed\n'));
+  const isGzipped = /\bgzip\b(?!;q=0(?:,|$))/.test(String(headers['accept-encoding']));
+  const answer = { status: 200, type: file.type, body: isGzipped ? file.gzipped : file.body };
+  reply(exchange, answer, { vary: 'accept-encoding', ...(isGzipped && { 'content-encoding': 'gzip' }) });
+}
+
+/** Returns whether the request comes from this machine. A proxy on this machine does not count if it names its client. */
+function isLocal({ socket, headers }: IncomingMessage): boolean {
+  if (['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => headers[name] !== undefined)) return false;
+  const address = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
+  // Not all of 127.0.0.0/8, because the sidecar of a service mesh delivers remote traffic from 127.0.0.6.
+  return [UNIX_CLIENT, '::1', '127.0.0.1'].includes(address);
+}
+
+function parsed(body: Buffer): unknown {
+  try {
+    return JSON.parse(body.toString());
+  } catch {
+    return undefined;
+  }
+}
+
+function failure(status: number, error: string): ConsoleReply {
+  return { status, body: { error } };
+}
+
+function failureOf(error: unknown): ConsoleReply {
+  if (error instanceof BadBody) return failure(error.status, error.message);
+  if (error instanceof QuorateError)
+    return error.code === 'NO_LEADER' ? failure(503, error.detail) : failure(401, 'log in first');
+  if (!(error instanceof CallFailed)) throw error;
+  const { quorateCode: code, text: reason } = error.status;
+  if (code === 'AUTHENTICATION_FAILED' || code === 'NO_PASSWORD_USER')
+    return failure(401, 'wrong user name or password');
+  return failure(code === 'TOO_MANY_REQUESTS' ? 429 : code === 'AUTH_NOT_ENABLED' ? 400 : 503, reason);
+}

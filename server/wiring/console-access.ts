@@ -1,0 +1,173 @@
+/** Gives the web console its access to the member, with the permissions of the user who sent the request. */
+import type { Socket } from 'node:net';
+import type { DelegateReply } from '@quorate/proto/quorate/internal/peer.js';
+import type { ConsoleParts } from '../http/console/console-http.js';
+import type { ConsoleAccess, LeaseFacts, MemberWatches, SessionFacts } from '../http/console/console-port.js';
+import type { Clock } from '../lib/clock.js';
+import type { Logger } from '../lib/logger.js';
+import { messageOf, QuorateError } from '../lib/quorate-error.js';
+import type { AuthMember } from '../member/auth/auth-member.js';
+import type { Diagnosis } from '../member/diagnosis/diagnosis.js';
+import type { KvMember } from '../member/kv-member.js';
+import { errorOf } from '../member/requests.js';
+import type { GrantStats } from '../metrics/grant-stats.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { audit } from '../rpc/call/audit.js';
+import { addressOn, credentialsIn } from '../rpc/call/credentials.js';
+import type { InProcessTransport } from '../rpc/call/in-process.js';
+import type { StartGate } from '../rpc/call/start-gate.js';
+import type { DelegatedTask, PeerReports } from '../rpc/peer/peer-reports.js';
+import type { WatchCalls } from '../rpc/watch/watch-service.js';
+import type { Action } from '../state/auth/authorize.js';
+import type { Caller } from '../state/model/caller.js';
+import { SETTLED_WHEN_CLOSED } from '../state/session/session-limits.js';
+
+export interface ConsoleSources {
+  readonly name: string;
+  readonly node: RaftNode;
+  readonly member: KvMember;
+  readonly auth: AuthMember;
+  readonly diagnosis: Diagnosis;
+  readonly grantStats: GrantStats;
+  readonly watchCalls: WatchCalls;
+  readonly peerReports: PeerReports;
+  readonly gate: StartGate | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const ADMINISTER = { kind: 'administer' } as const;
+const NO_TASK: DelegatedTask = { leases: [], transferTo: 0n, watches: false };
+/** The most watch streams that one member lists. */
+const WATCH_STREAMS_MAX = 200;
+const CATCH_UP_MS = 3_000;
+const READABLE_MAX = 20;
+
+/** Does the part of a console's request that only this member can do. The member that serves the console has authorized it. */
+export async function performTask(sources: ConsoleSources, task: DelegatedTask): Promise<DelegateReply> {
+  const { member, diagnosis, watchCalls } = sources;
+  if (task.transferTo !== 0n) await member.admin.moveLeader(task.transferTo);
+  return {
+    renewals: diagnosis.renewals(task.leases).renewals.map((one) => ({ ...one, ageMs: BigInt(Math.floor(one.ageMs)) })),
+    watches: task.watches ? watchCalls.slowest(WATCH_STREAMS_MAX) : [],
+  };
+}
+
+export function consoleOpener(sources: ConsoleSources, inProcess: InProcessTransport): ConsoleParts['open'] {
+  const { node, auth, gate, grantStats, clock, logger } = sources;
+  const delegate = (id: bigint, task: Partial<DelegatedTask>): Promise<DelegateReply> => {
+    if (id === 0n) throw new QuorateError('NO_LEADER');
+    const whole = { ...NO_TASK, ...task };
+    return id === node.id ? performTask(sources, whole) : sources.peerReports.delegate(id, whole);
+  };
+  return (token, socket) => {
+    if (gate?.isOpen === false) throw new QuorateError('NO_LEADER', gate.reason);
+    const metadata = token === undefined ? {} : { token };
+    const credentials = credentialsIn(metadata, socket, addressOn(socket));
+    const caller = auth.callerOf(credentials);
+    const user = auth.nameOf(caller);
+    const need = (action: Action): void => assertAllowed(node, caller, action);
+    // Other members trust this one, so it first catches up with the leader: the user may just have lost the root role.
+    const needRoot = async (): Promise<void> => {
+      if (node.leader !== 0n) await sources.member.admin.members(true, { caller, deadline: clock.now() + CATCH_UP_MS });
+      need(ADMINISTER);
+    };
+    need({ kind: 'anyUser' });
+    return {
+      member: sources.name,
+      user: node.machine.auth.isEnabled ? user : undefined,
+      isRoot: sources.diagnosis.isRoot(caller),
+      readable: readableKeys(node, caller),
+      hasLeader: node.leader !== 0n,
+      transport: onBehalfOf(inProcess, metadata, socket),
+      audit: (action, target, outcome) =>
+        audit(logger, { path: `/console/${action}`, user, credentials, target }, outcome),
+      lockWaiters: () => grantStats.lockWaiters,
+      formerHolders(name) {
+        need({ kind: 'readGrants', key: name, rangeEnd: '' });
+        return grantStats.formerHolders(name);
+      },
+      lease: (id) => leaseFacts(node, caller, id),
+      sessions(from, limit) {
+        need(ADMINISTER);
+        return openSessions(node, from, limit);
+      },
+      async renewals(leases) {
+        await needRoot();
+        const { renewals } = await delegate(node.leader, { leases: [...leases] });
+        return renewals.map((renewal) => ({ ...renewal, ageMs: Number(renewal.ageMs) }));
+      },
+      async watches() {
+        await needRoot();
+        const ofMember = ({ id, name: member }: { id: bigint; name: string }): Promise<MemberWatches> =>
+          delegate(id, { watches: true }).then(
+            ({ watches }) => ({ member, problem: undefined, streams: watches }),
+            (error: unknown) => ({ member, problem: messageOf(error), streams: [] }),
+          );
+        return Promise.all(node.machine.members().map(ofMember));
+      },
+      async transferLeadership(transferTo) {
+        await needRoot();
+        await delegate(node.leader, { transferTo });
+      },
+    } satisfies Omit<ConsoleAccess, 'refusal'>;
+  };
+}
+
+function assertAllowed({ machine }: RaftNode, caller: Caller, action: Action): void {
+  const refusal = machine.authorize(caller, action);
+  if (refusal !== undefined) throw errorOf(refusal);
+}
+
+/** Returns a transport whose calls carry the user's token, address and client certificate. */
+function onBehalfOf(inProcess: InProcessTransport, metadata: Record<string, string>, from: Socket): InProcessTransport {
+  return {
+    unary(method, request, { timeoutMs }, done) {
+      const cancel = inProcess.unary(method, request, { timeoutMs, metadata, from }, (status, response) => {
+        // The response counts against the member's memory limit until the call is canceled.
+        cancel();
+        done(status, response);
+      });
+      return cancel;
+    },
+    stream: (method, _, handler) => inProcess.stream(method, metadata, handler, from),
+  };
+}
+
+function readableKeys({ machine: { auth } }: RaftNode, caller: Caller): readonly string[] {
+  const permissions = (auth.userOf(caller)?.roles ?? []).flatMap((role) => auth.role(role)?.permissions ?? []);
+  const keys = permissions
+    .filter(({ right, key, rangeEnd }) => right !== 'write' && rangeEnd.length === key.length)
+    .map(({ key }) => key);
+  return [...new Set(keys)].slice(0, READABLE_MAX);
+}
+
+function leaseFacts(node: RaftNode, caller: Caller, id: bigint): LeaseFacts | undefined {
+  const { machine } = node;
+  assertAllowed(node, caller, { kind: 'readLease', id });
+  const lease = machine.leases.get(id);
+  if (lease === undefined) return undefined;
+  const mayRead = (key: string): boolean =>
+    machine.authorize(caller, { kind: 'readGrants', key, rangeEnd: '' }) === undefined;
+  return {
+    ttlMs: lease.ttlMs,
+    keyCount: machine.leases.keyCount(id),
+    locks: machine.grants.namesOnLease(id).filter(mayRead),
+    keys: () => {
+      assertAllowed(node, caller, { kind: 'readLease', id });
+      return node.machine.leases.keysOf(id);
+    },
+  };
+}
+
+function openSessions({ machine }: RaftNode, from: number, limit: number): readonly SessionFacts[] {
+  const { sessions, auth } = machine;
+  const found: SessionFacts[] = [];
+  for (const { info } of sessions.all()) {
+    if (found.length === limit) break;
+    const { id, clientName, user, settled, contactMs } = info;
+    if (id < from || settled === SETTLED_WHEN_CLOSED) continue;
+    found.push({ id, clientName, user: auth.userWithId(user)?.name ?? '', idleMs: sessions.timeMs - contactMs });
+  }
+  return found;
+}

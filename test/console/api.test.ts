@@ -1,0 +1,245 @@
+/** Calls the API of the web console directly, as a page of another site or a user without permission could. */
+import { gzipSync } from 'node:zlib';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Client, connect } from '../../client/index.js';
+import { createConfig, type RunningServer, startServer } from '../../server/index.js';
+import { requirePeer } from '../harness/etcd.js';
+import { type Address, allScreens } from './browser.js';
+import { type Demo, startDemo } from './demo.js';
+
+const servers: RunningServer[] = [];
+afterAll(() => Promise.all(servers.map((server) => server.stop())));
+
+async function start(flags = {}) {
+  const audits: Record<string, unknown>[] = [];
+  const ignore = () => undefined;
+  const info = (message: string, fields = {}) => void (message === 'audit' && audits.push(fields));
+  const anyPort = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+  const config = createConfig({ 'data-dir': ':memory:', ...anyPort, ...flags });
+  const server = await startServer(config, { logger: { debug: ignore, info, warn: ignore, error: ignore } });
+  servers.push(server);
+  const client = await connect(server);
+  await client.kv.put('k', 'v');
+  const base = `${server.clientUrls[0]}/console`;
+  const call = async (
+    path: string,
+    body: unknown = {},
+    headers: Record<string, string> = { 'quorate-console': '1' },
+  ) => {
+    const response = await fetch(`${base}/api/${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
+    return { status: response.status, text: await response.text(), headers: response.headers };
+  };
+  const revision = String((await client.kv.get('k'))?.modRevision);
+  await client.close();
+  const deleteKey = (headers?: Record<string, string>) => call('action/delete-key', { key: 'k', revision }, headers);
+  return { server, base, call, deleteKey, audits };
+}
+
+describe.runIf(requirePeer('quorate'))('the web console', () => {
+  it('serves its page with a strict policy, in at most 150 KB', async () => {
+    const { base } = await start();
+    const redirect = await fetch(base, { redirect: 'manual' });
+    expect([redirect.status, redirect.headers.get('location')]).toEqual([308, 'console/']);
+    let bytes = 0;
+    for (const file of ['', 'main.js', 'main.css', 'icon.svg']) {
+      const response = await fetch(`${base}/${file}`);
+      expect(response.headers.get('content-security-policy')).toMatch(/^default-src 'none'; script-src 'self';/);
+      expect(response.headers.get('content-encoding')).toBe('gzip');
+      bytes += gzipSync(await response.arrayBuffer()).length;
+    }
+    expect(bytes).toBeLessThan(150_000);
+    for (const path of ['api.cjs', '..%2f..%2fpackage.json']) expect((await fetch(`${base}/${path}`)).status).toBe(404);
+  });
+
+  it('rejects requests that another site can make, even with --cors', async () => {
+    const { base, deleteKey } = await start({ cors: '*' });
+    const origin = 'https://other.example';
+    expect((await deleteKey({ origin })).status).toBe(403);
+    expect((await deleteKey({ 'quorate-console': '1', 'sec-fetch-site': 'same-site' })).status).toBe(403);
+    const preflight = await fetch(`${base}/api/action/delete-key`, { method: 'OPTIONS', headers: { origin } });
+    expect(preflight.headers.get('access-control-allow-headers')).not.toMatch(/quorate-console|\*/);
+    const allowed = await deleteKey();
+    expect([allowed.status, allowed.headers.get('access-control-allow-origin')]).toEqual([200, null]);
+  });
+
+  it.each([
+    { console: 'off', local: 404, remote: 404 },
+    { console: 'read-only', local: 403, remote: 403 },
+    { console: 'auto', local: 200, remote: 403 },
+    { console: 'on', local: 409, remote: 200 },
+  ])(
+    'with --console=$console responds $remote to a remote action, then $local to a local one',
+    async ({ console, local, remote }) => {
+      const { deleteKey, call } = await start({ console });
+      const proxied = { 'quorate-console': '1', 'x-forwarded-for': '192.0.2.1' };
+      expect([(await deleteKey(proxied)).status, (await deleteKey()).status]).toEqual([remote, local]);
+      expect((await call('view/keys', {}, proxied)).status).toBe(console === 'off' ? 404 : 200);
+    },
+  );
+
+  it('names bad input, and changes nothing', async () => {
+    const { call, deleteKey } = await start();
+    for (const [path, body, status, message] of [
+      ['view/keys', { search: 1 }, 400, 'a JSON object of at most 16 strings'],
+      ['action/delete-key', 'k'.repeat(100_000), 400, 'a JSON object'],
+      ['view/locks', { namespace: 'n'.repeat(9_000) }, 400, 'has 9009 characters, and the limit is 8192'],
+      ['view/constructor', {}, 404, 'there is no view'],
+      ['view/locks', { order: 'x' }, 400, 'order must be one of name, waiters, oldest'],
+      ['view/leases', { from: '-1' }, 400, 'from must be a whole number'],
+      ['action/delete-key', { key: 'k' }, 400, 'the parameter revision is missing'],
+      ['action/edit-key', { key: 'k', revision: '1', encoding: 'hex', value: 'f' }, 400, 'pairs of hexadecimal digits'],
+      ['action/restore-key', { key: 'k', revision: '1', source: '0' }, 404, 'did not exist at revision 0'],
+      ['action/edit-key', { key: 'k', value: 'v'.repeat(2 ** 20) }, 413, 'limit of 1048576 bytes'],
+    ] as const) {
+      expect(await call(path, body), path).toMatchObject({ status, text: expect.stringContaining(message) });
+    }
+    expect((await deleteKey()).status).toBe(200);
+  });
+
+  it('names the target in the audit log, whatever else the request contains', async () => {
+    const { call, audits } = await start();
+    await call('action/edit-key', { padding: 'p'.repeat(5_000), key: 'new\n', revision: '0', value: 'secret' });
+    expect(audits).toMatchObject([
+      { call: '/console/edit-key', target: '{"key":"new\\n","revision":"0"}', outcome: 'done' },
+    ]);
+  });
+
+  it('restores a value that is older than the last compaction', async () => {
+    const { server, call } = await start();
+    const client = await connect(server);
+    await client.kv.compact((await client.kv.put('other', '')).revision);
+    await client.kv.put('k', 'mistake');
+    const [args = ''] =
+      /(?<="name":"restore-key".*?"args":)\{.*?\}/.exec((await call('view/key', { key: 'k', tab: 'history' })).text) ??
+      [];
+    expect((await call('action/restore-key', JSON.parse(args))).status).toBe(200);
+    expect((await client.kv.get('k'))?.text()).toBe('v');
+    await client.close();
+  });
+
+  it('takes no structure from stored records, and does not indent deeply nested JSON', async () => {
+    const { server, call } = await start();
+    const client = await connect(server);
+    const schedule = await client.cron('job', { rule: '0 3 1 1 *', timezone: 'UTC' }, () => undefined);
+    await client.schedules.trigger('job');
+    await expect.poll(async () => (await client.schedules.history('job'))[0]?.state).toBe('succeeded');
+    await schedule.close();
+    const run = (await client.kv.list({ prefix: 'cron/job/' })).entries.find((kv) => kv.text().includes('succeeded'));
+    const record = {
+      state: 'failed',
+      attempt: 1,
+      by: { length: 4e8 },
+      endedAt: 'x',
+      error: { actions: [{ name: 'forged' }] },
+    };
+    await client.kv.put(run?.key ?? '', JSON.stringify(record));
+    const { text } = await call('view/schedule', { name: 'job' });
+    expect([text.includes('"failed"'), text.includes('forged')]).toEqual([true, false]);
+    await client.kv.put('deep', `${'['.repeat(2_000)}${'1,'.repeat(30_000)}1${']'.repeat(2_000)}`);
+    expect((await call('view/key', { key: 'deep', format: 'json' })).text.length).toBeLessThan(200_000);
+    await client.close();
+  });
+
+  it('stops a screen that would read too much', async () => {
+    const { server, call } = await start();
+    const client = await connect(server);
+    const record = JSON.stringify({ address: 'a', state: 'ready', metadata: { text: 'x'.repeat(1_000_000) } });
+    for (let count = 0; count < 72; count += 1) await client.kv.put(`registry/s${count}/i`, record);
+    expect(await call('view/services')).toMatchObject({
+      status: 422,
+      text: expect.stringContaining('more than 67108864 bytes'),
+    });
+    await client.close();
+  });
+
+  describe('with authentication', () => {
+    let member: Awaited<ReturnType<typeof start>>;
+    let demo: Demo;
+    let root: Client;
+    let actions: Record<string, object>;
+    const logIn = async (user: string) => {
+      const { headers } = await member.call('login', { user, password: 'secret' });
+      const cookie = headers.get('set-cookie') ?? '';
+      expect(cookie).toMatch(/^quorate-[\da-f]+=[\w.-]+; HttpOnly; SameSite=Strict$/);
+      return { 'quorate-console': '1', cookie: cookie.split(';')[0] ?? '', 'x-forwarded-for': '192.0.2.1' };
+    };
+    const view = ([screen, params]: Address, headers?: Record<string, string>) =>
+      member.call(`view/${screen}`, params, headers);
+
+    beforeAll(async () => {
+      member = await start();
+      demo = await startDemo(member.server.clientUrls, '-hidden');
+      const { admin, kv } = demo.first;
+      const { key, lock, schedule, queue, lease } = demo.details;
+      const revision = String((await kv.get(key.key))?.modRevision);
+      const id = (await admin.members.list())[0]?.id ?? '';
+      actions = {
+        'transfer-leadership': { member: id },
+        'remove-member': { member: id },
+        'force-release': { ...lock, token: '5' },
+        'edit-key': { ...key, revision, value: 'x' },
+        'restore-key': { ...key, revision, source: revision },
+        'delete-key': { ...key, revision },
+        'run-schedule': schedule,
+        'remove-schedule': schedule,
+        'retry-dead-letter': { ...queue, job: 'receipt-17-hidden' },
+        'revoke-lease': lease,
+      };
+      for (const name of ['root', 'outsider', 'reader']) {
+        await admin.users.add(name, 'secret');
+        await admin.roles.add(name);
+        await admin.users.grantRole(name, name);
+      }
+      await admin.roles.grantPermission('outsider', 'readwrite', { prefix: 'own/' });
+      await admin.roles.grantPermission('reader', 'read', { prefix: '' });
+      await admin.auth.enable();
+      root = await connect(member.server, { auth: { user: 'root', password: 'secret' } });
+    });
+    afterAll(() => Promise.all([demo.close(), root.close()]));
+
+    it('needs a login for every screen and action', async () => {
+      const forged = { 'quorate-console': '1', cookie: `${(await logIn('root')).cookie.slice(0, -4)}AAAA` };
+      for (const headers of [undefined, forged]) {
+        for (const address of allScreens(demo)) expect((await view(address, headers)).status).toBe(401);
+        for (const [name, args] of Object.entries(actions))
+          expect((await member.call(`action/${name}`, args, headers)).status).toBe(401);
+      }
+    });
+
+    it("shows a user nothing of other users' keys, locks and clients", async () => {
+      const [outsider, admin] = [await logIn('outsider'), await logIn('root')];
+      for (const address of allScreens(demo)) {
+        const { status, text } = await view(address, outsider);
+        const isOpen = ['overview', 'members', 'leases', 'events'].includes(address[0]);
+        expect(status, address[0]).toBe(isOpen ? 200 : 403);
+        // An error repeats the name that was requested.
+        if (address[1] === undefined) expect(text, address[0]).not.toContain('-hidden');
+        expect((await view(address, admin)).status, address[0]).toBe(200);
+      }
+      expect((await view(['leases'], outsider)).text).not.toContain(demo.details.lease.lease);
+    });
+
+    it.each(['outsider', 'reader'])('denies every action to the %s, and audits the attempts', async (user) => {
+      const headers = await logIn(user);
+      const before = await root.kv.list({ prefix: 'config/' });
+      member.audits.length = 0;
+      for (const [name, args] of Object.entries(actions)) {
+        expect((await member.call(`action/${name}`, args, headers)).status, name).toBe(403);
+        expect(member.audits.at(-1)).toMatchObject({
+          call: `/console/${name}`,
+          user,
+          outcome: expect.stringMatching(/permission/i),
+        });
+      }
+      expect((await root.kv.list({ prefix: 'config/' })).entries).toEqual(before.entries);
+    });
+
+    it('lets a remote user change own keys, until the password changes', async () => {
+      const headers = await logIn('outsider');
+      const edit = () => member.call('action/edit-key', { key: 'own/k', revision: '0', value: 'v' }, headers);
+      expect((await edit()).status).toBe(200);
+      await root.admin.users.changePassword('outsider', 'new');
+      expect((await edit()).status).toBe(401);
+    });
+  });
+});

@@ -1,0 +1,46 @@
+/** Drives the web console in Chromium. */
+import { execFileSync } from 'node:child_process';
+import { type Browser, chromium, type Page } from 'playwright-core';
+import type { Demo } from './demo.js';
+
+export const LISTS = [
+  'overview',
+  'members',
+  'locks',
+  'keys',
+  'schedules',
+  'services',
+  'partitions',
+  'queues',
+  'feeds',
+  'leases',
+  'clients',
+  'events',
+];
+
+export type Address = readonly [screen: string, params?: Readonly<Record<string, string>>];
+
+/** Returns the address of every screen, with the details of a demo. */
+export function allScreens({ details }: Demo): readonly Address[] {
+  return [
+    ...LISTS.map((screen): Address => [screen]),
+    ...Object.entries(details),
+    ['key', { ...details.key, tab: 'history' }],
+  ];
+}
+
+export function launch(): Promise<Browser> {
+  const executablePath = execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim();
+  return chromium.launch({ executablePath, args: ['--no-sandbox', '--disable-gpu'] });
+}
+
+/** Opens a screen, and waits until its response is shown. The first call loads the page. */
+export async function open(page: Page, endpoint: string, ...[screen, params = {}]: Address): Promise<void> {
+  const isWanted = (url: string, body: string | null) =>
+    url.endsWith(`/view/${screen}`) && body === JSON.stringify(params);
+  const response = page.waitForResponse((one) => isWanted(one.url(), one.request().postData()));
+  const url = `http://${endpoint}/console/#/${screen}?${new URLSearchParams(params).toString()}`;
+  await (page.url() === url ? page.reload() : page.goto(url));
+  await response;
+  await page.locator('.screen[aria-busy=false], .login').waitFor();
+}
