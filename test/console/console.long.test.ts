@@ -348,6 +348,7 @@ describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
 
   it('shows every screen without a quorum, and disables the actions', async () => {
     cluster.members[1]?.kill();
+    await visit('members');
     await expect.poll(text).toContain('has no leader');
     const texts = await check(allScreens(demo));
     const { key, history, schedule, service, lease } = HEALTHY;
