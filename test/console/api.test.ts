@@ -1,6 +1,8 @@
 /** Calls the API of the web console directly, as a page of another site or a user without permission could. */
+import fs from 'node:fs/promises';
+import { syncBuiltinESMExports } from 'node:module';
 import { gzipSync } from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { createConfig, type RunningServer, startServer } from '../../server/index.js';
 import { requirePeer } from '../harness/etcd.js';
@@ -49,6 +51,14 @@ describe.runIf(requirePeer('quorate'))('the web console', () => {
     }
     expect(bytes).toBeLessThan(150_000);
     for (const path of ['api.cjs', '..%2f..%2fpackage.json']) expect((await fetch(`${base}/${path}`)).status).toBe(404);
+  });
+
+  it('reads its files again after a read error', async () => {
+    const { base } = await start();
+    const read = vi.spyOn(fs, 'readFile').mockRejectedValueOnce(new Error('EMFILE: too many open files'));
+    syncBuiltinESMExports();
+    const failed = await fetch(`${base}/`).finally(() => (read.mockRestore(), syncBuiltinESMExports()));
+    expect([failed.status, (await fetch(`${base}/`)).status]).toEqual([500, 200]);
   });
 
   it('rejects requests that another site can make, even with --cors', async () => {

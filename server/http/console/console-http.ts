@@ -60,7 +60,7 @@ export class ConsoleHttp {
     response.removeHeader('access-control-allow-origin');
     const [, path] = /^\/console\/([^?]*)/.exec(request.url ?? '') ?? [];
     if (path === undefined) return reply(exchange, text(308, ''), { location: 'console/' });
-    const loaded = await (this.#loading ??= loadConsole());
+    const loaded = await this.#load();
     if (loaded === undefined) return replyAndDiscardRequest(exchange, text(404, 'the web console is not installed\n'));
     const [, kind, name = ''] = API_PATH.exec(path) ?? [];
     if (kind === undefined) return serveFile(exchange, loaded, path);
@@ -70,6 +70,14 @@ export class ConsoleHttp {
     const answer = { status, type: JSON_TYPE, body: JSON.stringify(body) };
     if (request.readableEnded) reply(exchange, answer);
     else replyAndDiscardRequest(exchange, answer);
+  }
+
+  /** Loads the console once. After a failure, the next request tries again. */
+  #load(): Promise<ConsoleFiles | undefined> {
+    return (this.#loading ??= loadConsole().catch((error: unknown) => {
+      this.#loading = undefined;
+      throw error;
+    }));
   }
 
   async #call(exchange: Exchange, { api }: ConsoleFiles, kind: string, name: string): Promise<ConsoleReply> {

@@ -85,6 +85,15 @@ export class Logins {
     return own;
   }
 
+  /** Computes the dummy hash once. After a failure, the next login tries again. */
+  #dummy(): Promise<string> {
+    const { secrets } = this.#parts;
+    return (this.#dummyHash ??= secrets.hash(secrets.newKey()).catch((error: unknown) => {
+      this.#dummyHash = undefined;
+      throw error;
+    }));
+  }
+
   async #compare(
     { name, password, address }: Login,
     user: UserRecord | undefined,
@@ -92,7 +101,7 @@ export class Logins {
   ): Promise<boolean> {
     const { secrets, clock } = this.#parts;
     this.#limits.check(name, address);
-    const hash = user?.password ?? (await (this.#dummyHash ??= secrets.hash(secrets.newKey())));
+    const hash = user?.password ?? (await this.#dummy());
     return this.run(async () => {
       // Check the failed-login limit again: other logins may have reached it while this one was queued.
       this.#limits.check(name, address);
