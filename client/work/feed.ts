@@ -47,7 +47,8 @@ export interface FeedSink {
   load(claim: FeedClaim): Promise<number>;
   /**
    * Stores `cursor` and applies `batch` in one fenced transaction. There is no batch while the prefix is quiet. If it
-   * rejects with GRANT_LOST, the consumer starts again at the cursor that `load` returns.
+   * rejects with GRANT_LOST, the consumer starts again at the cursor that `load` returns. After three such restarts
+   * without progress, `consume` rejects with the next error.
    */
   store(claim: FeedClaim, cursor: number, batch: FeedBatch | undefined): Promise<void>;
 }
@@ -62,8 +63,15 @@ type Destination = FeedSink | ((batch: FeedBatch) => unknown);
 
 /** How often the cursor of a quiet prefix advances. */
 const PROGRESS_MS = 5_000;
+/** The most restarts that a sink may request while its cursor does not advance. */
+const SINK_RESTARTS_MAX = 3;
 
-/** Carries an error of a feed's function past `runWorker`, which would take some errors for the loss of its own lease. */
+/** The restarts that the sink has requested since its cursor last advanced. */
+interface Restarts {
+  count: number;
+}
+
+/** Carries an error of a feed's function or sink past `runWorker`, which could take it for the loss of its lease. */
 class FunctionFailure extends Error {}
 
 /** Delivers every change under a prefix to one consumer at a time, and resumes where the last consumer stopped. */
@@ -99,6 +107,7 @@ export class Feed {
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
     checkOptionsStrictly('feed.consume', options, { ttl: true, signal: true });
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
+    const restarts = { count: 0 };
     await runWorker(this.#ports, spec, async (worker) => {
       // The revocation of the lease releases the lock.
       const grant = await this.#lock().acquire({
@@ -107,7 +116,7 @@ export class Feed {
         metadata: this.#ports.instance,
       });
       onAbort(grant.signal, () => worker.end(grant.signal.reason));
-      await new FeedConsumer(worker, grant, this.#parts, destination).run();
+      await new FeedConsumer(worker, grant, this.#parts, destination, restarts).run();
     }).catch((error: unknown) => {
       throw error instanceof FunctionFailure ? error.cause : error;
     });
@@ -119,17 +128,19 @@ class FeedConsumer {
   readonly #grant: Grant;
   readonly #parts: FeedParts;
   readonly #destination: Destination;
+  readonly #restarts: Restarts;
   readonly #key: string;
   /** The modRevision of the cursor's key, or 0 if it does not exist. */
   #storedAt = 0;
   /** The last revision that is completely processed, or 0 during a snapshot. */
   #cursor = 0;
 
-  constructor(worker: Worker, grant: Grant, parts: FeedParts, destination: Destination) {
+  constructor(worker: Worker, grant: Grant, parts: FeedParts, destination: Destination, restarts: Restarts) {
     this.#worker = worker;
     this.#grant = grant;
     this.#parts = parts;
     this.#destination = destination;
+    this.#restarts = restarts;
     this.#key = `feed/${parts.name}/cursor`;
   }
 
@@ -155,7 +166,8 @@ class FeedConsumer {
         `the feed ${JSON.stringify(name)} follows the prefix ${JSON.stringify(stored['prefix'])}, not ${JSON.stringify(prefix)}: reset it, or use another name`,
       );
     }
-    if (typeof this.#destination !== 'function') return this.#destination.load({ name: sinkName, grant: this.#grant });
+    const sink = this.#destination;
+    if (typeof sink !== 'function') return this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
     return stored['synced'] === true ? Number(stored['revision']) : 0;
   }
 
@@ -201,20 +213,29 @@ class FeedConsumer {
     };
     const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, grant, commit };
     grant.assertHeld();
-    try {
-      if (typeof destination !== 'function') await destination.store({ name: sinkName, grant }, cursor, given);
-      else if (given !== undefined) await destination(given);
-    } catch (error) {
-      // An error after the loss of the lock was most likely caused by that loss.
-      grant.assertHeld();
-      // A sink may request a restart with GRANT_LOST. LEASE_AT_RISK may be about this lock, if a renewal has followed it.
-      if (typeof destination !== 'function' || isQuorateError(error, 'LEASE_AT_RISK')) throw error;
-      throw new FunctionFailure('the function of a feed has failed', { cause: error });
-    }
+    if (typeof destination !== 'function')
+      await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
+    else if (given !== undefined) await this.#call(async () => destination(given));
+    if (cursor > 0) this.#restarts.count = 0;
     if (!isCommitted) await commit();
     this.#cursor = cursor;
     if (batch.kind === 'events') traceWork('feed.events', name, batch.events.length);
     if (batch.kind === 'synced') traceWork('feed.snapshots', name, 1);
+  }
+
+  /** Calls the function or the sink. Its errors end `consume`, except for those that restart the consumer. */
+  async #call<Result>(call: () => Promise<Result>): Promise<Result> {
+    try {
+      return await call();
+    } catch (error) {
+      // An error after the loss of the lock was most likely caused by that loss.
+      this.#grant.assertHeld();
+      // LEASE_AT_RISK may be about this lock, if a renewal has followed it.
+      if (isQuorateError(error, 'LEASE_AT_RISK')) throw error;
+      const isRestart = typeof this.#destination !== 'function' && isQuorateError(error, 'GRANT_LOST');
+      if (isRestart && ++this.#restarts.count <= SINK_RESTARTS_MAX) throw error;
+      throw new FunctionFailure('the function or sink of a feed has failed', { cause: error });
+    }
   }
 
   async #commit(batch: WatchBatch, cursor: number, ops: readonly Op<unknown>[]): Promise<void> {

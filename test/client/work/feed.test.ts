@@ -84,6 +84,45 @@ describe('a feed', () => {
     },
   );
 
+  it.each([
+    { method: 'store', code: 'GRANT_LOST', calls: 4 },
+    { method: 'store', code: 'LEASE_LOST', calls: 1 },
+    { method: 'load', code: 'GRANT_LOST', calls: 4 },
+    { method: 'load', code: 'LEASE_NOT_FOUND', calls: 1 },
+  ] as const)("rejects after $calls calls if a sink's $method always throws $code", async ({ method, code, calls }) => {
+    const { cluster, client, consume, seenIn } = await openFeed();
+    const first = consume(client);
+    await seenIn(100);
+    await first.stop();
+    const thrown = new QuorateError(code);
+    const outcome = { calls: 0, rejection: undefined as unknown };
+    const fail = () => ((outcome.calls += 1), Promise.reject(thrown));
+    const sink: FeedSink = {
+      load: async () => (method === 'load' ? fail() : 0),
+      store: async (_claim, _cursor, batch) => (batch?.kind === 'synced' ? fail() : undefined),
+    };
+    const running = client.feed('f', { prefix: 'd/' }).consume(sink);
+    running.catch((error: unknown) => (outcome.rejection = error));
+    await cluster.clock.advance(10_000);
+    expect(outcome).toEqual({ calls, rejection: thrown });
+  });
+
+  it('starts again each time that a sink requests it, if the cursor advances in between', async () => {
+    const { cluster, client, write } = await openFeed();
+    const stored = { cursor: 0, seen: [] as string[], attempts: 0 };
+    const sink: FeedSink = {
+      load: async () => stored.cursor,
+      async store(_claim, cursor, batch) {
+        if (batch?.kind === 'events' && ++stored.attempts % 2 === 1) throw new QuorateError('GRANT_LOST');
+        if (batch?.kind === 'events') stored.seen.push(textOf(batch));
+        stored.cursor = cursor;
+      },
+    };
+    void client.feed('f', { prefix: 'd/' }).consume(sink);
+    for (const key of 'abcdex') await cluster.clock.advance(3_000).then(() => write(`d/${key}`));
+    expect(stored.seen.slice(0, 5)).toEqual(['put d/a', 'put d/b', 'put d/c', 'put d/d', 'put d/e']);
+  });
+
   it('starts again if its function fails because the commit found the feed reset', async () => {
     const { cluster, client, other, consume, seenIn, write } = await openFeed();
     consume(client, (batch) => batch.commit());

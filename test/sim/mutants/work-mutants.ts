@@ -83,15 +83,13 @@ export const WORK_MUTANTS: readonly Mutant[] = [
     name: 'feed committed before its batch',
     focus: FEED_WITHOUT_SINK,
     hazard: 'A consumer that dies during a batch loses its events.',
-    replacements: [
-      { file: FEED, find: '    grant.assertHeld();\n    try {', replace: '    await commit();\n    try {' },
-    ],
+    replacements: [{ file: FEED, find: '    grant.assertHeld();\n    if (', replace: '    await commit();\n    if (' }],
   },
   {
     name: "feed ignores the sink's cursor",
     focus: workWith('feed'),
     hazard: 'A sink gets a batch twice.',
-    replacements: [{ file: FEED, find: "if (typeof this.#destination !== 'function')", replace: 'if (false)' }],
+    replacements: [{ file: FEED, find: "if (typeof sink !== 'function')", replace: 'if (false)' }],
   },
   {
     name: 'feed continues after a compaction',

@@ -48,7 +48,8 @@ it('does not repeat a name that no user has: it may be a password', async () => 
 
 it('rejects an unknown user as usual after the hashing of the dummy password has failed once', async () => {
   let calls = 0;
-  const hash = (password: string) => (++calls === 1 ? Promise.reject(new Error('no memory')) : plainSecrets.hash(password));
+  const hash = (password: string) =>
+    ++calls === 1 ? Promise.reject(new Error('no memory')) : plainSecrets.hash(password);
   logins = new Logins({ secrets: { ...plainSecrets, hash }, clock: { now: () => now }, logger: silentLogger });
   const login = () => logins.check({ name: 'bob', password: 'any', address: 'h:1' }, undefined);
   await expect(login()).rejects.toThrow('no memory');
