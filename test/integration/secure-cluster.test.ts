@@ -52,7 +52,8 @@ async function begin(): Promise<void> {
   ports = Object.fromEntries(found) as typeof ports;
 }
 
-const urlOf = (name: Name, scheme = 'https'): string => `${scheme}://127.0.0.1:${ports[name]}`;
+/** With a host name, as in Kubernetes, members also dial the last known address and drop the slower connection. */
+const urlOf = (name: Name, scheme = 'https'): string => `${scheme}://localhost:${ports[name]}`;
 
 function certificateOf(name: Name): Options {
   const [cert, key] = [join(authority.folder, `${name}.pem`), join(authority.folder, `${name}.key`)];
@@ -67,7 +68,7 @@ async function start(name: Name, options: Options, scheme = 'https'): Promise<Ru
     name,
     'data-dir': join(folder, name),
     'storage-engine': 'classic-level',
-    'heartbeat-interval': 50,
+    'heartbeat-interval': 100,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urlOf(name, scheme),

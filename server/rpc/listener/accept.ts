@@ -39,6 +39,11 @@ export interface AcceptorParts {
   readonly onConnection: (socket: Socket) => void;
   /** Receives each accepted HTTP/1.1 connection. Default: such connections also go to `onConnection`. */
   readonly onHttp1?: ((socket: Socket) => void) | undefined;
+  /**
+   * True on a peer port, where a disconnect during the handshake is not logged. A healthy member dials a peer by two
+   * routes and drops the slower connection. If the dialing member rejects our certificate, that member logs the reason.
+   */
+  readonly isPeerPort?: boolean;
 }
 
 interface PendingConnection {
@@ -85,6 +90,11 @@ export class Acceptor {
     });
   }
 
+  /** Stops tracking every pending connection, so that its end is not logged as a client's failure. */
+  forgetPending(): void {
+    for (const pending of this.#pending.values()) pending.untrack();
+  }
+
   #track(socket: Socket): PendingConnection {
     const key = keyOf(socket);
     const isPending = (): boolean => this.#pending.get(key) === pending;
@@ -106,7 +116,7 @@ export class Acceptor {
     this.#pending.set(key, pending);
     socket.once('close', () => {
       // A client that disconnects without sending anything is a TCP probe, and is not logged.
-      const reason = pending.refusal ?? (pending.hasSentData ? DISCONNECTED : undefined);
+      const reason = pending.refusal ?? (pending.hasSentData && !this.#parts.isPeerPort ? DISCONNECTED : undefined);
       if (isPending() && reason !== undefined) this.#logRejection(pending.caller, reason);
       untrack();
     });

@@ -91,6 +91,7 @@ export class Listeners {
   }
 
   destroyConnections(): void {
+    this.#acceptor.forgetPending();
     for (const socket of this.#sockets) socket.destroy();
   }
 

@@ -102,6 +102,7 @@ export class BootstrapPeerServer {
     this.#listeners = new Listeners({
       ...parts,
       onConnection: (socket) => this.#server.accept(socket),
+      isPeerPort: true,
       connectionsMax: peerConnectionsMax(),
     });
   }

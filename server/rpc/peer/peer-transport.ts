@@ -126,7 +126,12 @@ export class GrpcPeerTransport implements PeerTransport {
   /** Binds the peer URLs. Call it before `start`. Rejects with ListenError if an address cannot be bound. */
   async listen(): Promise<void> {
     const onConnection = (socket: Socket): void => this.#server.accept(socket);
-    this.#listeners = new Listeners({ ...this.#parts, onConnection, connectionsMax: peerConnectionsMax() });
+    this.#listeners = new Listeners({
+      ...this.#parts,
+      onConnection,
+      isPeerPort: true,
+      connectionsMax: peerConnectionsMax(),
+    });
     this.#listening = await this.#listeners.listen(this.#parts.listen);
   }
 

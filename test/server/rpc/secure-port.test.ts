@@ -218,7 +218,20 @@ it('who calls can be seen from each call', async () => {
   expect(names).toEqual(['alice']);
 });
 
-/** Its status is a failure, or it is none: empty. */
+it('does not blame a client for a handshake that the member itself interrupts', async () => {
+  const said: string[] = [];
+  const logger = loggerTo(said);
+  const certificates = certificatesFor({}, logger);
+  const listeners = new Listeners({ clock: systemClock, logger, certificates, onConnection: () => undefined });
+  const [bound] = await listeners.listen([endpointUrl('127.0.0.1', 0, 'https')]);
+  await handshake(bound?.port ?? 0, {});
+  listeners.stopListening();
+  listeners.destroyConnections();
+  await listeners.allClosed();
+  expect(said).toEqual([]);
+});
+
+/** Makes one call and returns its error message, which is empty if the call succeeds. */
 async function messageOf(session: ClientHttp2Session): Promise<string> {
   session.on('error', () => undefined);
   ends.push(() => session.destroy());

@@ -62,9 +62,10 @@ async function member(memberId: bigint, options: Options, scheme: Scheme, callee
   return { transport, said };
 }
 
-const HUNG_UP = 'it may not accept the certificate of this member';
+/** A member that only sees the other one disconnect logs nothing, because healthy members drop connections too. */
+const NOT_LOGGED = undefined;
 
-it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: string, atCallee: string]>([
+it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: string, atCallee: string | undefined]>([
   [
     'the caller shows no certificate',
     () => ({}),
@@ -105,54 +106,54 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
     () => showing(good),
     () => showing(other.issue('x')),
     'the remote certificate is signed by an untrusted CA',
-    HUNG_UP,
+    NOT_LOGGED,
   ],
   [
     'its certificate has expired',
     () => showing(good),
     () => issued({ fromDays: -9, toDays: -1 }),
     'the remote certificate has expired',
-    HUNG_UP,
+    NOT_LOGGED,
   ],
   [
     'its certificate is for later',
     () => showing(good),
     () => issued({ fromDays: 1 }),
     'the remote certificate is not valid yet',
-    HUNG_UP,
+    NOT_LOGGED,
   ],
   [
     'its certificate was revoked',
     () => ({ ...showing(good), 'peer-crl-file': authority.crlFile }),
     () => showing(revoked),
     'the remote certificate was revoked',
-    HUNG_UP,
+    NOT_LOGGED,
   ],
   [
     'its certificate is for another host',
     () => showing(good),
     () => issued({ san: 'DNS:elsewhere.test' }),
     'the remote certificate does not match the host name',
-    HUNG_UP,
+    NOT_LOGGED,
   ],
   [
     'its name is not allowed',
     () => ({ ...showing(good), 'peer-cert-allowed-cn': 'good' }),
     () => issued({ cn: 'stranger' }),
     'has the common name "stranger", which is not allowed here',
-    HUNG_UP,
+    NOT_LOGGED,
   ],
 ])('%s', async (_, caller, callee, atCaller, atCallee) => {
   const called = await member(2n, { ...TRUSTED(), ...showing(good), ...callee() }, 'https');
   const url = called.transport.listening[0]?.url;
   const calling = await member(1n, { ...TRUSTED(), ...caller() }, 'http', url);
   await expect.poll(() => calling.said.join('\n'), { timeout: 5_000 }).toContain(atCaller);
-  await expect.poll(() => called.said.join('\n'), { timeout: 5_000 }).toContain(atCallee);
   const snapshot = calling.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
   await expect(snapshot).rejects.toThrow(atCaller);
   expect(calling.transport.levelOf(2n)).toBeUndefined();
   expect(calling.said.filter((line) => line.includes(atCaller))).toHaveLength(1);
-  expect(called.said.filter((line) => line.includes(atCallee))).toHaveLength(1);
+  const refusals = (): string[] => called.said.filter((line) => line.includes('caller refused'));
+  await expect.poll(refusals).toEqual(atCallee === NOT_LOGGED ? [] : [expect.stringContaining(atCallee)]);
 });
 
 it.each<[name: string, spoken: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
