@@ -128,6 +128,7 @@ const expected: Record<string, () => number[]> = {
   'Concurrency of a queue consumer': () => [constant('work/queue', 'CONCURRENCY_MAX', 'client')],
   'Lost consumers per job': () => [constant('work/queue-upkeep', 'LOSSES_MAX', 'client')],
   "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
+  "Restarts that a feed's sink requests": () => [constant('work/feed', 'SINK_RESTARTS_MAX', 'client')],
 };
 
 it('the limits page has one row for each limit, with the values of the constants', () => {
