@@ -39,7 +39,10 @@ describe('requests', () => {
       for (let place = 0; place < 12; place += 1) await client.kv.put(`k${place}`, Buffer.alloc(500_000));
       let scanned = 0;
       for await (const _ of client.kv.scan({ prefix: 'k' })) scanned += 1;
-      return [scanned, (await client.kv.list({ prefix: 'k' })).entries.length, cluster.now];
+      const result = [scanned, (await client.kv.list({ prefix: 'k' })).entries.length, cluster.now];
+      // An open cluster that is idle during the second run would be reported as stalled.
+      await cluster.close();
+      return result;
     };
     const first = await run();
     expect(first.slice(0, 2)).toEqual([12, 12]);
