@@ -25,10 +25,17 @@ const tarballProject = join(scratch, 'tarball');
 const installations = [
   { from: 'a packed tarball', node: node20 ?? '', source: () => pack(scratch), folder: tarballProject },
   // RocksDB has no prebuilt binding for Node.js 24, and npm must not try to compile it.
-  { from: 'git', node: node24 ?? '', source: async () => `git+file://${root}`, folder: join(scratch, 'git') },
+  { from: 'git', node: node24 ?? '', source: lastCommit, folder: join(scratch, 'git') },
 ];
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
+
+/** Returns the URL of a repository with only the last commit. npm clones three times, and the history would be slow. */
+async function lastCommit(): Promise<string> {
+  const repository = join(scratch, 'quorate.git');
+  await run('git', ['clone', '--quiet', '--bare', '--depth=1', `file://${root}`, repository]);
+  return `git+file://${repository}`;
+}
 
 function environment(node: string): Readonly<Record<string, string>> {
   return { PATH: `${node}${delimiter}${process.env['PATH']}` };
