@@ -88,7 +88,8 @@ const hints: Readonly<Record<string, string>> = {
 
 export function replyWithFailure(exchange: Exchange, status: Failure): void {
   const { name, text: message, quorateCode: code = '', quorateDetail: detail = '' } = status;
-  const more = hints[code] ?? (detail === '' ? '' : `: ${detail}`);
+  // Our own error texts already end with the detail. Those of etcd do not.
+  const more = hints[code] ?? (message.endsWith(detail) ? '' : `: ${detail}`);
   reply(exchange, text(httpStatusOf(name, code), `${message}${more}\n`), code === '' ? {} : { 'quorate-code': code });
 }
 

@@ -45,6 +45,11 @@ describe('POST on a key', () => {
     expect([lease, await json('/kv/n')]).toMatchObject([expect.any(String), { value: '-2', lease }]);
   });
 
+  it('states the reason of a rejection once', async () => {
+    const { body } = await post('/kv/n?add=-777&min=0');
+    expect(body.match(/-777/g)).toHaveLength(1);
+  });
+
   it('appends under a new key', async () => {
     const { status, body } = await post('/kv/log/?append', 'line');
     expect([status, JSON.parse(body)]).toEqual([201, { key: 'log/0000000000000002-000000' }]);
