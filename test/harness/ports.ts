@@ -1,7 +1,6 @@
 /**
- * Allocates loopback ports for test processes, at random between 20000 and the kernel's ephemeral range. A member may
- * bind its ports only seconds later, so each port is reserved by a file in a directory that all of the user's test
- * processes share.
+ * Allocates loopback ports for test processes, at random below the kernel's ephemeral range. A member may bind its ports
+ * only seconds later, so each port is reserved by a file in a directory that all of the user's test processes share.
  */
 import { randomInt } from 'node:crypto';
 import { closeSync, mkdirSync, openSync, rmSync, statSync } from 'node:fs';
@@ -9,8 +8,9 @@ import { createServer } from 'node:net';
 import { tmpdir, userInfo } from 'node:os';
 import { join } from 'node:path';
 
-const portMin = 20_001;
-const portMax = 32_767;
+/** The range lies between the default ports of `quorate dev`, which the test of the documentation uses. */
+const portMin = 22_381;
+const portMax = 32_378;
 const attemptsMax = 100;
 /** A reservation older than this is stale: the process that made it must have crashed. */
 const notedMs = 600_000;

@@ -23,7 +23,7 @@ import { linkPackages } from '../harness/package.js';
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const localClusterPage = 'docs/operations/bootstrap.md';
-const serveTimeoutMs = 180_000;
+const blockTimeoutMs = 180_000;
 
 /** Skips `npm ci`. CI has run it in a fresh checkout just before the tests, and the copy uses that installation. */
 const shellPrelude = 'npm() { [ "$*" = ci ] || command npm "$@"; }\n';
@@ -87,7 +87,7 @@ async function stop(server: ChildProcess | undefined): Promise<void> {
 async function untilLeader(server: ChildProcess): Promise<void> {
   let output = '';
   await new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error(`no leader was elected:\n${output}`)), serveTimeoutMs);
+    const timer = setTimeout(() => reject(new Error(`no leader was elected:\n${output}`)), blockTimeoutMs);
     const onOutput = (chunk: Buffer): void => {
       output += chunk.toString();
       if (!/leader known|Quorate is ready/.test(output)) return;
@@ -119,6 +119,13 @@ it('every shell block in the documentation has a marker', () => {
   expect(pages[0]?.path).toBe(localClusterPage);
 });
 
+it('no command listens on a port that Linux may have given to an outgoing connection', () => {
+  const scripts = pages.flatMap(({ blocks }) => blocks.map(({ script }) => script)).join('\n');
+  const ports = [...scripts.matchAll(/127\.0\.0\.1:(\d+)/g)].map(([, port]) => Number(port));
+  expect(ports).toContain(2_379);
+  expect(ports.filter((port) => port >= 32_768)).toEqual([]);
+});
+
 describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', () => {
   let cwd = '';
   let server: ChildProcess | undefined;
@@ -146,7 +153,9 @@ describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', ()
       } else if (kind === 'runs') {
         for (const PATH of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {
           const env = { ...process.env, PATH };
-          const { stderr, stdout } = await run('bash', ['-euc', shellPrelude + script], { cwd, env });
+          // `timeout` also ends the block's background processes, so a block that hangs fails with its output.
+          const args = [String(blockTimeoutMs / 1_000), 'bash', '-euc', shellPrelude + script];
+          const { stderr, stdout } = await run('timeout', args, { cwd, env });
           expect(`${stdout}${stderr}`).not.toBe('');
         }
       }
