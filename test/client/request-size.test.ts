@@ -8,7 +8,7 @@ const LIMIT = 1_572_864;
 let server: RunningServer;
 beforeAll(async () => {
   const loopback = 'http://127.0.0.1:0';
-  const quick = { 'heartbeat-interval': 40, 'election-timeout': 200 };
+  const quick = { 'heartbeat-interval': 20, 'election-timeout': 200 };
   const listen = { 'listen-client-urls': loopback, 'listen-peer-urls': loopback };
   server = await startServer(createConfig({ 'data-dir': ':memory:', ...listen, ...quick }));
 });

@@ -26,7 +26,7 @@ async function serve(options: object = {}, scheme = 'https'): Promise<string> {
   const server = await startServer(
     createConfig({
       'data-dir': ':memory:',
-      'heartbeat-interval': 40,
+      'heartbeat-interval': 20,
       'election-timeout': 200,
       'listen-client-urls': `${scheme}://127.0.0.1:0`,
       'listen-peer-urls': 'http://127.0.0.1:0',

@@ -26,14 +26,11 @@ export const isRepeatedOnGrpcJs = process.env['QUORATE_GRPC_SERVER'] === 'grpc-j
 
 /** The bundled server entry point of the current build, as it is published. */
 export const quorateMain: string = resolve(import.meta.dirname, '../../dist/server/quorate.cjs');
-/** Whether members are set up to use little CPU time. Benchmarks, drills and exploration run them as they are published. */
-const savesCpu = process.env['VITEST'] === 'true' && !isExploring;
-/** Node.js flags that make a member cheaper to start. */
-export const quickStartArgs: readonly string[] = savesCpu
-  ? ['--require', join(import.meta.dirname, 'short-lived-member.cjs')]
-  : [];
-/** An idle member spends its CPU time on Raft ticks, ten per heartbeat. The election timeout allows at most 200 ms. */
-const heartbeatMs = savesCpu ? 200 : 100;
+/** Node.js flags that make a member cheaper to start. Benchmarks, drills and exploration run it as it is published. */
+export const quickStartArgs: readonly string[] =
+  process.env['VITEST'] === 'true' && !isExploring
+    ? ['--require', join(import.meta.dirname, 'short-lived-member.cjs')]
+    : [];
 const servingTimeoutMs = 60_000;
 const retryPauseMs = 20;
 const startTimeoutMs = servingTimeoutMs + 30_000;
@@ -163,7 +160,7 @@ export function memberArguments(spec: MemberSpec): readonly string[] {
     'initial-advertise-peer-urls': spec.peerUrl,
     'initial-cluster': spec.initialCluster,
     'initial-cluster-state': 'new',
-    'heartbeat-interval': String(heartbeatMs),
+    'heartbeat-interval': '100',
     'election-timeout': '1000',
   }).flatMap(([flag, value]) => [`--${flag}`, value]);
 }

@@ -21,7 +21,7 @@ function start(name: string, url: string, others: readonly string[]): Promise<Ru
   const config = createConfig({
     name,
     'data-dir': ':memory:',
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': url,

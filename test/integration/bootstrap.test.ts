@@ -113,7 +113,7 @@ describe('three members', () => {
       name,
       'data-dir': join(folder, name),
       'storage-engine': 'classic-level',
-      'heartbeat-interval': 100,
+      'heartbeat-interval': 50,
       'election-timeout': 500,
       'listen-client-urls': 'http://127.0.0.1:0',
       'listen-peer-urls': url,

@@ -29,7 +29,7 @@ async function start(dataDir: string, scheme: string, options: object): Promise<
     'storage-engine': 'classic-level',
     'peer-service': 'localhost',
     'bootstrap-size': 1,
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': `${scheme}://127.0.0.1:${port},http://127.0.0.1:0`,
     'listen-peer-urls': `http://127.0.0.1:${await freePort()}`,

@@ -12,7 +12,7 @@ const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ ad
 
 async function start(options: Parameters<typeof createConfig>[0]) {
   const urls = { 'listen-client-urls': ANY_PORT, 'listen-peer-urls': ANY_PORT };
-  const timing = { 'heartbeat-interval': 100, 'election-timeout': 500 };
+  const timing = { 'heartbeat-interval': 20, 'election-timeout': 500 };
   const server = await startServer(createConfig({ 'data-dir': ':memory:', ...urls, ...timing, ...options }));
   onTestFinished(() => server.stop());
   return server;

@@ -41,7 +41,7 @@ it('members with different gRPC servers replicate, transfer snapshots and serve 
       'grpc-server': SERVERS[name],
       'data-dir': join(folder, name),
       'storage-engine': 'classic-level',
-      'heartbeat-interval': 100,
+      'heartbeat-interval': 50,
       'election-timeout': 500,
       'snapshot-count': 10,
       'snapshot-catchup-entries': 0,

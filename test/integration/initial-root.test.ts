@@ -23,7 +23,7 @@ afterAll(() => rmSync(folder, { recursive: true }));
 async function start(options: object): Promise<RunningServer> {
   const config = createConfig({
     'data-dir': ':memory:',
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': 'http://127.0.0.1:0',

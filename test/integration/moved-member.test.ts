@@ -40,7 +40,7 @@ async function start(
   const config = createConfig({
     'data-dir': join(folder, options['name'] ?? 'default'),
     'storage-engine': 'classic-level',
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     ...options,

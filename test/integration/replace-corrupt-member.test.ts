@@ -39,7 +39,7 @@ async function start(name: Name): Promise<RunningServer> {
     name,
     'data-dir': join(folder, name),
     'storage-engine': 'classic-level',
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls.get(name),

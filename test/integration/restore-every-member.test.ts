@@ -34,7 +34,7 @@ async function start(name: Name, run: string, dependencies?: ServerDependencies,
   const config = createConfig({
     name,
     'data-dir': join(folder, run, name),
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[name],

@@ -28,7 +28,7 @@ const backupFile = (): string => join(folder, 'backup.db');
 async function start(dataDir: string): Promise<RunningServer> {
   const config = createConfig({
     'data-dir': join(folder, dataDir),
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': 'http://127.0.0.1:0',

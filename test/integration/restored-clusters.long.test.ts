@@ -37,7 +37,7 @@ async function start(name: 'a' | 'b', dataDir: string): Promise<RunningServer> {
   const config = createConfig({
     name,
     'data-dir': join(folder, dataDir),
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[name],

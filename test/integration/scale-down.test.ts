@@ -41,7 +41,7 @@ async function start(number: number): Promise<void> {
     name: `q-${number}`,
     'data-dir': dataOf(number),
     'storage-engine': 'classic-level',
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-metrics-urls': 'http://127.0.0.1:0',

@@ -46,7 +46,7 @@ function start(
   const config = createConfig({
     name,
     'data-dir': name === 'late' && folder !== undefined ? folder : ':memory:',
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': urls[name],

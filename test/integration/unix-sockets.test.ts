@@ -24,7 +24,7 @@ const tlsFlags = { 'cert-file': certFile, 'key-file': keyFile, 'trusted-ca-file'
 
 async function start(options: Parameters<typeof createConfig>[0] = {}) {
   const urls = { 'listen-client-urls': url, 'listen-peer-urls': 'http://127.0.0.1:0' };
-  const timing = { 'heartbeat-interval': 100, 'election-timeout': 500 };
+  const timing = { 'heartbeat-interval': 20, 'election-timeout': 500 };
   const server = await startServer(createConfig({ 'data-dir': ':memory:', ...urls, ...timing, ...options }));
   onTestFinished(() => server.stop());
   return server;

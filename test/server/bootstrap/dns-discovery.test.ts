@@ -45,7 +45,7 @@ function start(place: number, more: object = {}, signal?: AbortSignal): Promise<
     name: `m${place}`,
     'data-dir': join(folder, `${place}`),
     'storage-engine': 'classic-level',
-    'heartbeat-interval': 100,
+    'heartbeat-interval': 50,
     'election-timeout': 500,
     'listen-client-urls': 'http://127.0.0.1:0',
     'listen-peer-urls': `http://127.0.0.1:${ports[place]}`,

@@ -86,7 +86,7 @@ export async function serveMember({
     clock: systemClock,
     random: seededRandom(1),
     logger: silentLogger,
-    options: { ...TEST_OPTIONS, heartbeatMs: 40, electionMs, checkInvariants: false },
+    options: { ...TEST_OPTIONS, heartbeatMs: 20, electionMs, checkInvariants: false },
   });
   const stats = new Stats(systemClock);
   const kv = new KvMember(node, store, systemClock, 0xc1n);

@@ -27,7 +27,7 @@ export interface LoadedSummary {
 }
 
 function configOf(dataDir: string, engine: ProductionEngine): ServerConfig {
-  const options = { 'data-dir': dataDir, 'storage-engine': engine, 'heartbeat-interval': 40, 'election-timeout': 200 };
+  const options = { 'data-dir': dataDir, 'storage-engine': engine, 'heartbeat-interval': 20, 'election-timeout': 200 };
   return { ...createConfig(options), listenClientUrls: [], listenPeerUrls: [] };
 }
 
