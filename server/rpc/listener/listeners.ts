@@ -18,7 +18,7 @@ import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Logger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
-import { connectionsMax } from './connection-limits.js';
+import { connectionsMax, peerConnectionsMax } from './connection-limits.js';
 import { Acceptor, type AcceptorParts } from './accept.js';
 import { listenOnSocket, nameUnixClient } from './unix-socket.js';
 
@@ -43,7 +43,7 @@ export function logIpv6Bind(bound: Promise<unknown>, { url }: EndpointUrl, logge
 const dropLogIntervalMs = 10_000;
 
 export interface ListenersPorts extends AcceptorParts {
-  /** Maximum connections per listen address. Default: the limit for client ports. */
+  /** Maximum connections per listen address. Default: the limit for peer ports with `isPeerPort`, else for client ports. */
   readonly connectionsMax?: number;
 }
 
@@ -139,7 +139,7 @@ export class Listeners {
     // Accepting can fail later, such as when file descriptors run out. The listener keeps running.
     server.on('error', (error) => this.#ports.logger.error('accepting a connection failed', { error }));
     this.#servers.push(server);
-    const { connectionsMax: most = connectionsMax() } = this.#ports;
+    const most = this.#ports.connectionsMax ?? (this.#ports.isPeerPort ? peerConnectionsMax() : connectionsMax());
     const key = Object.values(address).join(' ');
     const open = (): number => this.#open.get(key) ?? 0;
     server.on('connection', (socket) => {

@@ -13,7 +13,6 @@ import { UNLIMITED } from '../call/partial-message.js';
 import { MethodRegistry, methodPath } from '../call/registry.js';
 import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
 import { GrpcJsServer } from '../grpc-js/server.js';
-import { peerConnectionsMax } from '../listener/connection-limits.js';
 import { Listeners, type ListenersPorts } from '../listener/listeners.js';
 import { DESCRIBE_PATH, EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
 import { helloIn } from './peer-frames.js';
@@ -103,7 +102,6 @@ export class BootstrapPeerServer {
       ...parts,
       onConnection: (socket) => this.#server.accept(socket),
       isPeerPort: true,
-      connectionsMax: peerConnectionsMax(),
     });
   }
 

@@ -18,7 +18,6 @@ import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../grpc/
 import { UNLIMITED } from '../call/partial-message.js';
 import { MethodRegistry, methodPath } from '../call/registry.js';
 import { decodeMessage, encodeMessage, passBytes } from '../framing/codec.js';
-import { peerConnectionsMax } from '../listener/connection-limits.js';
 import { IncomingMessages } from '../call/incoming-messages.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import {
@@ -126,12 +125,7 @@ export class GrpcPeerTransport implements PeerTransport {
   /** Binds the peer URLs. Call it before `start`. Rejects with ListenError if an address cannot be bound. */
   async listen(): Promise<void> {
     const onConnection = (socket: Socket): void => this.#server.accept(socket);
-    this.#listeners = new Listeners({
-      ...this.#parts,
-      onConnection,
-      isPeerPort: true,
-      connectionsMax: peerConnectionsMax(),
-    });
+    this.#listeners = new Listeners({ ...this.#parts, onConnection, isPeerPort: true });
     this.#listening = await this.#listeners.listen(this.#parts.listen);
   }
 
