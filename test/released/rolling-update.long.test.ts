@@ -8,13 +8,13 @@ import { quorateMain, requirePeer } from '../harness/etcd.js';
 import { runs } from '../harness/seed.js';
 import { runReleasedProgram } from './released-data.js';
 import { Load } from './load.js';
-import { buildRelease } from './old-release.js';
+import { buildRelease, needsHistory, RELEASES } from './old-release.js';
 
 const buildTimeoutMs = 600_000;
 const times = runs({ always: 1, exploring: 10 });
 const timeoutMs = 300_000 * times;
 
-describe.runIf(requirePeer('quorate')).concurrent.each(['ab26b6b', 'febb792a'])(
+describe.runIf(requirePeer('quorate') && needsHistory()).concurrent.each(RELEASES)(
   'a rolling update from %s',
   (release) => {
     let oldMain = '';
