@@ -14,7 +14,7 @@ import { openMemberStore } from '../../server/storage/open-member-store.js';
 import { type MemberSpec, memberArguments } from '../harness/etcd.js';
 import { startProcess } from '../harness/process.js';
 import { unpackMembers } from './released-data.js';
-import { buildRelease } from './old-release.js';
+import { buildRelease, needsHistory } from './old-release.js';
 
 const timeoutMs = 600_000;
 let root = '';
@@ -48,7 +48,7 @@ async function raiseLevel({ dataDir }: MemberSpec, isApplied: boolean): Promise<
   await store.close();
 }
 
-it.each([
+it.runIf(needsHistory()).each([
   { where: 'in the log', isApplied: false, code: 7, reason: 'a log entry without a proposal id' },
   { where: 'in the state', isApplied: true, code: 4, reason: 'has format version 2, this release reads 1 only' },
 ])('ab26b6b stops at a raised level $where', { timeout: timeoutMs }, async ({ isApplied, code, reason }) => {

@@ -14,6 +14,7 @@ import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.js'
 import { until } from '../harness/cluster.js';
 import { type MemberSpec, planMembers, quorateMain, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import type { RunningProcess } from '../harness/process.js';
+import { RELEASES } from './old-release.js';
 import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './released-data.js';
 import { StoreView } from './store-view.js';
 
@@ -85,63 +86,72 @@ describe.runIf(requirePeer('quorate'))('the data of ab26b6b', () => {
   });
 });
 
-describe.runIf(requirePeer('quorate', 'etcdctl'))('the data of febb792a', { timeout: timeoutMs }, () => {
-  /** Replaces `untilServing`, which reads without logging in, because these stores have authentication enabled. */
-  const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
-    const isKnown = async () => member.exit() !== undefined || member.logTail().includes('leader known') || undefined;
-    await until('a leader', timeoutMs, isKnown);
-  };
+describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
+  'the data of %s',
+  { timeout: timeoutMs },
+  (release) => {
+    /** Replaces `untilServing`, which reads without logging in, because these stores have authentication enabled. */
+    const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
+      const isKnown = async () => member.exit() !== undefined || member.logTail().includes('leader known') || undefined;
+      await until('a leader', timeoutMs, isKnown);
+    };
 
-  async function contentOf({ endpoint }: MemberSpec) {
-    const login = [`--endpoints=${endpoint}`, '--user=root:sample-root', '--dial-timeout=60s', '--command-timeout=60s'];
-    const { header, kvs } = JSON.parse((await run('etcdctl', [...login, 'get', '', '--from-key', '-w=json'])).stdout);
-    const kvsSha256 = createHash('sha256').update(JSON.stringify(kvs)).digest('hex');
-    return { keys: kvs.length, revision: header.revision, kvsSha256 };
-  }
-
-  const recorded = async (archive: string) =>
-    JSON.parse(await readFile(releasedFile('febb792a', `${archive}.json`), 'utf8'));
-
-  async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read'): Promise<void> {
-    const endpoints = specs.map(({ endpoint }) => endpoint);
-    expect(await runReleasedProgram(endpoints, mode, 'febb792a')).toBe(`program of febb792a: ${mode} holds`);
-  }
-
-  it.for([
-    { archive: 'one-rocksdb', members: 1 },
-    { archive: 'one-classic', members: 1 },
-    { archive: 'three-classic', members: 3 },
-  ])('$archive opens whole, and the released program reads it', async ({ archive, members }, { skip }) => {
-    skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
-    const specs = await unpackMembers(archive, members, root, 'febb792a');
-    await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
-    for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));
-    await runProgram(specs, 'read');
-  });
-
-  it('the backup is restored with all keys, users and schedules', async () => {
-    const specs = await planMembers(1, root);
-    for (const spec of specs) {
-      const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
-      await run(process.execPath, [quorateMain, 'restore', releasedFile('febb792a', 'backup.db.gz'), ...flags]);
-      await start(spec, untilLeaderKnown);
-      const [{ revision, ...content }, { revision: saved, ...expected }] = [
-        await contentOf(spec),
-        await recorded('one-classic'),
+    async function contentOf({ endpoint }: MemberSpec) {
+      const login = [
+        `--endpoints=${endpoint}`,
+        '--user=root:sample-root',
+        '--dial-timeout=60s',
+        '--command-timeout=60s',
       ];
-      expect(content).toEqual(expected);
-      expect(revision).toBeGreaterThanOrEqual(saved);
+      const { header, kvs } = JSON.parse((await run('etcdctl', [...login, 'get', '', '--from-key', '-w=json'])).stdout);
+      const kvsSha256 = createHash('sha256').update(JSON.stringify(kvs)).digest('hex');
+      return { keys: kvs.length, revision: header.revision, kvsSha256 };
     }
-    await runProgram(specs, 'read');
-  });
 
-  it('the released program fills a new cluster and reads it', async () => {
-    const specs = await planMembers(1, root);
-    await Promise.all(specs.map((spec) => start(spec)));
-    await runProgram(specs, 'write');
-    await runProgram(specs, 'read');
-  });
-});
+    const recorded = async (archive: string) =>
+      JSON.parse(await readFile(releasedFile(release, `${archive}.json`), 'utf8'));
+
+    async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read'): Promise<void> {
+      const endpoints = specs.map(({ endpoint }) => endpoint);
+      expect(await runReleasedProgram(endpoints, mode, release)).toContain(`program of ${release}: ${mode} holds`);
+    }
+
+    it.for([
+      { archive: 'one-rocksdb', members: 1 },
+      { archive: 'one-classic', members: 1 },
+      { archive: 'three-classic', members: 3 },
+    ])('$archive opens whole, and the released program reads it', async ({ archive, members }, { skip }) => {
+      skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+      const specs = await unpackMembers(archive, members, root, release);
+      await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
+      for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));
+      await runProgram(specs, 'read');
+    });
+
+    it('the backup is restored with all keys and users', async () => {
+      const specs = await planMembers(1, root);
+      for (const spec of specs) {
+        const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
+        await run(process.execPath, [quorateMain, 'restore', releasedFile(release, 'backup.db.gz'), ...flags]);
+        await start(spec, untilLeaderKnown);
+        const [{ revision, ...content }, { revision: saved, ...expected }] = [
+          await contentOf(spec),
+          await recorded('one-classic'),
+        ];
+        expect(content).toEqual(expected);
+        expect(revision).toBeGreaterThanOrEqual(saved);
+      }
+      await runProgram(specs, 'read');
+    });
+
+    it('the released program fills a new cluster and reads it', async () => {
+      const specs = await planMembers(1, root);
+      await Promise.all(specs.map((spec) => start(spec)));
+      await runProgram(specs, 'write');
+      await runProgram(specs, 'read');
+    });
+  },
+);
 
 /** Releases the archived lock, and checks that the archived waiter acquires it with a higher fencing token. */
 async function passTheLockOn(endpoint: string): Promise<void> {

@@ -8,17 +8,16 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import type { MemberSpec } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
+import type { Release } from './old-release.js';
 
 const run = promisify(execFile);
 const repository = resolve(import.meta.dirname, '../..');
-
-export type Release = 'ab26b6b' | 'febb792a';
 
 export const releasedFile = (release: Release, name: string): string =>
   join(repository, 'test/testdata/released', release, name);
 
 /** The base peer port of each release's data. The ports are fixed, because member IDs are derived from peer URLs. */
-const PEER_PORTS: Readonly<Record<Release, number>> = { ab26b6b: 26_310, febb792a: 31_310 };
+const PEER_PORTS: Readonly<Record<Release, number>> = { ab26b6b: 26_310, febb792a: 31_310, '66fa5c96': 31_410 };
 
 /** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */
 export async function unpackMembers(

@@ -8,6 +8,7 @@ import { connect } from '../../client/index.js';
 import { commands } from '../../ctl/spec/commands.js';
 import { startServer, TestClock } from '../../server/index.js';
 import { quorateMain, requirePeer, useMembers } from '../harness/etcd.js';
+import { RELEASES } from './old-release.js';
 import { releasedFile } from './released-data.js';
 
 const root = resolve(import.meta.dirname, '../..');
@@ -51,9 +52,9 @@ async function methodNames(): Promise<string[]> {
   );
 }
 
-describe.runIf(requirePeer('quorate'))('the names of febb792a', () => {
+describe.runIf(requirePeer('quorate')).each(RELEASES.slice(1))('the names of %s', (release) => {
   const cluster = useMembers('quorate', 1);
-  const released = readFileSync(releasedFile('febb792a', 'surface.txt'), 'utf8');
+  const released = readFileSync(releasedFile(release, 'surface.txt'), 'utf8');
   const offered: Record<string, () => string[] | Promise<string[]>> = {
     entry: () => Object.keys(entries),
     error: () => matches(read('docs/reference/errors.md'), /^\| `(\w+)`/gm),
