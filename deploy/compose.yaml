@@ -3,7 +3,7 @@
 name: quorate
 
 x-member: &member
-  image: quorate:0.2.0
+  image: quorate:0.3.0
   build:
     context: ..
     dockerfile: deploy/docker/Dockerfile

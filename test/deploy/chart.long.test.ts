@@ -165,7 +165,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     const first = await setOf(ownChart);
     const next = await setOf(await chartWith(/^appVersion: .*$/m, 'appVersion: 7.0.0'));
     expect(JSON.stringify(next)).toContain('quorate:7.0.0');
-    expect(JSON.parse(JSON.stringify(next).replaceAll('quorate:7.0.0', 'quorate:0.2.0'))).toEqual(first);
+    expect(JSON.parse(JSON.stringify(next).replaceAll('quorate:7.0.0', 'quorate:0.3.0'))).toEqual(first);
   });
 
   it.each([
