@@ -9,12 +9,12 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { requirePeer } from '../harness/etcd.js';
-import { isExploring } from '../harness/seed.js';
+import { needs, needsExplore, needsLinux } from '../harness/requirements.js';
 
 const run = promisify(execFile);
 const quorate = resolve(import.meta.dirname, '../../server/dist/quorate.cjs');
 const script = (name: string): string => join(import.meta.dirname, 'gateway-clients', `${name}.sh`);
-const isPossible = isExploring && process.platform === 'linux' && process.getuid?.() === 0 && requirePeer('quorate');
+const isPossible = needsExplore() && needsLinux() && needs('root', process.getuid?.() === 0) && requirePeer('quorate');
 
 describe.skipIf(!isPossible)('through the JSON gateway', () => {
   let folder = '';

@@ -10,13 +10,14 @@ import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
 import { RocksdbEngine } from '../../server/storage/engine/rocksdb-engine.js';
 import { describeEngine, type EngineFixture } from './engine.contract.js';
+import { needs } from '../harness/requirements.js';
 
 describeEngine('memory', async () => {
   const disk = new MemoryDisk();
   return { create: () => new MemoryEngine(disk), dispose: async () => undefined };
 });
 // The RocksDB binding is never imported where it would abort the process.
-describe.skipIf(rocksdbRefusal(thisHost()) !== undefined)('where RocksDB loads', () => {
+describe.runIf(needs('RocksDB', rocksdbRefusal(thisHost()) === undefined))('where RocksDB loads', () => {
   describeEngine('rocksdb', () => onDisk((location) => new RocksdbEngine(location)));
 });
 describeEngine('classic-level', () => onDisk((location) => new ClassicLevelEngine(location)));

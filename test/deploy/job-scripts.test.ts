@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { needsLinux } from '../harness/requirements.js';
 
 const scripts = resolve(import.meta.dirname, '../../deploy/helm/quorate/scripts');
 const backups = [1, 2, 3].map((day) => `quorate-2020010${day}T030000Z.db`);
@@ -28,7 +29,7 @@ function runJob(script: string, stub: string, ...args: string[]) {
   return { status, lines: stdout.trim().split('\n'), files: readdirSync(volume).toSorted() };
 }
 
-describe.runIf(process.platform === 'linux')('the jobs of the chart', () => {
+describe.runIf(needsLinux())('the jobs of the chart', () => {
   it('a backup deletes the oldest backups and partial files, and prints the rest oldest first', () => {
     const { status, lines, files } = runJob('backup.sh', 'touch "$3"');
     const kept = [backups[2], expect.stringMatching(/^quorate-\d{8}T\d{6}Z\.db$/)];

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it } from 'vitest';
+import { needs } from '../harness/requirements.js';
 
 const run = promisify(execFile);
 const unit = await readFile(resolve(import.meta.dirname, '../../deploy/systemd/quorate.service'), 'utf8');
@@ -29,7 +30,7 @@ async function analyze(text: string, ...args: readonly string[]): Promise<string
   return stderr + stdout;
 }
 
-describe.skipIf(!hasSystemd())('the unit for systemd', () => {
+describe.runIf(needs('systemd-analyze', hasSystemd()))('the unit for systemd', () => {
   it('has no key that systemd does not know', async () => {
     expect(await analyze(unit, 'verify')).toBe('');
     expect(await analyze(unit.replace('RestartSec', 'RestartSecs'), 'verify')).toContain('RestartSecs');

@@ -24,6 +24,7 @@ import { hasSubject, seed, subject } from './subject.js';
 import { readTimeline } from './timeline.js';
 import { Writers } from './writers.js';
 import { isExploring } from '../harness/seed.js';
+import { needsExplore } from '../harness/requirements.js';
 
 const rounds = isExploring ? 32 : 4;
 const writerCount = 6;
@@ -112,7 +113,7 @@ function reportChecks(program: Program, { operations, appends }: History, violat
   );
 }
 
-describe.runIf(isExploring && hasSubject() && requirePeer('etcd 3.4'))(`${subject}: the leader dies`, () => {
+describe.runIf(needsExplore() && hasSubject() && requirePeer('etcd 3.4'))(`${subject}: the leader dies`, () => {
   it('accepts writes again no later than etcd', { timeout: testTimeoutMs }, async () => {
     const random = seededRandom(seed);
     const outages = await withCluster({ program: subject }, (ours) =>

@@ -6,7 +6,7 @@ import { exitCodes } from '../../server/host/exit-codes.js';
 import { fill } from '../bench/fill.js';
 import { Cluster, ClusterMember, until } from '../harness/cluster.js';
 import { RawClient } from '../harness/raw-client.js';
-import { isExploring } from '../harness/seed.js';
+import { needsExplore } from '../harness/requirements.js';
 
 const TIMEOUT_MS = 120_000;
 const VALUE_BYTES = 20_000;
@@ -56,7 +56,7 @@ it(
 );
 
 // The amount of uncollected garbage varies between runs, so this test runs only in `npm run explore`.
-it.runIf(isExploring).each(['16', '64'])(
+it.runIf(needsExplore()).each(['16', '64'])(
   'can delete all keys at once when their memory is full, however small they are: with %s MiB for new objects',
   async (newMb) => {
     const nodeArgs = ['--max-old-space-size=200', `--max-semi-space-size=${newMb}`];

@@ -10,6 +10,7 @@ import { withCluster } from '../harness/cluster.js';
 import { type MemberSpec, planMembers, quorateMain, requirePeer, startMember, untilServing } from '../harness/etcd.js';
 import { mayRaisePriority } from '../harness/priority.js';
 import type { ProcessExit, RunningProcess } from '../harness/process.js';
+import { needs, needsLinux } from '../harness/requirements.js';
 import { measureLeaderShutdown } from './leader-loss.js';
 import { hasSubject, subject } from './subject.js';
 
@@ -73,7 +74,7 @@ describe.runIf(hasSubject() && requirePeer('etcdctl'))(`${subject}: one member`,
     expect(await etcdctl(spec.endpoint, 'get', 'greeting')).toBe('greeting\nhello\n');
   });
 
-  it.runIf(subject === 'quorate' && process.platform === 'linux' && getPriority() === 0)(
+  it.runIf(subject === 'quorate' && needsLinux() && needs('nice value 0', getPriority() === 0))(
     'raises its priority above other processes and its compaction threads, where permitted',
     { timeout: testTimeoutMs },
     async () => {

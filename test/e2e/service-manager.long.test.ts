@@ -9,6 +9,7 @@ import { connect } from '../../client/index.js';
 import { fetchDescription } from '../../server/rpc/peer/describe.js';
 import { quorateMain, requirePeer } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
+import { needs } from '../harness/requirements.js';
 
 /** A Python stand-in for systemd that prints "listening", and then each notification that it receives. */
 const RECEIVER = `
@@ -53,7 +54,7 @@ function run(command: string, args: readonly string[], environment: NodeJS.Proce
   return () => output;
 }
 
-it.skipIf(!hasTools() || !requirePeer('quorate'))(
+it.runIf(needs('systemd-notify and Python', hasTools()) && requirePeer('quorate'))(
   'a member sends READY=1 once it serves, and not while it waits for peers',
   async () => {
     const socket = join(folder, 'notify');

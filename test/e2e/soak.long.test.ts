@@ -7,7 +7,7 @@ import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { withCluster } from '../harness/cluster.js';
-import { isExploring } from '../harness/seed.js';
+import { needsExplore } from '../harness/requirements.js';
 
 const MINUTE_MS = 60_000;
 /** The warm-up outlasts the five minutes for which members keep the session of a disconnected client. */
@@ -54,37 +54,41 @@ async function keptBytes(endpoint: string): Promise<number> {
   return Number(/^quorate_heap_kept_bytes (\d+)/m.exec(page)?.[1]);
 }
 
-it.runIf(isExploring)('memory does not grow under sustained load', { timeout: 2 * (WARM_MS + SOAK_MS) }, async () => {
-  const extraArgs = ['--auto-compaction-mode=periodic', '--auto-compaction-retention=10s'];
-  const options = { program: 'quorate', extraArgs, nodeArgs: [`--max-old-space-size=${MEMBER_HEAP_MB}`] } as const;
-  await withCluster(options, async (cluster) => {
-    await cluster.untilSettled();
-    const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
-    const client = await connect(endpoints);
-    const until = performance.now() + WARM_MS + SOAK_MS;
-    const working = Object.values(WORK).map(async (work) => {
-      for (let round = 0; performance.now() < until; round += 1) await work(client, round);
+it.runIf(needsExplore())(
+  'memory does not grow under sustained load',
+  { timeout: 2 * (WARM_MS + SOAK_MS) },
+  async () => {
+    const extraArgs = ['--auto-compaction-mode=periodic', '--auto-compaction-retention=10s'];
+    const options = { program: 'quorate', extraArgs, nodeArgs: [`--max-old-space-size=${MEMBER_HEAP_MB}`] } as const;
+    await withCluster(options, async (cluster) => {
+      await cluster.untilSettled();
+      const endpoints = cluster.members.map(({ spec }) => spec.endpoint);
+      const client = await connect(endpoints);
+      const until = performance.now() + WARM_MS + SOAK_MS;
+      const working = Object.values(WORK).map(async (work) => {
+        for (let round = 0; performance.now() < until; round += 1) await work(client, round);
+      });
+      const coming = async (): Promise<void> => {
+        for (; performance.now() < until; await delay(1_000)) {
+          const other = await connect(endpoints);
+          await other.kv.put('other', 'x');
+          await other.close();
+        }
+      };
+      const sizes = async (): Promise<readonly number[]> => [
+        heapBytes(),
+        ...(await Promise.all(endpoints.map(keptBytes))),
+      ];
+      const done = Promise.all([...working, coming()]);
+      await Promise.race([done, delay(WARM_MS)]);
+      const before = await sizes();
+      await done;
+      const after = await sizes();
+      console.log(
+        `retained heap of the client and the members, in MB: ${[before, after].map((all) => all.map((bytes) => (bytes / 1e6).toFixed(1)).join(' ')).join(' -> ')}`,
+      );
+      for (const [place, bytes] of after.entries()) expect(bytes - (before[place] ?? 0)).toBeLessThan(GROWTH_BYTES_MAX);
+      await client.close();
     });
-    const coming = async (): Promise<void> => {
-      for (; performance.now() < until; await delay(1_000)) {
-        const other = await connect(endpoints);
-        await other.kv.put('other', 'x');
-        await other.close();
-      }
-    };
-    const sizes = async (): Promise<readonly number[]> => [
-      heapBytes(),
-      ...(await Promise.all(endpoints.map(keptBytes))),
-    ];
-    const done = Promise.all([...working, coming()]);
-    await Promise.race([done, delay(WARM_MS)]);
-    const before = await sizes();
-    await done;
-    const after = await sizes();
-    console.log(
-      `retained heap of the client and the members, in MB: ${[before, after].map((all) => all.map((bytes) => (bytes / 1e6).toFixed(1)).join(' ')).join(' -> ')}`,
-    );
-    for (const [place, bytes] of after.entries()) expect(bytes - (before[place] ?? 0)).toBeLessThan(GROWTH_BYTES_MAX);
-    await client.close();
-  });
-});
+  },
+);

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { RemoteProcess } from '../bench/remote-process.js';
 import { withCluster } from '../harness/cluster.js';
-import { isExploring } from '../harness/seed.js';
+import { needsExplore } from '../harness/requirements.js';
 import { percentile } from './figures.js';
 import type { LoadRequest } from './loads.js';
 import type { PingerRequest } from './pinger.js';
@@ -50,7 +50,7 @@ async function delaysOf(program: 'etcd 3.4' | 'quorate'): Promise<readonly numbe
   return delays;
 }
 
-it.runIf(isExploring)(
+it.runIf(needsExplore())(
   `under any load, the p99.9 of small reads is at most ${RATIO_MAX} times that of etcd, and no election starts`,
   async () => {
     const etcd = await delaysOf('etcd 3.4');

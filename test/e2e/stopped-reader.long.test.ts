@@ -10,7 +10,7 @@ import { WatchCreateRequest, WatchRequest, WatchResponse } from '@quorate/proto/
 import { expect, it } from 'vitest';
 import { until, withCluster } from '../harness/cluster.js';
 import { RawClient } from '../harness/raw-client.js';
-import { isExploring } from '../harness/seed.js';
+import { needsExplore } from '../harness/requirements.js';
 
 const mebibyte = 1024 * 1024;
 const totalBytes = 1024 * mebibyte;
@@ -22,7 +22,7 @@ const growthMaxBytes = 64 * mebibyte;
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 
-it.runIf(isExploring)(
+it.runIf(needsExplore())(
   'a reader that stops costs the member less than 64 MiB, and then gets every event',
   {
     timeout: 580_000,

@@ -9,8 +9,8 @@ import { PutRequest, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { expect, it } from 'vitest';
 import { until, withCluster } from '../harness/cluster.js';
 import { RawClient } from '../harness/raw-client.js';
-import { isExploring } from '../harness/seed.js';
 import { askWithoutReading } from '../harness/unread-answers.js';
+import { needsExplore } from '../harness/requirements.js';
 
 const mebibyte = 1024 * 1024;
 const answers = 200;
@@ -22,7 +22,7 @@ const rangeOfBig = RangeRequest.encode(
   RangeRequest.fromPartial({ key: Buffer.from('big'), rangeEnd: Buffer.from('bih') }),
 ).finish();
 
-it.runIf(isExploring)('4 GB of unread responses use a bounded amount of member memory', async () => {
+it.runIf(needsExplore())('4 GB of unread responses use a bounded amount of member memory', async () => {
   await withCluster({ program: 'quorate', size: 1 }, async ({ members: [member] }) => {
     if (member === undefined) throw new Error('no member');
     const client = new RawClient(member.spec.endpoint);

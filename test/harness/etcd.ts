@@ -11,6 +11,7 @@ import { afterAll, afterEach, beforeAll } from 'vitest';
 import { freePort } from './ports.js';
 import { type RunningProcess, startProcess } from './process.js';
 import { RawClient } from './raw-client.js';
+import { needsInstalled } from './requirements.js';
 import { isExploring } from './seed.js';
 
 /** `etcd` is the reference release, 3.5. `etcd 3.4` is the program on the PATH. */
@@ -21,7 +22,7 @@ export type Program = 'etcd' | 'etcd 3.4' | 'quorate';
  */
 export const targetProgram: 'etcd' | 'quorate' = process.env['QUORATE_TARGET'] === 'etcd' ? 'etcd' : 'quorate';
 
-/** Whether CI is repeating a suite in the project `grpc-js`. Tests that add nothing about the transport are left out then. */
+/** Whether `test:all` is repeating a suite in the project `grpc-js`. Tests that add nothing about the transport are left out then. */
 export const isRepeatedOnGrpcJs = process.env['QUORATE_GRPC_SERVER'] === 'grpc-js' && !isExploring;
 
 /** The bundled server entry point of the current build, as it is published. */
@@ -51,16 +52,21 @@ export const coredns = join(cacheFolder, 'coredns-1.8/coredns');
 /** The command that starts each release of etcd. */
 export const etcdCommands = { etcd: join(newerEtcdFolder, 'etcd'), 'etcd 3.4': 'etcd' } as const;
 
-/** An external program, or the built Quorate, that a suite requires. `etcd 3.5` stands for all of `newerEtcdFolder`. */
-export type Needed =
-  | Program
-  | 'actionlint'
-  | 'chromium'
-  | 'etcdctl'
-  | 'etcd 3.5'
-  | 'kube-apiserver'
-  | 'promtool'
-  | 'strace';
+/** The programs that suites require, and how to get each. `etcd 3.5` stands for all of `newerEtcdFolder`. */
+const SOURCES = {
+  actionlint: 'scripts/actionlint.sh',
+  chromium: 'Debian: chromium',
+  etcd: 'scripts/newer-etcd.sh',
+  'etcd 3.4': 'Debian: etcd-server',
+  'etcd 3.5': 'scripts/newer-etcd.sh',
+  etcdctl: 'Debian: etcd-client',
+  'kube-apiserver': 'scripts/kubernetes-server.sh',
+  promtool: 'Debian: prometheus',
+  quorate: 'npm run prepare',
+  strace: 'Debian: strace',
+} as const;
+
+export type Needed = keyof typeof SOURCES;
 
 /**
  * Returns whether all named programs are installed, for `describe.skipIf(!requirePeer('etcd'))`. With QUORATE_CI=1 it
@@ -68,17 +74,8 @@ export type Needed =
  */
 export function requirePeer(...names: readonly Needed[]): boolean {
   const missing = names.filter((name) => !isInstalled(name));
-  if (missing.length > 0 && process.env['QUORATE_CI'] === '1') {
-    const sources = [
-      'Debian: chromium, etcd-server (3.4), etcd-client, prometheus, strace',
-      'etcd 3.5: scripts/newer-etcd.sh',
-      'kube-apiserver: scripts/kubernetes-server.sh',
-      'actionlint: scripts/actionlint.sh',
-      'Quorate: npm run prepare',
-    ].join('; ');
-    throw new Error(`missing in CI: ${missing.join(', ')} (${sources})`);
-  }
-  return missing.length === 0;
+  const sources = missing.map((name) => SOURCES[name]);
+  return needsInstalled(`${missing.join(', ')} (${sources.join('; ')})`, missing.length === 0);
 }
 
 function isInstalled(name: Needed): boolean {

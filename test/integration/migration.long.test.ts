@@ -14,7 +14,7 @@ import { Authority } from '../harness/certificates.js';
 import { until } from '../harness/cluster.js';
 import { newerEtcdFolder, planMembers, quorateMain, requirePeer } from '../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../harness/process.js';
-import { isExploring } from '../harness/seed.js';
+import { needsExplore } from '../harness/requirements.js';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const TIMEOUT_MS = 90_000;
@@ -54,7 +54,7 @@ async function planEnvironments(folder: string, tls: Readonly<Record<'ca' | 'cer
   }));
 }
 
-const isWanted = isExploring && requirePeer('etcd 3.5', 'kube-apiserver', 'quorate');
+const isWanted = needsExplore() && requirePeer('etcd 3.5', 'kube-apiserver', 'quorate');
 
 it.skipIf(!isWanted)('a Kubernetes cluster keeps every object on the way to Quorate and back to etcd', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-migration-'));

@@ -8,7 +8,8 @@ import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { installNode } from '../harness/node-release.js';
 import { npmEnvironment, pack, unpackPackage } from '../harness/package.js';
-import { isExploring, runs } from '../harness/seed.js';
+import { runs } from '../harness/seed.js';
+import { needsExplore } from '../harness/requirements.js';
 
 const root = resolve(import.meta.dirname, '../..');
 const project = await mkdtemp(join(tmpdir(), 'quorate-testing-'));
@@ -106,7 +107,7 @@ describe('a test runner', () => {
   });
 
   // CI covers Vitest with cluster.test.ts.
-  it.runIf(isExploring)('Vitest', async () => {
+  it.runIf(needsExplore())('Vitest', async () => {
     const imports = `import { testCluster } from 'quorate/testing'; const limit = [3000];`;
     await writeFile(join(project, 'vi.test.js'), imports + tests('vi.useFakeTimers()'));
     const { output } = await node([join(root, 'node_modules/vitest/vitest.mjs'), 'run', '--globals', 'vi.test.js']);
@@ -115,7 +116,7 @@ describe('a test runner', () => {
   });
 
   // Jest has about 300 packages, so CI does not install it.
-  it.runIf(isExploring)('Jest, also with fake timers that are installed before the import', async () => {
+  it.runIf(needsExplore())('Jest, also with fake timers that are installed before the import', async () => {
     const prefix = join(project, 'jest');
     await mkdir(prefix);
     await promisify(execFile)('npm', ['install', '--no-audit', '--prefix', prefix, JEST], { env: npmEnvironment() });

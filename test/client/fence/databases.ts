@@ -13,6 +13,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll } from 'vitest';
 import { freePort } from '../../harness/ports.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
+import { needsInstalled } from '../../harness/requirements.js';
 
 const run = promisify(execFile);
 const readyTimeoutMs = 60_000;
@@ -124,11 +125,8 @@ const recipes: Readonly<Record<Database, Recipe>> = {
  */
 export function requireDatabase(...names: readonly Database[]): boolean {
   const missing = names.filter((name) => findDirectory(recipes[name].program) === undefined);
-  if (missing.length > 0 && process.env['QUORATE_CI'] === '1') {
-    const packages = missing.map((name) => recipes[name].package);
-    throw new Error(`missing in CI: ${missing.join(', ')} (Debian: ${packages.join(', ')})`);
-  }
-  return missing.length === 0;
+  const packages = missing.map((name) => recipes[name].package);
+  return needsInstalled(`${missing.join(', ')} (Debian: ${packages.join(', ')})`, missing.length === 0);
 }
 
 /** Starts the database before the suite and stops it afterwards. Returns a getter for its port on 127.0.0.1. */

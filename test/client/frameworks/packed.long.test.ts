@@ -14,6 +14,7 @@ import { requirePeer, useMembers } from '../../harness/etcd.js';
 import { pack, unpackPackage } from '../../harness/package.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
 import { firstSeed, isExploring } from '../../harness/seed.js';
+import { needsExplore } from '../../harness/requirements.js';
 
 const run = promisify(execFile);
 const root = resolve(import.meta.dirname, '../../..');
@@ -254,7 +255,7 @@ describe.runIf(requirePeer('quorate'))('the packed package', () => {
       },
     );
 
-    it.runIf(isExploring)(
+    it.runIf(needsExplore())(
       'fails as an ES module without the banner, with the error that the guide quotes',
       async () => {
         await bundle(esm.replace(/--banner.*/, ''));

@@ -13,7 +13,8 @@ import { seededRandom } from '../../../server/lib/random.js';
 import { until } from '../../harness/cluster.js';
 import { useMembers } from '../../harness/etcd.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
-import { firstSeed, isExploring, runs } from '../../harness/seed.js';
+import { firstSeed, runs } from '../../harness/seed.js';
+import { needsExplore } from '../../harness/requirements.js';
 import { compileProgram } from '../compile-program.js';
 import { useDatabase } from '../fence/databases.js';
 import { openPool } from '../fence/postgres-register.js';
@@ -99,7 +100,7 @@ function expectHistory(deliveries: readonly Delivery[], witness: HistoryWitness)
   }
 }
 
-describe.runIf(isExploring)('a feed into PostgreSQL', () => {
+describe.runIf(needsExplore())('a feed into PostgreSQL', () => {
   const members = useMembers('quorate', 1);
   const port = useDatabase('postgres');
 

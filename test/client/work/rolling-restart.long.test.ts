@@ -13,7 +13,8 @@ import { until } from '../../harness/cluster.js';
 import { coredns, useMembers } from '../../harness/etcd.js';
 import { freePort } from '../../harness/ports.js';
 import { type RunningProcess, startProcess } from '../../harness/process.js';
-import { isExploring, runs } from '../../harness/seed.js';
+import { runs } from '../../harness/seed.js';
+import { needsExplore } from '../../harness/requirements.js';
 import { compileProgram } from '../compile-program.js';
 import { NameClient } from './name-service.js';
 
@@ -113,7 +114,7 @@ class Traffic {
   }
 }
 
-describe.runIf(isExploring)('a rolling restart of a service', () => {
+describe.runIf(needsExplore())('a rolling restart of a service', () => {
   const members = useMembers('quorate', 1);
 
   it.each(SETUPS)('fails no gRPC call, and DNS lists the ready instances under $pluginPath', async (setup) => {

@@ -3,6 +3,7 @@ import { getPriority } from 'node:os';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { mayRaisePriority } from '../../harness/priority.js';
+import { needs, needsLinux } from '../../harness/requirements.js';
 
 const MODULE = new URL('../../../server/host/thread-priority.ts', import.meta.url).href;
 
@@ -18,7 +19,7 @@ async function after(call: string, started = 0): Promise<number> {
   return Number((await promisify(execFile)(process.execPath, node)).stdout);
 }
 
-it.runIf(process.platform === 'linux' && getPriority() === 0)(
+it.runIf(needsLinux() && needs('nice value 0', getPriority() === 0))(
   'the main thread raises its priority where permitted, unless it was started with another priority',
   async () => {
     expect(await after('prioritizeMainThread')).toBe(mayRaisePriority() ? -10 : 0);

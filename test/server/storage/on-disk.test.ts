@@ -28,6 +28,7 @@ import {
   putRevision,
   SYNC,
 } from './member-kit.js';
+import { needs } from '../../harness/requirements.js';
 
 type Name = (typeof ENGINES)[number];
 const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url));
@@ -254,7 +255,7 @@ describe.each(ENGINES)('%s', (name) => {
   });
 });
 
-test.runIf(ENGINES.includes('rocksdb'))(
+test.runIf(needs('RocksDB', ENGINES.includes('rocksdb')))(
   'rocksdb: no empty value reaches the binding, which leaks memory for each',
   async () => {
     const path = join(folder, 'empty');

@@ -3,13 +3,13 @@
  * exhausted, so the test requires only that there is no violation and that the search reached interesting states.
  */
 import { describe, expect, test } from 'vitest';
-import { isExploring } from '../../harness/seed.js';
 import { SOUND } from './builds.js';
 import { Search } from './search.js';
 import { SEARCHES, type SearchName } from './searches.js';
 import { formatViolation } from './trace.js';
+import { needsExplore } from '../../harness/requirements.js';
 
-describe.runIf(isExploring)('large spaces', () => {
+describe.runIf(needsExplore())('large spaces', () => {
   test.each<{ name: SearchName; statesMax: number; depth: number; termsLed: number; committed: number }>([
     { name: 'elections', statesMax: 2_500_000, depth: 14, termsLed: 1, committed: 1 },
     { name: 'forced', statesMax: 2_000_000, depth: 15, termsLed: 2, committed: 2 },

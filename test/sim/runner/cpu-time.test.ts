@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import { cpuTimeMs } from './cpu-time.js';
+import { needsLinux } from '../../harness/requirements.js';
 
-it.runIf(process.platform === 'linux')('the CPU time of a process matches process.cpuUsage()', () => {
+it.runIf(needsLinux())('the CPU time of a process matches process.cpuUsage()', () => {
   const { user, system } = process.cpuUsage();
   const own = (user + system) / 1000;
   const reported = cpuTimeMs(process.pid) ?? 0;

@@ -14,6 +14,7 @@ import { readSyncMark } from '../../../../../server/storage/engine/files/sync-ma
 import { drain } from '../../../../contract/engine.contract.js';
 import { pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, SYNC } from '../../member-kit.js';
+import { needsLinux } from '../../../../harness/requirements.js';
 
 test('a place that the disk cannot read any more is damage, other failures are not', () => {
   const failure = (code: string): Error => Object.assign(new Error(code), { code });
@@ -130,37 +131,34 @@ describe.each(ENGINES)('%s', (name) => {
     expect(await keys()).toBe(71);
   });
 
-  test.runIf(process.platform === 'linux')(
-    'what was written before a write found no space is there afterwards',
-    async () => {
-      for (const bytes of [300, 100_000, 3_000_000]) {
-        const path = join(folder, `${bytes}`);
-        let written = 0;
-        await during(async (engine) => {
-          await engine.write([put('first')], SYNC);
-          limitFiles(8192);
-          try {
-            for (;;) {
-              await engine.write([put(`key ${written}`, bytes)], SYNC);
-              written += 1;
-            }
-          } catch (error: unknown) {
-            expect(error).toMatchObject({ message: expect.stringContaining('File too large') });
-          } finally {
-            // On close, RocksDB writes its failed buffer again, and now that succeeds.
-            limitFiles('unlimited');
+  test.runIf(needsLinux())('what was written before a write found no space is there afterwards', async () => {
+    for (const bytes of [300, 100_000, 3_000_000]) {
+      const path = join(folder, `${bytes}`);
+      let written = 0;
+      await during(async (engine) => {
+        await engine.write([put('first')], SYNC);
+        limitFiles(8192);
+        try {
+          for (;;) {
+            await engine.write([put(`key ${written}`, bytes)], SYNC);
+            written += 1;
           }
-        }, path);
-        await during(async (engine) => {
-          const found = await drain(engine.iterate(everyKey), 100);
-          expect(found.length, `${bytes} bytes`).toBeGreaterThanOrEqual(1 + written);
-          await engine.write([put('later')], SYNC);
-        }, path);
-        expect(await readSyncMark(path)).toMatchObject({ isLast: false });
-        await during(async (engine) => expect(await engine.get(Buffer.from('later'))).toBeDefined(), path);
-      }
-    },
-  );
+        } catch (error: unknown) {
+          expect(error).toMatchObject({ message: expect.stringContaining('File too large') });
+        } finally {
+          // On close, RocksDB writes its failed buffer again, and now that succeeds.
+          limitFiles('unlimited');
+        }
+      }, path);
+      await during(async (engine) => {
+        const found = await drain(engine.iterate(everyKey), 100);
+        expect(found.length, `${bytes} bytes`).toBeGreaterThanOrEqual(1 + written);
+        await engine.write([put('later')], SYNC);
+      }, path);
+      expect(await readSyncMark(path)).toMatchObject({ isLast: false });
+      await during(async (engine) => expect(await engine.get(Buffer.from('later'))).toBeDefined(), path);
+    }
+  });
 
   test('a directory of an older release has no mark, and one that is damaged counts as none', async () => {
     await fill();

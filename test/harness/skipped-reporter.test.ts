@@ -1,0 +1,17 @@
+/** Runs Vitest with the reporter, on suites whose requirements are not met. */
+import { execFile } from 'node:child_process';
+import { resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, it } from 'vitest';
+
+it('SkippedReporter lists each skipped file with its own reason', async () => {
+  const files = ['test/e2e/soak.long.test.ts', 'test/monitoring/certificates.long.test.ts'];
+  const args = ['run', '--maxWorkers=1', '--reporter=./test/harness/skipped-reporter.ts', ...files];
+  const options = { cwd: resolve(import.meta.dirname, '../..'), env: { PATH: '/nowhere' } };
+  const { stdout } = await promisify(execFile)(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], options);
+  expect(stdout.trim().split('\n')).toEqual([
+    'Skipped:',
+    `  ${files[0]} (1 of 1 tests): needs npm run explore`,
+    `  ${files[1]} (1 of 1 tests): needs promtool (Debian: prometheus)`,
+  ]);
+});
