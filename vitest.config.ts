@@ -6,13 +6,29 @@
  *   long          `*.long.test.ts`: real processes under faults, comparisons with etcd, the simulator, the packages.
  *   grpc-js       The conformance suite again, on members that run with `--grpc-server=grpc-js`.
  */
-import { readdirSync } from 'node:fs';
+import { accessSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { isExploring } from './test/harness/seed.js';
 
 const longTests = 'test/**/*.long.test.ts';
+/** The long tests that the gate runs. QUORATE_GATE=1 limits the project `long` to them. */
+const gateTests = [
+  'client/exactly-once',
+  'client/frameworks/packed',
+  'conformance/differential',
+  'console/smoke',
+  'deploy/image',
+  'released/released-data',
+  'released/surface',
+  'repo/commands',
+  'sim/smoke',
+].map((name) => `test/${name}.long.test.ts`);
+// Vitest ignores a pattern that matches nothing, so a renamed file would leave the gate unnoticed.
+for (const file of gateTests) accessSync(new URL(file, import.meta.url));
+const isGate = process.env['QUORATE_GATE'] === '1';
+
 const unitFolders = [
   /^server\/(config|lib|member|metrics|node|raft|rpc\/framing|state|stats|storage|testing|watch|wiring)\//,
   /^client\/(calls|core|lib|wire)\//,
@@ -77,17 +93,13 @@ export default defineConfig({
           exclude: [longTests, ...unitTests],
         },
       },
-      { extends: true, test: { ...longOptions, name: 'long', include: [longTests] } },
+      { extends: true, test: { ...longOptions, name: 'long', include: isGate ? gateTests : [longTests] } },
       {
         extends: true,
         test: {
           ...longOptions,
           name: 'grpc-js',
           include: ['test/conformance/**/*.long.test.ts'],
-          // CI leaves the slow tests of semantics, which no transport affects, to the built-in server.
-          exclude: isExploring
-            ? []
-            : ['**/*{differential,-recipes,rights,delete-causes,members,kubernetes}.long.test.ts'],
           env: { QUORATE_GRPC_SERVER: 'grpc-js' },
         },
       },

@@ -1,15 +1,13 @@
 /**
- * `node .ci/summary.mjs FOLDER [FAILED-STEP...]` summarizes Vitest's JSON reports. It lists failed, skipped and flaky
+ * `node .ci/summary.mjs FOLDER [FAILED-STEP...]` summarizes Vitest's JSON reports. It lists failed and skipped
  * tests, ends with the line "N passed, N failed", and exits with 1 unless something passed and nothing failed.
  *
- * NAME-again.json holds the second run of the files that failed in NAME.json: it replaces the first run. A
- * failed step counts as one failure unless its report has failures. Each failure is repeated here with the start
- * of its message, because CI systems often keep only the end of a long log.
+ * A failed step counts as one failure unless its report has failures. Each failure is repeated here with the start of
+ * its message, because CI systems often keep only the end of a long log.
  */
-import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import { resultsIn } from './reports.mjs';
 
 const MESSAGE_LINES_MAX = 12;
 const LINE_CHARACTERS_MAX = 400;
@@ -23,30 +21,31 @@ function beginning(message) {
 
 const named = ({ file, name }) => (name === '' ? file : `${file} > ${name}`);
 
-/** The final result of every test of a run. */
-function resultsOf(run) {
-  const first = resultsIn(join(folder, `${run}.json`));
-  const second = join(folder, `${run}-again.json`);
-  if (!existsSync(second)) return first;
-  const again = resultsIn(second);
-  const repeated = new Set(again.map(({ file }) => file));
-  for (const result of first) {
-    if (result.status === 'failed' && repeated.has(result.file) && !again.some(isFailureOf(result.file))) {
-      console.log(`flaky: ${named(result)}\n${beginning(result.message)}`);
-    }
-  }
-  return [...first.filter(({ file }) => !repeated.has(file)), ...again];
+/**
+ * Returns every result of a report as `{ file, name, status, message }`. A file that did not load, or whose hooks failed outside
+ * the tests, is one failed result without a name.
+ */
+function resultsIn(report) {
+  return JSON.parse(readFileSync(report, 'utf8')).testResults.flatMap((suite) => {
+    const file = relative(process.cwd(), suite.name);
+    const results = suite.assertionResults.map(({ fullName, status, failureMessages }) => ({
+      file,
+      name: fullName,
+      status,
+      message: failureMessages.join('\n'),
+    }));
+    const isExplained = suite.status !== 'failed' || results.some(({ status }) => status === 'failed');
+    return isExplained ? results : [...results, { file, name: '', status: 'failed', message: suite.message }];
+  });
 }
-
-const isFailureOf = (file) => (result) => result.file === file && result.status === 'failed';
 
 console.log('\n=== summary');
 let passed = 0;
 let failed = 0;
 const unexplained = new Set(failedSteps);
-for (const report of readdirSync(folder).filter((name) => name.endsWith('.json') && !name.endsWith('-again.json'))) {
+for (const report of readdirSync(folder).filter((name) => name.endsWith('.json'))) {
   const run = report.replace('.json', '');
-  const results = resultsOf(run);
+  const results = resultsIn(join(folder, report));
   const failures = results.filter(({ status }) => status === 'failed');
   for (const result of failures) console.log(`failed: ${named(result)}\n${beginning(result.message)}`);
   for (const result of results) {
@@ -54,9 +53,7 @@ for (const report of readdirSync(folder).filter((name) => name.endsWith('.json')
   }
   passed += results.filter(({ status }) => status === 'passed').length;
   failed += failures.length;
-  const isRepeated = existsSync(join(folder, `${run}-again.json`));
-  if (failures.length > 0 || isRepeated) unexplained.delete(run);
-  if (failures.length > 0) unexplained.delete(`${run}-again`);
+  if (failures.length > 0) unexplained.delete(run);
 }
 for (const step of unexplained) console.log(`failed: step ${step}`);
 failed += unexplained.size;

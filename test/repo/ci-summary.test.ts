@@ -1,4 +1,4 @@
-/** Tests the CI summary script on vitest's JSON reports, with and without a rerun of failed files. */
+/** Tests the CI summary script on vitest's JSON reports. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -30,12 +30,9 @@ async function report(name: string, files: Readonly<Record<string, Tests>>): Pro
   await writeFile(join(folder, `${name}.json`), JSON.stringify({ testResults }));
 }
 
-function node(
-  script: string,
-  ...args: readonly string[]
-): Promise<{ readonly code: number; readonly lines: string[] }> {
+function summarize(...args: readonly string[]): Promise<{ readonly code: number; readonly lines: string[] }> {
   return new Promise((done) => {
-    execFile(process.execPath, [join(ci, script), ...args], (error, stdout) => {
+    execFile(process.execPath, [join(ci, 'summary.mjs'), ...args], (error, stdout) => {
       done({ code: typeof error?.code === 'number' ? error.code : 0, lines: stdout.trim().split('\n') });
     });
   });
@@ -43,26 +40,15 @@ function node(
 
 it('counts what passed, and names what was skipped', async () => {
   await report('short', { 'test/a.test.ts': { one: 'passed', two: 'skipped' } });
-  const { code, lines } = await node('summary.mjs', folder);
+  const { code, lines } = await summarize(folder);
   expect(code).toBe(0);
   expect(lines).toContain('skipped: test/a.test.ts > two');
   expect(lines.at(-1)).toBe('1 passed, 0 failed');
 });
 
-it('reports a suite that passes the second time as flaky, not as a failure', async () => {
-  await report('long', { 'test/a.test.ts': { one: 'failed', two: 'passed' }, 'test/b.test.ts': { three: 'passed' } });
-  expect((await node('failed-files.mjs', join(folder, 'long.json'))).lines).toEqual(['test/a.test.ts']);
-  await report('long-again', { 'test/a.test.ts': { one: 'passed', two: 'passed' } });
-  const { code, lines } = await node('summary.mjs', folder, 'long');
-  expect(code).toBe(0);
-  expect(lines).toContain('flaky: test/a.test.ts > one');
-  expect(lines.at(-1)).toBe('3 passed, 0 failed');
-});
-
-it('fails when a suite fails twice', async () => {
+it('fails when a test fails, and does not count its step again', async () => {
   await report('long', { 'test/a.test.ts': { one: 'failed' } });
-  await report('long-again', { 'test/a.test.ts': { one: 'failed' } });
-  const { code, lines } = await node('summary.mjs', folder, 'long', 'long-again');
+  const { code, lines } = await summarize(folder, 'long');
   expect(code).toBe(1);
   expect(lines).toContain('failed: test/a.test.ts > one');
   expect(lines.at(-1)).toBe('0 passed, 1 failed');
@@ -70,7 +56,7 @@ it('fails when a suite fails twice', async () => {
 
 it('fails for a step that no report explains', async () => {
   await report('short', { 'test/a.test.ts': { one: 'passed' } });
-  const { code, lines } = await node('summary.mjs', folder, 'lint', 'short');
+  const { code, lines } = await summarize(folder, 'lint', 'short');
   expect(code).toBe(1);
   expect(lines).toContain('failed: step lint');
   expect(lines.at(-1)).toBe('1 passed, 2 failed');

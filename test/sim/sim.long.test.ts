@@ -1,5 +1,5 @@
 /**
- * The simulator's CI suite, with fixed seeds: the seeds that once failed, seeds that cover every fault, a determinism
+ * The simulator's full suite, with fixed seeds: the seeds that once failed, seeds that cover every fault, a determinism
  * check across processes, and a few mutants. `npm run explore` tries new seeds and more mutants.
  */
 import { execFile } from 'node:child_process';
@@ -8,7 +8,6 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { fastNodeEnvironment, installNode } from '../harness/node-release.js';
-import { isExploring } from '../harness/seed.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { FAULT_KINDS } from './plan/plan-types.js';
 import { failureText } from './runner/report-lines.js';
@@ -33,10 +32,7 @@ const BUSY_SEEDS = [
 /** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
 const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
 const RECIPE_RUNS = [0, 3, 7, 17, 27, 5_000_000, 5_000_001, 5_000_002].map((offset) => RECIPE_SEEDS.from + offset);
-/** Seeds that failed because of a test bug found nothing in Quorate, so they run only in `npm run explore`. */
-const RECORDED_SEEDS = readSeeds()
-  .filter(({ reason }) => isExploring || !reason.endsWith('(test bug)'))
-  .map(({ seed }) => seed);
+const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
 /** One mutant per major component. Most seeds catch each of them. */
 const MUTANT_NAMES = [
   'vote answered before it is durable',

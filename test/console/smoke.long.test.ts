@@ -1,0 +1,33 @@
+/** The gate's test of the built web console in Chromium. console.long.test.ts covers every screen and action. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../client/index.js';
+import { requirePeer, useMembers } from '../harness/etcd.js';
+import { launch, LISTS, open } from './browser.js';
+
+describe.runIf(requirePeer('quorate', 'chromium'))('the web console', () => {
+  const cluster = useMembers('quorate', 1);
+
+  it('opens every list and edits a key without a browser error', async () => {
+    const [endpoint = ''] = cluster().endpoints;
+    const client = await connect(endpoint);
+    onTestFinished(() => client.close());
+    await client.kv.put('greeting', 'hello');
+    const browser = await launch();
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    const errors: string[] = [];
+    page.on('console', (message) => message.type() === 'error' && errors.push(message.text()));
+    page.on('pageerror', (error) => errors.push(String(error)));
+
+    for (const screen of LISTS) await open(page, endpoint, screen);
+    await open(page, endpoint, 'key', { key: 'greeting' });
+    await page.locator('pre', { hasText: 'hello' }).waitFor();
+    await page.getByRole('button', { name: 'Edit', exact: true }).click();
+    await page.getByLabel('New value').fill('goodbye');
+    await page.getByRole('button', { name: 'Save', exact: true }).click();
+    await page.locator('pre', { hasText: 'goodbye' }).waitFor();
+    expect((await client.kv.get('greeting'))?.text()).toBe('goodbye');
+    expect(errors).toEqual([]);
+  });
+});
