@@ -11,5 +11,13 @@
  */
 export const FEATURE_LEVEL = 5;
 
-/** Maps each earlier release to the highest feature level that it supports. */
-export const releaseLevels: ReadonlyMap<string, number> = new Map([['0.1', 0]]);
+/** The earlier releases, oldest first, with the highest feature level of each. Two releases have the version 0.1.0. */
+export const EARLIER_RELEASES: readonly {
+  readonly version: string;
+  readonly commit: string;
+  readonly level: number;
+}[] = [
+  { version: '0.1', commit: 'ab26b6b', level: 0 },
+  { version: '0.1', commit: 'febb792a', level: 4 },
+  { version: '0.2', commit: '66fa5c96', level: 5 },
+];

@@ -7,10 +7,13 @@ import {
   type DowngradeRequest,
   DowngradeRequest_DowngradeAction as DowngradeAction,
 } from '@quorate/proto/etcd/maintenance.js';
-import { releaseLevels } from '../../lib/feature-level.js';
+import { EARLIER_RELEASES } from '../../lib/feature-level.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 
-const VERSION = /^v?(\d+\.\d+)(\.\d+)?$/;
+/** A version, optionally with the release's commit as build metadata: `0.2` or `0.1.0+febb792a`. */
+const VERSION = /^v?(\d+\.\d+)(?:\.\d+)?(?:\+(\w+))?$/;
+
+const nameOf = ({ version, commit }: (typeof EARLIER_RELEASES)[number]): string => `${version}.0+${commit}`;
 
 /** Throws unless the downgrade's target release supports `level`, the version of the features the cluster uses. */
 export function checkDowngrade({ action, version }: DowngradeRequest, level: number): void {
@@ -18,19 +21,26 @@ export function checkDowngrade({ action, version }: DowngradeRequest, level: num
   if (action !== DowngradeAction.VALIDATE && action !== DowngradeAction.ENABLE) {
     throw new QuorateError('UNIMPLEMENTED', `/etcdserverpb.Maintenance/Downgrade: action ${action}`);
   }
-  const release = VERSION.exec(version)?.[1];
-  if (release === undefined)
-    throw new QuorateError('DOWNGRADE_BAD_VERSION', `${JSON.stringify(version)} is not a version such as 0.1`);
-  const known = releaseLevels.get(release);
-  if (known === undefined) {
-    const releases = [...releaseLevels.keys()].join(', ');
+  const [, minor, commit] = VERSION.exec(version) ?? [];
+  if (minor === undefined)
+    throw new QuorateError(
+      'DOWNGRADE_BAD_VERSION',
+      `${JSON.stringify(version)} is not a version such as 0.2 or 0.1.0+febb792a`,
+    );
+  // An ambiguous version selects its oldest release, so that a success holds for every release with that version.
+  const target = EARLIER_RELEASES.find(
+    (release) => release.version === minor && (commit === undefined || release.commit === commit),
+  );
+  if (target === undefined) {
+    const releases = EARLIER_RELEASES.map(nameOf).join(', ');
     throw new QuorateError(
       'DOWNGRADE_BAD_TARGET',
-      `${release} is not one of the earlier releases of Quorate: ${releases}`,
+      `${version} is not one of the earlier releases of Quorate: ${releases}`,
     );
   }
-  if (level > known) {
-    const detail = `the cluster uses features of level ${level}, and release ${release} supports only up to level ${known}`;
-    throw new QuorateError('DOWNGRADE_BAD_TARGET', detail);
+  if (level > target.level) {
+    const possible = EARLIER_RELEASES.filter((release) => release.level >= level).map(nameOf);
+    const detail = `the cluster uses features of level ${level}, and release ${nameOf(target)} supports only up to level ${target.level}`;
+    throw new QuorateError('DOWNGRADE_BAD_TARGET', `${detail}; possible targets: ${possible.join(', ') || 'none'}`);
   }
 }

@@ -1,7 +1,7 @@
 /** Maintenance.Downgrade checks whether members of an older release can join the cluster. */
 import { DowngradeRequest_DowngradeAction as Action, MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { releaseLevels } from '../../../../server/lib/feature-level.js';
+import { checkDowngrade } from '../../../../server/rpc/admin/downgrade.js';
 import { callOn } from '../call-on.js';
 import { TestServer } from '../test-server.js';
 
@@ -21,16 +21,28 @@ function useLevel(featureLevel: number): void {
   fixture.member.onStatus = { ...fixture.member.onStatus, featureLevel };
 }
 
-it('says that the way back is open as long as the cluster uses nothing new', async () => {
-  for (const [release, level] of releaseLevels) {
-    useLevel(level);
-    expect([await ask(release), await ask(`${release}.0`, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
-    useLevel(level + 1);
-    expect(await ask(release)).toBe('etcdserver: invalid downgrade target version');
-  }
+it.each([
+  ['0.1', 0],
+  ['0.1.0', 0],
+  ['0.1.0+ab26b6b', 0],
+  ['0.1.0+febb792a', 4],
+  ['0.2', 5],
+  ['v0.2.0', 5],
+])('accepts the target %s up to feature level %i', async (release, level) => {
+  useLevel(level);
+  expect([await ask(release), await ask(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
+  useLevel(level + 1);
+  expect(await ask(release)).toBe('etcdserver: invalid downgrade target version');
+});
+
+it('lists the possible targets when it rejects an ambiguous version', () => {
+  expect(() => checkDowngrade({ action: Action.VALIDATE, version: '0.1' }, 4)).toThrow(
+    'possible targets: 0.1.0+febb792a, 0.2.0+66fa5c96',
+  );
 });
 
 it.each([
+  ['0.2.0+febb792a', Action.VALIDATE, 'etcdserver: invalid downgrade target version'],
   ['3.4.0', Action.VALIDATE, 'etcdserver: invalid downgrade target version'],
   ['', Action.VALIDATE, 'etcdserver: wrong downgrade target version format'],
   ['0.1-rc', Action.ENABLE, 'etcdserver: wrong downgrade target version format'],
