@@ -28,12 +28,9 @@ env:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 5
     steps:
       - uses: actions/checkout@v5
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 24
       - name: Check the variables and the versions
         run: |
           : "${IMAGE_REPOSITORY:?}" "${CHART_REPOSITORY:?}" "${REGISTRY_USER:?}" "${NPM_REGISTRY:?}"
@@ -44,12 +41,16 @@ jobs:
               exit 1
             fi
           done
-      - run: npm ci
-      - run: npm run check
+
+  test:
+    needs: check
+    uses: ./.github/workflows/tests.yaml
+    with:
+      tier: all
 
   # Each architecture builds on its own runner, because compiling RocksDB under emulation is slow.
   image:
-    needs: check
+    needs: test
     strategy:
       matrix:
         include:

@@ -63,8 +63,8 @@ it('the image compiles the RocksDB version that the server is tested with', asyn
   expect(packages['node_modules/rocksdb'].version).toBe(version);
 });
 
-it.runIf(requirePeer('actionlint'))('actionlint accepts the release workflow', async () => {
-  const { stdout } = await promisify(execFile)(actionlint, [join(deploy, '../.github/workflows/release.yaml')]);
+it.runIf(requirePeer('actionlint'))('actionlint accepts every workflow', async () => {
+  const { stdout } = await promisify(execFile)(actionlint, [], { cwd: join(deploy, '..') });
   expect(stdout).toBe('');
 });
 

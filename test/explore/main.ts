@@ -1,5 +1,5 @@
 /**
- * npm run explore -- [--minutes 60] [--only PART]...
+ * npm run explore -- [--minutes 60] [--only PART]... [--skip PART]...
  *
  * Searches for new bugs with fresh seeds: property tests, the simulator, mutants, real processes under faults,
  * StatefulSet drills, a real Kubernetes cluster and benchmarks. Prints each finding with the command that reproduces it,
@@ -16,17 +16,23 @@ const FOLDER = '.explore';
 const MINUTE_MS = 60_000;
 
 const { values } = parseArgs({
-  options: { minutes: { type: 'string', default: '60' }, only: { type: 'string', multiple: true } },
+  options: {
+    minutes: { type: 'string', default: '60' },
+    only: { type: 'string', multiple: true },
+    skip: { type: 'string', multiple: true, default: [] },
+  },
 });
 const minutes = Number(values.minutes);
-const unknown = (values.only ?? []).filter((name) => !PARTS.some((part) => part.name === name));
+const unknown = [...(values.only ?? []), ...values.skip].filter((name) => !PARTS.some((part) => part.name === name));
 if (!(minutes >= 1) || unknown.length > 0) {
-  console.error(`usage: npm run explore -- [--minutes N] [--only ${PARTS.map(({ name }) => name).join('|')}]...`);
+  console.error(
+    `usage: npm run explore -- [--minutes N] [--only|--skip ${PARTS.map(({ name }) => name).join('|')}]...`,
+  );
   process.exit(2);
 }
 
 const seed = firstSeed();
-const parts = PARTS.filter(({ name }) => values.only?.includes(name) ?? true);
+const parts = PARTS.filter(({ name }) => (values.only?.includes(name) ?? true) && !values.skip.includes(name));
 const shares = parts.reduce((sum, { share }) => sum + share, 0);
 const report: string[] = [];
 let findings = 0;
