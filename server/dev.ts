@@ -85,7 +85,7 @@ export function devMemberHost(host: HostProcess): HostProcess {
         info(message, fields) {
           logger.info(message, fields);
           if (message !== LEADER_KNOWN) return;
-          const report: LeaderReport = { isLeader: fields?.['role'] === 'leader' };
+          const report: LeaderReport = { isLeader: fields?.['role'] === 'leader', term: Number(fields?.['term']) };
           process.send?.(report, () => undefined);
         },
         // All members stop together, so broken peer connections are expected then.

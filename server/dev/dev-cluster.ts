@@ -14,6 +14,7 @@ import { DEV_HOST, type DevMember, type DevPlan } from './dev-plan.js';
 /** The IPC message that a member sends whenever it learns of a leader. */
 export interface LeaderReport {
   readonly isLeader: boolean;
+  readonly term: number;
 }
 
 export interface DevClusterParts {
@@ -37,6 +38,7 @@ export class DevCluster {
   readonly #isNew: boolean;
   #state: 'starting' | 'ready' | 'stopping' = 'starting';
   #reason: ExitReason = 'stopped';
+  #highestTerm = 0;
 
   constructor(plan: DevPlan, parts: DevClusterParts) {
     const { dataDir, members } = plan;
@@ -81,8 +83,11 @@ export class DevCluster {
     child.on('close', (code, signal) => this.#onExit(member, code, signal));
   }
 
-  #onLeader(member: DevMember, { isLeader }: LeaderReport): void {
-    if (isLeader && this.#state !== 'stopping' && this.#plan.members.length > 1) this.#print(member, 'is the leader');
+  #onLeader(member: DevMember, { isLeader, term }: LeaderReport): void {
+    // Reports of different members arrive in any order, so a deposed leader's report can come last.
+    this.#highestTerm = Math.max(this.#highestTerm, term);
+    const isCurrent = isLeader && term === this.#highestTerm;
+    if (isCurrent && this.#state !== 'stopping' && this.#plan.members.length > 1) this.#print(member, 'is the leader');
     this.#serving.add(member);
     this.#announceIfReady();
   }
