@@ -3,13 +3,14 @@ import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import { parseAllDocuments, stringify } from 'yaml';
+import { stringify } from 'yaml';
 import { Authority } from '../harness/certificates.js';
 import { requirePeer } from '../harness/etcd.js';
 import { runRuleTest } from '../monitoring/rule-test.js';
 import { configOf, startedAs } from './config-of.js';
-import { installKubernetesTools, type Manifest } from './kubernetes-tools.js';
-import { brokenRules, type KubernetesObject, type StatefulSet } from './manifest-rules.js';
+import { installKubernetesTools } from './kubernetes-tools.js';
+import { brokenRules, type StatefulSet } from './manifest-rules.js';
+import { objectsIn, type Rendered } from './rendered-objects.js';
 
 const deploy = resolve(import.meta.dirname, '../../deploy');
 const ownChart = join(deploy, 'helm/quorate');
@@ -18,13 +19,6 @@ const authority = new Authority();
 const tools = await installKubernetesTools(scratch);
 
 afterAll(() => Promise.all([scratch, authority.folder].map((folder) => rm(folder, { recursive: true, force: true }))));
-
-type Rendered = KubernetesObject & Manifest;
-
-/** Parses YAML 1.1, as Kubernetes does: 0440 is an octal number. */
-function objectsIn(text = ''): Rendered[] {
-  return parseAllDocuments(text, { version: '1.1' }).map((document) => document.toJS());
-}
 
 async function render(chart: string, ...args: readonly string[]): Promise<Rendered[]> {
   return objectsIn(await tools?.helm('template', 'quorate', chart, ...args));
@@ -347,6 +341,69 @@ async function renderRestore(given: LiveObjects): Promise<Rendered[]> {
     'backup.claimName=backups,restore.file=a.db,extraArgs={--storage-engine=classic-level,--log-level=debug}';
   return render(chart, '--skip-tests', '--set', defaults, '--set', values);
 }
+
+describe.skipIf(tools === undefined)('a name that both the chart and the values define', () => {
+  const json = (values: object) =>
+    Object.entries(values).map(([key, value]) => `--set-json=${key}=${JSON.stringify(value)}`);
+  const variables = (...pairs: string[]) =>
+    pairs.map((pair) => pair.split('=')).map(([name = '', value = '']) => ({ name, value }));
+
+  it.each([
+    ['the same definition', [{ name: 'POD_NAMESPACE', valueFrom: { fieldRef: { fieldPath: 'metadata.namespace' } } }]],
+    ['a variable that the chart refers to', variables('POD_NAMESPACE=other', 'A=$(POD_NAMESPACE)')],
+    ['a reference to an extra variable', variables('A=a', 'QUORATE_ENDPOINTS=$(A):1')],
+    ['references to the replaced value', variables('A=$(QUORATE_NAME)', 'QUORATE_NAME=x-$(QUORATE_NAME)')],
+    ['repeated and empty values', variables('A=1', 'A=$(A)2', 'A=$(A)2', 'QUORATE_ADVERTISE_CLIENT_DOMAIN=')],
+  ])('is one variable, with the value of the last definition: %s', async (_, extraEnv) => {
+    const [own] = (await setOf(ownChart)).template.spec.containers;
+    const [merged] = (await setOf(ownChart, ...json({ extraEnv }))).template.spec.containers;
+    const [, environment] = startedAs('quorate-0', merged);
+    expect(merged.env.map(({ name }) => name)).toEqual(Object.keys(environment));
+    expect(environment).toMatchObject(startedAs('quorate-0', { env: [...own.env, ...extraEnv] })[1]);
+  });
+
+  it('stays unchanged in an escaped reference', async () => {
+    const extraEnv = variables('QUORATE_NAME=$$(QUORATE_NAME)');
+    const [{ env }] = (await setOf(ownChart, ...json({ extraEnv }))).template.spec.containers;
+    expect(env.filter(({ name }) => name.endsWith('QUORATE_NAME'))).toEqual(extraEnv);
+  });
+
+  it("is the user's volume or mount", async () => {
+    const extraVolumes = [{ name: 'peer-certificate', emptyDir: {} }];
+    const mount = { name: 'peer-certificate', mountPath: '/etc/quorate/peer', subPath: 'a' };
+    const extraVolumeMounts = [mount, { name: 'data', mountPath: '/tmp', subPath: 'tmp' }];
+    const { template } = await setOf(ownChart, ...json({ 'tls.peerSecret': 'peers', extraVolumes, extraVolumeMounts }));
+    expect(template.spec).toHaveProperty('volumes', extraVolumes);
+    expect(template.spec.containers[0].volumeMounts.slice(1)).toEqual(extraVolumeMounts);
+  });
+
+  it("is the user's label", async () => {
+    const labels = { 'app.kubernetes.io/version': 'mine' };
+    const monitoring = { enabled: true, labels };
+    const values = {
+      podLabels: labels,
+      serviceMonitor: monitoring,
+      prometheusRule: monitoring,
+      'backup.claimName': 'b',
+    };
+    const objects = await render(ownChart, ...json(values));
+    const kinds = objects.filter((object) => JSON.stringify(object).includes('"mine"')).map(({ kind }) => kind);
+    expect(kinds.toSorted().join(' ')).toBe('CronJob Pod PrometheusRule PrometheusRule ServiceMonitor StatefulSet');
+  });
+
+  it('occurs once in the restore job, which keeps its two claims', async () => {
+    const values = [
+      'extraEnv[0].name=QUORATE_DATA_DIR,extraEnv[0].value=/mine,podLabels.helm\\.sh/chart=mine',
+      'extraVolumes[0].name=data,extraVolumes[1].name=backups,extraVolumes[2].name=other',
+      'extraVolumeMounts[0].name=other,extraVolumeMounts[0].mountPath=/backups',
+    ].join();
+    const job = (await renderRestore({ values })).find(({ metadata }) => metadata.name === 'quorate-restore');
+    const claims = ['data-quorate-0', 'backups'].map((claimName) => ({ persistentVolumeClaim: { claimName } }));
+    const containers = [{ volumeMounts: [{ name: 'data' }, { name: 'backups' }] }];
+    expect(job?.spec).toMatchObject({ template: { spec: { containers, volumes: [{ name: 'other' }, ...claims] } } });
+    expect(JSON.stringify(job).match(/"QUORATE_DATA_DIR"[^}]*/g)).toEqual(['"QUORATE_DATA_DIR","value":"/mine"']);
+  });
+});
 
 describe.skipIf(tools === undefined)('restore.file', () => {
   const hooksOf = (objects: Rendered[]) => objects.filter((object) => JSON.stringify(object).includes('helm.sh/hook'));

@@ -102,6 +102,7 @@ platformAssignsIds: false
 
 extraArgs: [] # additional flags (see `quorate --help`); they override the chart's flags
 # Variables, volumes and mounts of the members and of the restore job.
+# They replace the chart's entries with the same name or mountPath: see docs/operations/kubernetes.md.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

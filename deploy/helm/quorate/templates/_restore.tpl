@@ -61,3 +61,27 @@ holds quorate.otherClaims as of the restore, and stays until the members start, 
   {{- end }}
 {{- end }}
 {{- end -}}
+
+{{- define "quorate.restoreEnv" -}}
+- name: QUORATE_NAME
+  value: {{ include "quorate.fullname" . }}-0
+- name: QUORATE_PEER_SERVICE
+  value: {{ include "quorate.fullname" . }}-headless
+- name: QUORATE_BOOTSTRAP_SIZE
+  value: {{ quote .Values.foundingSize }}
+# Also right for members that use TLS.
+- name: QUORATE_LISTEN_PEER_URLS
+  value: http://0.0.0.0:2380
+- name: QUORATE_DATA_DIR
+  value: /var/lib/quorate/data
+{{- end -}}
+
+{{/* These win over extraVolumes: the job must read backup.claimName, and write the claim that the first member mounts. */}}
+{{- define "quorate.restoreVolumes" -}}
+- name: data
+  persistentVolumeClaim:
+    claimName: data-{{ include "quorate.fullname" . }}-0
+- name: backups
+  persistentVolumeClaim:
+    claimName: {{ .Values.backup.claimName }}
+{{- end -}}

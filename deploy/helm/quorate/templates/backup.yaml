@@ -21,8 +21,7 @@ spec:
       template:
         metadata:
           labels:
-            {{- $labels | nindent 12 }}
-            {{- include "quorate.podLabels" . | nindent 12 }}
+            {{- include "quorate.mergeLabels" (list $labels .Values.podLabels) | nindent 12 }}
         spec:
           {{- include "quorate.helperPodSettings" . | nindent 10 }}
           containers:
@@ -56,10 +55,7 @@ kind: PrometheusRule
 metadata:
   name: {{ $name }}
   labels:
-    {{- $labels | nindent 4 }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "quorate.mergeLabels" (list $labels .Values.prometheusRule.labels) | nindent 4 }}
 spec:
   groups:
     - name: {{ $name }}

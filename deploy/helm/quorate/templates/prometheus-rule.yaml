@@ -4,10 +4,7 @@ kind: PrometheusRule
 metadata:
   name: {{ include "quorate.fullname" . }}
   labels:
-    {{- include "quorate.labels" . | nindent 4 }}
-    {{- with .Values.prometheusRule.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "quorate.mergeLabels" (list (include "quorate.labels" .) .Values.prometheusRule.labels) | nindent 4 }}
 spec:
   {{- .Files.Get "alerts.yaml" | nindent 2 }}
 {{- end }}

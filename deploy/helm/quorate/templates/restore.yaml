@@ -84,8 +84,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "quorate.helperLabels" (list . "restore") | nindent 8 }}
-        {{- include "quorate.podLabels" . | nindent 8 }}
+        {{- include "quorate.mergeLabels" (list (include "quorate.helperLabels" (list . "restore")) .Values.podLabels) | nindent 8 }}
     spec:
       {{- include "quorate.helperPodSettings" . | nindent 6 }}
       containers:
@@ -106,40 +105,14 @@ spec:
             {{- end }}
             {{- end }}
           env:
-            - name: QUORATE_NAME
-              value: {{ $name }}-0
-            - name: QUORATE_PEER_SERVICE
-              value: {{ $name }}-headless
-            - name: QUORATE_BOOTSTRAP_SIZE
-              value: {{ quote .Values.foundingSize }}
-            # Also right for members that use TLS.
-            - name: QUORATE_LISTEN_PEER_URLS
-              value: http://0.0.0.0:2380
-            - name: QUORATE_DATA_DIR
-              value: /var/lib/quorate/data
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "quorate.mergeEnv" (list (include "quorate.restoreEnv" .) .Values.extraEnv) | nindent 12 }}
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - name: data
-              mountPath: /var/lib/quorate
-            - name: backups
-              mountPath: /backups
-              readOnly: true
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- $data := dict "name" "data" "mountPath" "/var/lib/quorate" }}
+            {{- $backups := dict "name" "backups" "mountPath" "/backups" "readOnly" true }}
+            {{- include "quorate.mergeLists" (list "mountPath" (list $data) .Values.extraVolumeMounts (list $backups)) | nindent 12 }}
       volumes:
-        - name: data
-          persistentVolumeClaim:
-            claimName: {{ $firstClaim }}
-        - name: backups
-          persistentVolumeClaim:
-            claimName: {{ $backupClaim }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "quorate.mergeLists" (list "name" .Values.extraVolumes (include "quorate.restoreVolumes" . | fromYamlArray)) | nindent 8 }}
 {{- end }}
 {{- end }}

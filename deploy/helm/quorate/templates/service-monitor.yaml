@@ -4,10 +4,7 @@ kind: ServiceMonitor
 metadata:
   name: {{ include "quorate.fullname" . }}
   labels:
-    {{- include "quorate.labels" . | nindent 4 }}
-    {{- with .Values.serviceMonitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- include "quorate.mergeLabels" (list (include "quorate.labels" .) .Values.serviceMonitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels:

@@ -100,24 +100,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           env:
-            - name: QUORATE_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: POD_NAMESPACE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.namespace
-            # Settings of quoratectl, for `kubectl exec`.
-            - name: QUORATE_ENDPOINTS
-              value: {{ include "quorate.clientScheme" . }}://localhost.{{ include "quorate.fullname" . }}-headless:2379
-            # Not a flag, because the 0.1.0 image rejects unknown flags but only warns about unknown variables.
-            - name: QUORATE_ADVERTISE_CLIENT_DOMAIN
-              value: $(POD_NAMESPACE).svc.{{ .Values.clusterDomain | default "cluster.local" }}
-            {{- include "quorate.credentialEnv" . | nindent 12 }}
-            {{- with .Values.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "quorate.mergeEnv" (list (include "quorate.memberEnv" .) .Values.extraEnv) | nindent 12 }}
           ports:
             - name: client
               containerPort: 2379
@@ -159,29 +142,10 @@ spec:
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
-            - name: data
-              mountPath: /var/lib/quorate
-            {{- include "quorate.credentialMounts" . | nindent 12 }}
-            {{- if $peerSecret }}
-            - name: peer-certificate
-              mountPath: /etc/quorate/peer
-              readOnly: true
-            {{- end }}
-            {{- with .Values.extraVolumeMounts }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "quorate.mergeLists" (list "mountPath" (include "quorate.memberMounts" . | fromYamlArray) .Values.extraVolumeMounts) | nindent 12 }}
       {{- if or $clientSecret $peerSecret (.Values.auth).rootPasswordSecret .Values.extraVolumes }}
       volumes:
-        {{- include "quorate.credentialVolumes" . | nindent 8 }}
-        {{- with $peerSecret }}
-        - name: peer-certificate
-          secret:
-            secretName: {{ . }}
-            defaultMode: 0440
-        {{- end }}
-        {{- with .Values.extraVolumes }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- include "quorate.mergeLists" (list "name" (include "quorate.memberVolumes" . | fromYamlArray) .Values.extraVolumes) | nindent 8 }}
       {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -3,8 +3,7 @@ kind: Pod
 metadata:
   name: {{ include "quorate.fullname" . }}-test
   labels:
-    {{- include "quorate.helperLabels" (list . "test") | nindent 4 }}
-    {{- include "quorate.podLabels" . | nindent 4 }}
+    {{- include "quorate.mergeLabels" (list (include "quorate.helperLabels" (list . "test")) .Values.podLabels) | nindent 4 }}
   annotations:
     helm.sh/hook: test
     # A failed pod stays for `kubectl logs`.
