@@ -2,8 +2,9 @@
 import type { Client } from '@grpc/grpc-js';
 import { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { Reply } from '@quorate/proto/quorate/v1/session.js';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
+import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.js';
 import {
   type Asked,
   describe as told,
@@ -28,6 +29,45 @@ async function opened(sessionId = 0n): Promise<{ session: GrpcClient; id: bigint
   session.open({ sessionId });
   await session.until(({ welcome, isEnded }) => welcome !== undefined || isEnded);
   return { session, id: session.heard.welcome?.sessionId ?? 0n };
+}
+
+/** Records the flow control between the member's next session and its gRPC stream. */
+function observeNextSession() {
+  const flow = { isReadPaused: false, isWriteBlocked: false, framesRead: 0, writesWhileBlocked: 0 };
+  const { sessions } = member.server;
+  const open = sessions.open.bind(sessions);
+  vi.spyOn(sessions, 'open').mockImplementationOnce((sink, ...rest) => {
+    const observed: typeof sink = {
+      write(frame) {
+        if (flow.isWriteBlocked) flow.writesWhileBlocked += 1;
+        flow.isWriteBlocked = !sink.write(frame);
+        return !flow.isWriteBlocked;
+      },
+      pause() {
+        flow.isReadPaused = true;
+        sink.pause();
+      },
+      resume() {
+        flow.isReadPaused = false;
+        sink.resume();
+      },
+      end: () => sink.end(),
+    };
+    const exchange = open(observed, ...rest);
+    return {
+      receive(frame) {
+        flow.framesRead += 1;
+        exchange.receive(frame);
+      },
+      drained() {
+        flow.isWriteBlocked = false;
+        exchange.drained();
+      },
+      halfClosed: () => exchange.halfClosed(),
+      close: () => exchange.close(),
+    };
+  });
+  return flow;
 }
 
 const txn: Asked = {
@@ -95,30 +135,31 @@ describe('a session over gRPC', () => {
   });
 
   it('that does not read its replies is not read either, and gets all of them later', async () => {
-    const value = 'x'.repeat(100_000);
+    const value = 'x'.repeat(20_000);
+    const flow = observeNextSession();
     const { session } = await opened();
     session.send([request(1, putting('k', value), 1)]);
     await session.until(({ replies }) => replies.length === 1);
     session.call.pause();
-    const count = 1_000;
+    const count = 3 * requestsInFlightMax;
     for (let at = 0; at < count; at += 1)
       session.send([request(2 + at, reading('k', { $case: 'serializable', value: {} }))]);
-    await expect.poll(() => member.node.queues().reads).toBe(0);
-    await new Promise((resolve) => setTimeout(resolve, 300));
-    const before = session.heard.replies.length;
-    expect(before).toBeLessThan(count);
+    await expect.poll(() => (flow.isReadPaused && flow.isWriteBlocked) || flow.framesRead > count).toBe(true);
+    // Another session on the same connection is served meanwhile.
+    expect((await opened()).id).not.toBe(0n);
+    expect(flow.framesRead).toBeLessThan(2 * requestsInFlightMax);
     session.call.resume();
     await session.until(({ replies }) => replies.length === count + 1);
+    expect(flow.writesWhileBlocked).toBe(0);
   });
 
   it('is told when the member stops, after what is in flight, which is not held up by it', async () => {
     const { session } = await opened();
     session.send([request(1, putting('k'), 1)]);
     await session.until(({ replies }) => replies.length === 1);
-    const from = performance.now();
-    await member.server.stop(10_000);
+    // A shutdown that waits for this grace period exceeds the test timeout.
+    await member.server.stop(3_600_000);
     await session.until(({ isEnded }) => isEnded);
     expect(session.heard.goodbye?.failure && told(session.heard.goodbye.failure)).toBe('STOPPED NOT_APPLIED again');
-    expect(performance.now() - from).toBeLessThan(3_000);
   });
 });
