@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { Client, type ClientDuplexStream, credentials, type ServiceError, status } from '@grpc/grpc-js';
+import { Client, type ClientDuplexStream, credentials, status } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { createGrpcServer, type GrpcServer, type GrpcServerKind } from '../../../../server/rpc/grpc/connections.js';
@@ -204,10 +204,14 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
   });
 
   it('with a deadline ends in time', async () => {
-    const call = client.makeBidiStreamRequest('/a/Echo', pass, pass, { deadline: Date.now() + 100 });
-    const ended = once(call, 'error') as Promise<[ServiceError]>;
-    expect((await ended)[0].code).toBe(status.DEADLINE_EXCEEDED);
+    // A grpc-js client enforces the deadline itself, possibly before it has sent the call. Here only the server does.
+    const session = connect(`http://127.0.0.1:${port()}`);
+    const headers = { ':method': 'POST', ':path': '/a/Echo', 'content-type': 'application/grpc', te: 'trailers' };
+    const stream = session.request({ ...headers, 'grpc-timeout': '100m' }).resume();
+    const [trailers] = (await once(stream, kind === 'builtin' ? 'trailers' : 'response')) as [object];
+    expect(trailers).toMatchObject({ 'grpc-status': String(status.DEADLINE_EXCEEDED) });
     await expect.poll(() => cancelled).toBe(1);
+    session.destroy();
   });
 
   it('of answers that was asked nothing is refused', async () => {
