@@ -13,7 +13,7 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
-import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect, put } from '../../client/index.js';
 import { loadApi } from '../../client/otel/api.js';
@@ -37,15 +37,20 @@ let stop: () => void;
 beforeAll(async () => {
   context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());
   server = await startServer({ dataDir: ':memory:' });
+});
+// A client revokes its idle leases in the background. With shared clients, those spans would appear in later tests.
+beforeEach(async () => {
   client = await connect(server, { timeout: 15_000 });
   other = await connect(server, { timeout: 15_000 });
   stop = await instrument({ tracerProvider, meterProvider });
 });
-afterEach(() => spans.reset());
-afterAll(async () => {
+afterEach(async () => {
   stop();
-  context.disable();
   await Promise.all([client.close(), other.close()]);
+  spans.reset();
+});
+afterAll(async () => {
+  context.disable();
   await server.stop();
   await Promise.all([tracerProvider.shutdown(), meterProvider.shutdown()]);
 });
