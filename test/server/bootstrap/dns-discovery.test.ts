@@ -71,7 +71,7 @@ async function stop(place: number): Promise<void> {
 }
 
 const untilLogged = (text: string): Promise<void> =>
-  expect.poll(() => lines.some((line) => line.includes(text)), { timeout: 10_000 }).toBe(true);
+  expect.poll(() => lines.some((line) => line.includes(text))).toBe(true);
 
 it('wait for their records, also for those that come late, and need none once they have data', async () => {
   dns.records.set(NAME, [record(1)]);

@@ -39,7 +39,7 @@ async function open(...shortenedMs: readonly number[]): Promise<ClientPort> {
 
 async function expectOneWarning(reason: string, message = 'connection closed'): Promise<void> {
   const caller = expect.stringMatching(/^127\.0\.0\.1:\d+$/);
-  await expect.poll(() => warnings, { timeout: 5_000 }).toEqual([[message, { caller, reason }]]);
+  await expect.poll(() => warnings).toEqual([[message, { caller, reason }]]);
 }
 
 it('logs oversized HTTP/1.1 headers, and still responds with 431', async () => {

@@ -198,12 +198,14 @@ describe('a request', () => {
   });
 
   it('takes its deadline to the member, in monotonic time', async () => {
-    await fixture.call(KVDefinition, put, putOfK, { timeoutMs: 5000 });
+    const sentAt = performance.now();
+    await fixture.call(KVDefinition, put, putOfK, { timeoutMs: 60_000 });
     await fixture.call(KVDefinition, put, putOfK, { timeoutMs: Infinity });
     const [limited, unlimited] = fixture.member.asked;
-    const left = (limited?.options?.deadline ?? 0) - performance.now();
-    expect(left).toBeGreaterThan(3000);
-    expect(left).toBeLessThanOrEqual(5000);
+    const deadline = limited?.options?.deadline ?? 0;
+    // The client rounds the timeout to whole milliseconds.
+    expect(deadline).toBeGreaterThan(sentAt + 60_000 - 2);
+    expect(deadline).toBeLessThan(performance.now() + 60_000 + 2);
     expect(unlimited?.options).toEqual({ caller: 0 });
   });
 
@@ -330,7 +332,7 @@ describe('listening', () => {
     for (const port of ports) {
       const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
       await new Promise<void>((resolve, reject) => {
-        client.waitForReady(Date.now() + 5000, (error) => (error === undefined ? resolve() : reject(error)));
+        client.waitForReady(Date.now() + 60_000, (error) => (error === undefined ? resolve() : reject(error)));
       });
       client.close();
     }

@@ -17,11 +17,25 @@ afterEach(async () => {
   for (const end of ends.splice(0).reverse()) await end();
 });
 
-/** `soon`: how many milliseconds pass at once. */
-async function open(...soon: readonly number[]): Promise<TestServer> {
+/** The callbacks of the pending timers that only `fireTimers` runs. */
+const timers = new Set<() => void>();
+
+function fireTimers(): void {
+  const due = [...timers];
+  timers.clear();
+  for (const callback of due) callback();
+}
+
+/** Starts a server whose timers with one of the durations `manualMs` wait for `fireTimers`. */
+async function open(...manualMs: readonly number[]): Promise<TestServer> {
+  timers.clear();
   const clock: Clock = {
     ...systemClock,
-    setTimer: (callback, ms) => systemClock.setTimer(callback, soon.includes(ms) ? 20 : ms),
+    setTimer(callback, ms) {
+      if (!manualMs.includes(ms)) return systemClock.setTimer(callback, ms);
+      timers.add(callback);
+      return { cancel: () => void timers.delete(callback) };
+    },
   };
   const fixture = await TestServer.open({ clock });
   ends.push(() => fixture.close());
@@ -49,7 +63,7 @@ it('a connection on which thousands of calls are taken back at once is closed, a
     stream.destroy();
     if (count % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
-  await expect.poll(() => session.destroyed, { timeout: 5_000 }).toBe(true);
+  await expect.poll(() => session.destroyed).toBe(true);
   expect(count).toBeGreaterThan(4_000);
   await fixture.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
 });
@@ -68,18 +82,25 @@ it('a call with more headers than any client has is refused', async () => {
 it('a connection on which nothing is said is closed in time', async () => {
   const socket: Socket = connect(portOf(await open(arrivalMs)), '127.0.0.1');
   socket.resume();
+  await expect.poll(() => timers.size).toBe(1);
+  fireTimers();
   await once(socket, 'close');
 });
 
 it('one on which nothing was ever asked is closed later, and one that was used stays', async () => {
   const fixture = await open(unusedMs, unusedGraceMs);
   await fixture.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
-  await once(sessionTo(fixture), 'close');
   const used = sessionTo(fixture);
   const stream = used.request(HEADERS);
   stream.end();
   stream.resume();
   await once(stream, 'close');
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  const unused = sessionTo(fixture);
+  await once(unused, 'remoteSettings');
+  // The first call ends the timeout, and the second one the grace period.
+  fireTimers();
+  fireTimers();
+  await once(unused, 'close');
+  await once(used.request(HEADERS).end().resume(), 'close');
   expect(used.closed).toBe(false);
 });

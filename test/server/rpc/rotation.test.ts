@@ -61,9 +61,9 @@ async function rotate(watched: readonly Certificates[], work: () => Promise<unkn
     use(rotation);
     const name = `CN=${['one', 'two', 'three'][rotation % issued.length]}`;
     const isRead = (): boolean => watched.every(({ current }) => current.certificate?.subject === name);
-    await expect.poll(isRead, { timeout: 5_000, interval: 5 }).toBe(true);
+    await expect.poll(isRead, { interval: 5 }).toBe(true);
     const before = count;
-    await expect.poll(() => count - before, { timeout: 5_000, interval: 5 }).toBeGreaterThan(0);
+    await expect.poll(() => count - before, { interval: 5 }).toBeGreaterThan(0);
   }
   isOver = true;
   await working;

@@ -68,7 +68,7 @@ function ask(port: number, ca = authority.cert, shown?: Issued): Promise<string>
   const means = credentials.createSsl(Buffer.from(ca), key, cert);
   const client = new Client(`localhost:${port}`, means, { 'grpc.use_local_subchannel_pool': 1 });
   ends.push(() => client.close());
-  const options = { deadline: Date.now() + 5_000 };
+  const options = { deadline: Date.now() + 60_000 };
   return new Promise((resolve) => {
     client.makeUnaryRequest(RANGE, pass, pass, rangeOfK, options, (error: ServiceError | null) => {
       resolve(error === null ? 'answered' : error.message);
@@ -120,15 +120,13 @@ describe('a caller that is not let in is told why, and so is the log', () => {
   it('that does not accept the certificate of this member', async () => {
     const { port, said } = await serve();
     expect(await ask(port, new Authority().cert)).toContain('unable to verify');
-    await expect
-      .poll(() => said.join(), { timeout: 9_000 })
-      .toContain('it may not accept the certificate of this member');
+    await expect.poll(() => said.join()).toContain('it may not accept the certificate of this member');
   });
 
   it('that speaks no version of TLS that is allowed', async () => {
     const { port, said } = await serve({ 'tls-min-version': 'TLS1.3' });
     await expect(handshake(port, { maxVersion: 'TLSv1.2' })).rejects.toThrow('protocol version');
-    await expect.poll(() => said.join(), { timeout: 9_000 }).toContain('no TLS version in common');
+    await expect.poll(() => said.join()).toContain('no TLS version in common');
   });
 });
 
@@ -174,7 +172,7 @@ it('a revoked certificate is refused from the next handshake on, and what it has
   const standing = connectHttp2(`https://localhost:${port}`, { ca: authority.cert, cert: alice.cert, key: alice.key });
   expect(await messageOf(standing)).toBe('');
   authority.revoke(alice);
-  await expect.poll(() => said.join(), { timeout: 9_000 }).toContain('certificate files read again');
+  await expect.poll(() => said.join()).toContain('certificate files read again');
   expect(await ask(port, authority.cert, alice)).toContain('the client certificate was revoked');
   expect(await ask(port, authority.cert, bob)).toBe('answered');
   expect(await messageOf(standing)).toBe('');

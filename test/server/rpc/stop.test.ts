@@ -15,9 +15,8 @@ import { callOn, OpenStream } from './call-on.js';
 import { refusalOf } from './test-server.js';
 import { serveMember, type ServedMember } from './served-member.js';
 
-const graceMs = 10_000;
-/** A machine that is busy, and no more: it must not be the grace period that ends it. */
-const promptMs = 3_000;
+/** A shutdown that waits for this grace period exceeds the test timeout. */
+const graceMs = 3_600_000;
 const stopped = { code: 14, text: 'etcdserver: server stopped', quorateCode: 'STOPPED' };
 const name = Buffer.from('n');
 
@@ -43,12 +42,6 @@ const campaign = (lease: bigint) => {
   return callOn(client, ElectionDefinition, ElectionDefinition.methods.campaign, request, 60_000);
 };
 
-async function stopPromptly(): Promise<void> {
-  const from = performance.now();
-  await member.server.stop(graceMs);
-  expect(performance.now() - from).toBeLessThan(promptMs);
-}
-
 describe('a member that stops', () => {
   it.each([
     ['a lock', lock],
@@ -57,7 +50,7 @@ describe('a member that stops', () => {
     await enter(1n);
     const waiter = refusalOf(enter(2n));
     await expect.poll(keys).toEqual(['n/1', 'n/2']);
-    await stopPromptly();
+    await member.server.stop(graceMs);
     expect(await waiter).toMatchObject(stopped);
     await expect.poll(keys).toEqual(['n/1']);
   });
@@ -66,7 +59,7 @@ describe('a member that stops', () => {
     await lock(1n);
     const waiter = refusalOf(lock(0n));
     await expect.poll(async () => (await keys()).length).toBe(2);
-    await stopPromptly();
+    await member.server.stop(graceMs);
     expect(await waiter).toMatchObject(stopped);
     await expect.poll(() => [...member.node.machine.leases.all()].map(({ id }) => id)).toEqual([1n, 2n]);
   });
@@ -101,7 +94,7 @@ describe('a member that stops', () => {
     await campaign(1n);
     const stream = open();
     await expect.poll(() => stream.told).toBe(1);
-    await stopPromptly();
+    await member.server.stop(graceMs);
     expect(await stream.ended).toEqual(stopped);
   });
 
@@ -110,7 +103,7 @@ describe('a member that stops', () => {
     const stream = OpenStream.bidi(client, `/${CoordinationDefinition.fullName}/${observe.name}`, []);
     // One call after it on the same connection: then the member has it.
     await callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID: 3n, TTL: 60n });
-    await stopPromptly();
+    await member.server.stop(graceMs);
     expect(await stream.ended).toEqual(stopped);
   });
 });

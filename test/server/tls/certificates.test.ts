@@ -12,7 +12,6 @@ import {
 import { X509Certificate } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { createConfig } from '../../../server/config/config.js';
 import { type Clock, systemClock } from '../../../server/lib/clock.js';
@@ -32,6 +31,8 @@ let two: Issued;
 let folder: string;
 let said: string[];
 let laterMs: number;
+/** The number of polls scheduled. Each poll schedules the next one when it has finished. */
+let polls = 0;
 const open: Certificates[] = [];
 
 beforeAll(() => {
@@ -53,7 +54,10 @@ const clock: Clock = {
   ...systemClock,
   now: () => systemClock.now() + laterMs,
   wallTime: () => systemClock.wallTime() + laterMs,
-  setTimer: (callback) => systemClock.setTimer(callback, LOOK_MS),
+  setTimer(callback) {
+    polls += 1;
+    return systemClock.setTimer(callback, LOOK_MS);
+  },
 };
 
 function settingsOf(certFile: string, keyFile: string): TlsSettings {
@@ -71,7 +75,12 @@ function watched(certFile: string, keyFile: string, more: Partial<TlsSettings> =
 }
 
 const nameIn = (certificates: Certificates): string => certificates.current.certificate?.subject ?? '';
-const several = (): Promise<void> => delay(20 * LOOK_MS);
+
+/** Waits until the files have been polled more often than a reload requires. */
+async function severalPolls(): Promise<void> {
+  const target = polls + 10 * open.length;
+  await expect.poll(() => polls).toBeGreaterThanOrEqual(target);
+}
 
 describe('new files', () => {
   it('are taken once both are there, and each reader is told once', async () => {
@@ -82,21 +91,21 @@ describe('new files', () => {
     let changes = 0;
     certificates.onChange(() => (changes += 1));
     copyFileSync(two.certFile, cert);
-    await expect.poll(() => said, { timeout: 5_000 }).toHaveLength(1);
-    await several();
+    await expect.poll(() => said).toHaveLength(1);
+    await severalPolls();
     expect(said).toEqual([expect.stringContaining(`the previous ones stay in use: ${key}: is not the key of`)]);
     expect([nameIn(certificates), changes]).toEqual(['CN=one', 0]);
     copyFileSync(two.keyFile, key);
-    await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=two');
-    await several();
+    await expect.poll(() => nameIn(certificates)).toBe('CN=two');
+    await severalPolls();
     expect(changes).toBe(1);
     expect(said).toHaveLength(2);
     for (const content of ['', readFileSync(one.certFile, 'utf8').slice(0, 200)]) {
       writeFileSync(cert, content);
-      await several();
+      await severalPolls();
     }
     rmSync(cert);
-    await several();
+    await severalPolls();
     expect(nameIn(certificates)).toBe('CN=two');
   });
 
@@ -121,7 +130,7 @@ describe('new files', () => {
     const put = async ({ certFile, keyFile }: Issued): Promise<void> => {
       copyFileSync(certFile, cert);
       copyFileSync(keyFile, key);
-      await several();
+      await severalPolls();
     };
     await put(one);
     const certificates = watched(cert, key);
@@ -133,7 +142,7 @@ describe('new files', () => {
     expect(said[1]).toMatch(/the previous ones stay in use: .*cert: is not valid yet: it is valid from /);
     expect([nameIn(certificates), said.length]).toEqual(['CN=one', 2]);
     laterMs = 2 * DAY_MS;
-    await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=early');
+    await expect.poll(() => nameIn(certificates)).toBe('CN=early');
   });
 
   it('revoke others also while the own one cannot be used', async () => {
@@ -148,7 +157,7 @@ describe('new files', () => {
     const old = authority.issue('old', { fromDays: -9, toDays: -1 });
     copyFileSync(old.certFile, cert);
     copyFileSync(old.keyFile, key);
-    await expect.poll(() => certificates.current.revoked.size, { timeout: 5_000 }).toBe(before + 1);
+    await expect.poll(() => certificates.current.revoked.size).toBe(before + 1);
     expect(nameIn(certificates)).toBe('CN=one');
   });
 
@@ -164,7 +173,7 @@ describe('new files', () => {
     expect(nameIn(certificates)).toBe('CN=one');
     symlinkSync('v1', join(folder, '..data_tmp'));
     renameSync(join(folder, '..data_tmp'), join(folder, '..data'));
-    await expect.poll(() => nameIn(certificates), { timeout: 5_000 }).toBe('CN=two');
+    await expect.poll(() => nameIn(certificates)).toBe('CN=two');
     expect(said).toEqual([expect.stringContaining('certificate files read again')]);
   });
 });
@@ -172,12 +181,12 @@ describe('new files', () => {
 it('a certificate is warned of a month before its end, and after it, once a day', async () => {
   const issued = authority.issue('short', { toDays: 40 });
   watched(issued.certFile, issued.keyFile);
-  await several();
+  await severalPolls();
   expect(said).toEqual([]);
   const heard: number[] = [];
   for (const days of [11, 11.5, 12.5, 40.1, 40.2]) {
     laterMs = days * DAY_MS;
-    await several();
+    await severalPolls();
     heard.push(said.length);
   }
   expect(heard).toEqual([1, 1, 2, 3, 3]);

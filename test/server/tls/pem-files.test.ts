@@ -70,7 +70,9 @@ describe('every certificate of a CA file is a trust anchor', () => {
     const { cert, key } = sibling.issue('stranger');
     const tls = { ca: issuing.cert, cert: cert + sibling.cert + root.cert, key };
     const url = await serve(goodFiles());
-    await expect(connect(url, { tls, connectTimeout: 1_500 })).rejects.toThrow('untrusted CA');
+    // On a busy machine, an attempt can time out before its handshake has failed.
+    const attempt = () => connect(url, { tls, connectTimeout: 1_500 }).then((client) => client.close(), String);
+    await expect.poll(attempt).toContain('untrusted CA');
   });
 
   it('a Node.js without partial chains warns only if the root is missing', () => {

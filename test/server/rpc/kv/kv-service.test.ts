@@ -669,9 +669,17 @@ describe('what the member refuses', () => {
       });
     });
     fixture.member.failure = broken;
-    const call = refusalOf(fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }), { timeoutMs: 300 }));
+    let hasEscaped = false;
+    void escaped.then(() => (hasEscaped = true));
+    // On a busy machine, a short deadline can expire before the call reaches the server.
+    for (const timeoutMs of [300, 3_000, 30_000]) {
+      const call = fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }), { timeoutMs });
+      expect((await refusalOf(call)).code).toBe(4);
+      // This invalid request follows on the same connection, so the server has received any earlier call by its end.
+      await refusalOf(fixture.call(KVDefinition, put, PutRequest.fromPartial({})));
+      if (hasEscaped) break;
+    }
     expect(await escaped).toBe(broken);
     fixture.member.failure = undefined;
-    expect((await call).code).toBe(4);
   });
 });

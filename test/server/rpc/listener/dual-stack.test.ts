@@ -27,7 +27,7 @@ it('0.0.0.0 reports plain IPv4 addresses, and has one connection limit for both 
   await listeners.listen([endpointUrl('0.0.0.0', port)]);
   const first = connect(port, '127.0.0.1').on('error', () => undefined);
   first.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-  await expect.poll(() => callers, { timeout: 5000 }).toEqual(['127.0.0.1']);
+  await expect.poll(() => callers).toEqual(['127.0.0.1']);
   await once(connect(port, hasIpv6 ? '::1' : '127.0.0.1').resume(), 'close', { signal: AbortSignal.timeout(5000) });
   first.destroy();
 });

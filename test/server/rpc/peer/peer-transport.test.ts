@@ -126,7 +126,7 @@ describe('members', () => {
     for (const [index, bytes] of sizes.entries()) {
       append([{ term: 1, index, kind: 'normal', data: Buffer.alloc(bytes, index) }]);
     }
-    await expect.poll(() => heard.length, { timeout: 10_000 }).toBe(sizes.length);
+    await expect.poll(() => heard.length).toBe(sizes.length);
     expect(heard).toEqual(sizes.map((bytes, index) => `${index}: ${bytes} whole`));
   });
 
@@ -234,10 +234,13 @@ describe('members', () => {
     await expect.poll(() => one.logged.join()).toContain('peer not reached 9');
     await stranger.transport.stop();
     const tries = (): number => one.logged.filter((line) => line.startsWith('peer not reached 9')).length;
-    await delay(500);
-    const before = tries();
-    await delay(1_500);
-    expect(tries()).toBe(before);
+    const triesInQuietPeriod = async (): Promise<number> => {
+      const before = tries();
+      await delay(1_500);
+      return tries() - before;
+    };
+    // The first period may begin before the member has noticed the disconnect.
+    expect((await triesInQuietPeriod()) && (await triesInQuietPeriod())).toBe(0);
   });
 
   it('send snapshots directly, whatever proxy the environment names', async () => {

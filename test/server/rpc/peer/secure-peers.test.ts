@@ -147,7 +147,7 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
   const called = await member(2n, { ...TRUSTED(), ...showing(good), ...callee() }, 'https');
   const url = called.transport.listening[0]?.url;
   const calling = await member(1n, { ...TRUSTED(), ...caller() }, 'http', url);
-  await expect.poll(() => calling.said.join('\n'), { timeout: 5_000 }).toContain(atCaller);
+  await expect.poll(() => calling.said.join('\n')).toContain(atCaller);
   const snapshot = calling.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
   await expect(snapshot).rejects.toThrow(atCaller);
   expect(calling.transport.levelOf(2n)).toBeUndefined();
@@ -164,15 +164,15 @@ it.each<[name: string, spoken: Scheme, dialled: Scheme, atCaller: string, atCall
   const called = await member(2n, options, spoken);
   const url = called.transport.listening[0]?.url.replace(/^https?/, dialled);
   const calling = await member(1n, options, 'http', url);
-  await expect.poll(() => calling.said.join('\n'), { timeout: 5_000 }).toContain(atCaller);
-  await expect.poll(() => called.said.join('\n'), { timeout: 5_000 }).toContain(atCallee);
+  await expect.poll(() => calling.said.join('\n')).toContain(atCaller);
+  await expect.poll(() => called.said.join('\n')).toContain(atCallee);
 });
 
 it('members with good certificates are connected, and send snapshots', async () => {
   const options = { ...TRUSTED(), ...showing(good), 'peer-cert-allowed-hostname': 'localhost' };
   const called = await member(2n, options, 'https');
   const calling = await member(1n, options, 'http', called.transport.listening[0]?.url);
-  await expect.poll(() => calling.transport.levelOf(2n), { timeout: 5_000 }).toBeDefined();
+  await expect.poll(() => calling.transport.levelOf(2n)).toBeDefined();
   const sent = calling.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
   expect(await sent).toBe(9);
 });

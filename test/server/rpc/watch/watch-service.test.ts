@@ -1,6 +1,6 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from '@grpc/grpc-js';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
 import { compact, del, put, txn } from '../../node/requests.js';
 import type { Member } from '../../../../server/member/member.js';
 import { serveMember, type ServedMember, type ServedOptions } from '../served-member.js';
@@ -96,12 +96,16 @@ describe('a watch stream', () => {
       return watch;
     };
     const live = await open(0n);
+    // Freeze the member's time, so that lease 1 cannot expire before the other deletions.
+    const frozen = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now());
+    onTestFinished(() => frozen.mockRestore());
     await leases.grant({ id: 1n, ttl: 1n });
     await leases.grant({ id: 2n, ttl: 1_000n });
     for (const [key, lease] of Object.entries({ a: 0n, b: 0n, c: 1n, d: 2n })) await kv.put(put(key, '1', { lease }));
     await kv.deleteRange(del('a'));
     await kv.txn(txn({ success: [del('b')] }));
     await leases.revoke(2n);
+    frozen.mockRestore();
     await live.until(() => live.responses.length >= forms.length * 5);
     const told = ['delete a@6 by delete', 'delete b@7 by txn', 'delete d@8 by revoke', 'delete c@9 by expiry'];
     for (const watch of [live, await open(1n)]) {
@@ -190,8 +194,7 @@ describe('a client that says no more', () => {
       expect(kv.watchers).toBeGreaterThanOrEqual(10);
       watch.call.cancel();
     }
-    for (let waited = 0; kv.watchers > 0 && waited < 200; waited += 1) await delay(10);
-    expect(kv.watchers).toBe(0);
+    await expect.poll(() => kv.watchers).toBe(0);
   });
 
   it('loses its stream by a message that is none', async () => {
