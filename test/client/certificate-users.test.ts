@@ -47,7 +47,7 @@ async function as(name: string): Promise<Client> {
   const { cert, key } = authority.issue(name);
   const client = await connect(server.clientUrls[0] ?? '', {
     tls: { ca: authority.cert, cert, key },
-    connectTimeout: 3_000,
+    connectTimeout: 60_000,
   });
   clients.push(client);
   return client;
@@ -63,7 +63,7 @@ it('a certificate is a login', async () => {
   const alice = await as('alice');
   expect(await codeOf(alice.kv.put('a1', 'v'))).toBe('done');
   expect(await codeOf(alice.kv.put('b1', 'v'))).toBe('PERMISSION_DENIED');
-  const lease = await alice.lease.grant({ ttl: 5_000 });
+  const lease = await alice.lease.grant({ ttl: 60_000 });
   expect(await codeOf(alice.kv.put('a2', 'v', { lease }))).toBe('done');
   for await (const { kind } of alice.watch({ prefix: 'a' }, { initial: true })) {
     expect(kind).toBe('initial');

@@ -279,8 +279,7 @@ describe('a member that stops', () => {
     const client = await connect(server);
     await client.kv.put('k', 'v');
     await server.stop();
-    // Give the client time to notice.
-    await new Promise((done) => setTimeout(done, 50));
+    await expect.poll(() => client.state).not.toBe('connected');
     await expect(client.kv.put('k', 'v', { timeout: 300 })).rejects.toMatchObject({ outcome: 'notApplied' });
     await client.close();
     await expect(connect(server, { connectTimeout: 300 })).rejects.toMatchObject({ code: 'UNAVAILABLE' });

@@ -89,7 +89,7 @@ describe('a cluster that is restored', () => {
     await client.kv.add('sum', 5);
     const appended = await client.kv.append('log/', 'first');
     await client.once('task', () => 'first result');
-    await client.kv.put('brief', 'x', { ttl: 3_000 });
+    await client.kv.put('brief', 'x', { ttl: 10_000 });
     const file = join(folder, 'primitives.db');
     await writeFile(file, await backUp(former));
     await client.close();
@@ -104,7 +104,7 @@ describe('a cluster that is restored', () => {
     const { entries } = await next.kv.list({ prefix: 'log/' });
     expect(entries.map(({ key }) => key.toString())).toEqual([appended.key, later.key].map(String));
     expect(await next.once('task', () => 'second result')).toBe('first result');
-    await expect.poll(() => next.kv.get('brief'), { timeout: 20_000 }).toBeNull();
+    await expect.poll(() => next.kv.get('brief')).toBeNull();
     await next.close();
   }, 60_000);
 

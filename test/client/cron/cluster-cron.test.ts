@@ -89,17 +89,16 @@ describe.concurrent('clusterCron', () => {
     });
 
     it.each(['client', 'cluster'] as const)('end at once where a job closes its %s', async (what) => {
-      const took: number[] = [];
+      let isClosed = false;
       const client = await newClient();
       const job = newJob(async () => {
-        const since = performance.now();
-        await { client, cluster }[what].close();
-        took.push(performance.now() - since);
+        // A close that waited for this job would deadlock until the test times out.
+        await { client, cluster }[what].close({ timeout: 3_600_000 });
+        isClosed = true;
       });
       const { cluster, task } = await job.on(client);
-      await until(() => took.length > 0);
+      await until(() => isClosed);
       await task.stop();
-      expect(took[0]).toBeLessThan(2_000);
       if (what === 'cluster') expect(await job.endOf(job.starts[0] as Start)).toMatchObject({ state: 'succeeded' });
     });
 

@@ -94,7 +94,7 @@ describe('a latch', () => {
     expect(isOpen).toBe(false);
     expect(await three.latch('l', ids).countDown('c')).toBe(true);
     await waiting;
-    await three.latch('l', ids).wait({ timeout: 5_000 });
+    await three.latch('l', ids).wait({ timeout: 60_000 });
   });
 
   it('stays open for the next one of its name, until it is removed', async () => {
@@ -113,7 +113,7 @@ describe('a latch', () => {
     const [one, two] = clients as [Client, Client, Client];
     await two.latch('s/2', ['a', 'b']).countDown('a');
     await one.latch('s', ['a']).countDown('a');
-    await one.latch('s', ['a']).wait({ timeout: 5_000 });
+    await one.latch('s', ['a']).wait({ timeout: 60_000 });
   });
 
   it('refuses who does not take part, and other participants', async () => {

@@ -465,8 +465,7 @@ describe('an election', () => {
     expect(await led).toBe('TERM_OVERRUN');
     expect(await codeOf(election.lead(nothing))).toBe('GRANT_OWNED');
     end();
-    await pause(5);
-    expect(await codeOf(election.lead(nothing))).toBe('ok');
+    await expect.poll(() => codeOf(election.lead(nothing))).toBe('ok');
   });
 
   it('whose leader names somebody who does not wait goes on under it, and meanwhile does not rely on that', async () => {

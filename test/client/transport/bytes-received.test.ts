@@ -16,7 +16,7 @@ it('a connection counts the bytes of a message of which only a part has come', a
   const connection = new GrpcTransport().connect(`127.0.0.1:${(server.address() as AddressInfo).port}`);
   const messages: Uint8Array[] = [];
   connection.stream('/a/B', {}, { onMessage: (bytes) => messages.push(bytes), onEnd: () => undefined });
-  await expect.poll(() => connection.bytesReceived, { timeout: 10_000 }).toBeGreaterThan(100_000);
+  await expect.poll(() => connection.bytesReceived).toBeGreaterThan(100_000);
   expect(messages).toEqual([]);
   connection.close();
   server.close();

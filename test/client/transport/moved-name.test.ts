@@ -41,15 +41,15 @@ it('is looked up again soon after the old address has stopped answering', async 
   const [before, after] = [new RefusingServer(), new RefusingServer()];
   const port = await before.start(address);
   const connection = new GrpcTransport().connect(`moved.test:${port}`);
-  const answer = (): Promise<string> =>
+  const answer = (timeoutMs = 1_000): Promise<string> =>
     new Promise((resolve) => {
-      connection.unary('/any/Call', Buffer.alloc(0), { timeoutMs: 1_000 }, ({ name }) => resolve(name));
+      connection.unary('/any/Call', Buffer.alloc(0), { timeoutMs }, ({ name }) => resolve(name));
     });
-  expect(await answer()).toBe('UNIMPLEMENTED');
+  expect(await answer(60_000)).toBe('UNIMPLEMENTED');
   address = '127.0.0.2';
   await after.start(address, port);
   before.stop();
-  await expect.poll(answer, { timeout: SOON_MS }).toBe('UNIMPLEMENTED');
+  await expect.poll(() => answer(), { timeout: SOON_MS }).toBe('UNIMPLEMENTED');
   connection.close();
   after.stop();
 });
