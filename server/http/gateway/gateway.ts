@@ -149,8 +149,7 @@ export class Gateway {
     const stream = openJsonStream(method, callerOf(request, this.#parts.inProcess), {
       write(json) {
         if (!response.headersSent) response.writeHead(200, OK_HEADERS);
-        // Write each message as one chunk, because gateway clients parse each chunk as one message.
-        return response.write(`${json}\n`);
+        return writeChunk(exchange, `${json}\n`);
       },
       end: (status) => endStream(exchange, status),
     });
@@ -166,6 +165,19 @@ function timeoutIn({ headers: { 'grpc-timeout': header } }: IncomingMessage): nu
   if (timeoutMs === undefined)
     throw new BadJson(`Grpc-Timeout: "${header?.toString()}" is not a duration such as 5S or 100m`);
   return timeoutMs === Infinity ? undefined : timeoutMs;
+}
+
+/**
+ * Writes `text` as its own HTTP chunk, because gateway clients parse each chunk as one message. Node.js 24 merges the
+ * writes of one tick into a single chunk, unless the socket is already corked.
+ */
+function writeChunk({ request, response }: Exchange, text: string): boolean {
+  const socket = request.httpVersionMajor === 1 ? response.socket : null;
+  if (socket?.writableCorked === 0) {
+    socket.cork();
+    process.nextTick(() => socket.uncork());
+  }
+  return response.write(text);
 }
 
 /** Resolves when the response accepts more data or is closed. */
