@@ -176,7 +176,8 @@ function valuesOf(tokens: readonly Token[], options: readonly OptionSpec[]): Val
     // An option that was given without its value stays an error, even if it is repeated with a value.
     if (!isSwitch && earlier === true) continue;
     if (typeof value !== 'string') values.set(name, value);
-    else if (name === 'endpoints' && typeof earlier === 'string') values.set(name, `${earlier},${value}`);
+    else if (name === 'endpoints' && typeof earlier === 'string')
+      values.set(name, [earlier, value].filter(Boolean).join(','));
     // As in etcdctl, a boolean flag may have a value, such as `--prefix=false`.
     else values.set(name, isSwitch ? (booleanFrom(value) ?? value) : value);
   }

@@ -2,7 +2,7 @@
 import type { Access, Permission } from '@quorate/client';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../cluster/ranges.js';
-import { Failure, failureOf, ignore, usageError } from '../core/failure.js';
+import { failureOf, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
 import { splitLogin } from '../settings/settings.js';
@@ -49,18 +49,13 @@ export const userAdd: Command = async (call) => {
 };
 
 export const userPasswd: Command = async (call) => {
-  const [name = ''] = call.args;
+  const [argument = ''] = call.args;
   const { admin } = await call.cluster();
-  if (name.includes(':')) {
-    // As in etcdctl, a colon is part of the user name. An unknown name may be NAME:PASSWORD, so never print it.
-    await admin.users.roles(name).catch((error: unknown) => {
-      const { code } = failureOf(error);
-      if (code !== 'USER_NOT_FOUND') throw error;
-      const hint = 'user passwd does not take NAME:PASSWORD: it reads the password from the terminal or from stdin';
-      throw new Failure('notFound', 'there is no user with this name', { code, hint });
-    });
-  }
-  const password = await newPassword(call, name);
+  // A user name may contain a colon, so an existing user takes precedence over the form NAME:PASSWORD.
+  const isName =
+    !argument.includes(':') || (await admin.users.roles(argument).catch(ignore('USER_NOT_FOUND'))) !== undefined;
+  const [name, inlinePassword] = isName ? [argument] : splitLogin(argument);
+  const password = inlinePassword ?? (await newPassword(call, name));
   await admin.users.changePassword(name, password);
   return doneView(oneLine(`user ${name} has a new password`), { user: name });
 };

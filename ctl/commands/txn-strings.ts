@@ -3,12 +3,24 @@ import { usageError } from '../core/failure.js';
 
 export const DOUBLE_QUOTED: string = String.raw`"(?:[^"\\]|\\.)*"`;
 
-const WORD = new RegExp(String.raw`(?:${DOUBLE_QUOTED}|'[^']*')(?![^ \t\f\r])|([^ \t\f\r]+)`, 'gs');
+const STRING = `${DOUBLE_QUOTED}|'[^']*'`;
+const STRING_OR_SUFFIX = new RegExp(`(${STRING})|.+`, 'gs');
+/**
+ * Matches adjacent quoted strings with an optional unquoted suffix, or else captures an unquoted word. A suffix that
+ * contains a quote or starts with `--` does not match, because an escape or a space is probably missing.
+ */
+const WORD = new RegExp(String.raw`(?:${STRING})+(?!--)[^ \t\f\r"']*(?![^ \t\f\r])|([^ \t\f\r]+)`, 'gs');
 
-/** Splits a request into words and decodes them. A quote opens a string only at the start of a word. */
+/**
+ * Splits a request into words and decodes them. Quotes are literal in a word that does not start with one. As in a
+ * shell, `"a b"/c` and `'it'"'"'s'` are one word each.
+ */
 export function splitWords(line: string): readonly Buffer[] {
   return [...line.matchAll(WORD)].map(([word, unquoted]) => {
-    if (unquoted === undefined) return unquote(word);
+    if (unquoted === undefined) {
+      const parts = [...word.matchAll(STRING_OR_SUFFIX)];
+      return Buffer.concat(parts.map(([part, quoted]) => (quoted === undefined ? Buffer.from(part) : unquote(part))));
+    }
     if (/^["']/.test(word)) throw usageError('a quoted string must end before a space or the end of the line');
     return Buffer.from(word);
   });

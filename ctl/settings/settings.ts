@@ -4,7 +4,7 @@
  * explicitly.
  */
 import { durationOf, type ParsedOptions } from '../core/options.js';
-import { Failure, usageError } from '../core/failure.js';
+import { Failure } from '../core/failure.js';
 import type { Environment } from '../core/host.js';
 import { type ContextField, type Contexts, contextFields } from './contexts.js';
 
@@ -58,11 +58,8 @@ export interface SettingSources {
   readonly makesContexts?: boolean;
 }
 
-/** Merges flags, environment, context and defaults. Throws Failure for an unknown context. */
+/** Merges flags, environment, context and defaults. Empty values are skipped. Throws Failure for an unknown context. */
 export function settingsFrom({ opts, environment, contexts, makesContexts = false }: SettingSources): Settings {
-  if (opts.text('endpoints') === '' && !makesContexts) {
-    throw usageError('--endpoints is empty', 'omit the option to use the environment or the current context');
-  }
   const named = opts.text('context');
   const name = named ?? isSet(environment['QUORATE_CONTEXT']) ?? contexts.current;
   const context = name === undefined ? undefined : contexts.byName.get(name);

@@ -54,7 +54,10 @@ export const accessCommands: readonly CommandSpec[] = [
     name: 'user passwd',
     args: 'USER',
     summary: 'change the password of a user',
-    details: PASSWORD,
+    details: `${PASSWORD}
+
+USER may also be NAME:PASSWORD, unless a user has that whole name. This form exposes the password in
+the process list.`,
     load: async () => (await import('../commands/access.js')).userPasswd,
   },
   {

@@ -136,7 +136,8 @@ Conditions compare value, version, create, mod or lease by =, !=, < or >. Exit c
 condition did not hold.
 
 Requests are put, get and del, with the flags of etcdctl. Double quotes take Go's escapes, such as
-\\n and \\xff. If a line is invalid, the error names it and nothing changes.`,
+\\n and \\xff. A word continues after a closing quote, so "a b"/c is one key. If a line is invalid,
+the error names it and nothing changes.`,
     options: [{ name: 'interactive', summary: 'accepted for etcdctl compatibility; has no effect', aliases: ['i'] }],
     load: async () => (await import('../commands/keys.js')).txn,
   },

@@ -32,12 +32,11 @@ function ctl(line: string, input = ''): Promise<Outcome> {
 
 it.each([
   ['user add alice hunter2', 'too many arguments'],
-  ['user passwd alice:hunter2', 'does not take NAME:PASSWORD'],
+  ['user passwd alice:hunter2', 'does not exist'],
   ['get a --endpoints --user=root:hunter2', '--endpoints needs a value'],
   ['--endpoints --user root:hunter2 get a', '--endpoints needs a value'],
   ['--password hunter2 get --help', 'no option --password'],
   ['context set a --endpoints http://root:hunter2@127.0.0.1:1', 'holds no password'],
-  ['get a --endpoints=', '--endpoints is empty'],
   ['watch a -- true', 'cannot run a program after --'],
   ['watch a --allow-future', 'needs --rev'],
   ['--data-dir=d snapshot restore missing', '--data-dir must come after'],
@@ -86,6 +85,21 @@ it('user passwd keeps a colon in the name, and auth enable grants the root role'
   expect((await ctl('auth enable')).code).toBe(0);
   expect((await ctl('auth disable --user root:secret')).code).toBe(0);
 });
+
+it('user passwd takes NAME:PASSWORD if no user has that whole name', async () => {
+  for (const line of ['user add root:secret', 'user add app:first', 'user grant-role app root']) await ctl(line);
+  expect(await ctl('user passwd app:se:cond')).toMatchObject({ code: 0, output: 'user app has a new password\n' });
+  expect((await ctl('auth enable')).code).toBe(0);
+  expect((await ctl('auth disable --user app:se:cond')).code).toBe(0);
+});
+
+it.each(['endpoints', 'user', 'password-file', 'cacert', 'cert', 'key', 'timeout', 'output'])(
+  'an empty --%s counts as absent',
+  async (name) => {
+    expect(await ctl(`context show --${name}= --${name}=`)).toEqual(await ctl('context show'));
+    expect(await ctl(`put a 1 --${name}=`)).toMatchObject({ code: 0, errors: '' });
+  },
+);
 
 it('prints the previous value of a conditional put or delete', async () => {
   const json = async (line: string) => JSON.parse((await ctl(`${line} -o json`)).output);

@@ -65,7 +65,9 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quoratectl txn against etcdctl txn', 
     const unchanged = await listKeys((await prepare('')).base);
     const counts = { refused: 0, compared: 0 };
     // etcdctl truncates a word in single quotes to a length that depends on the number of words.
-    for (const script of sample(mistypedScript, 30).filter((text) => !/\s'/.test(text))) {
+    // It also starts a new word after a closing quote, where quoratectl continues the word.
+    const knownDifference = /\s'|\s"(?:[^"\\\n]|\\.)*"\S/;
+    for (const script of sample(mistypedScript, 30).filter((text) => !knownDifference.test(text))) {
       const { effect, errors } = await runQuoratectl(script);
       if (effect.response === undefined) {
         expect(effect.keys, script).toEqual(unchanged);

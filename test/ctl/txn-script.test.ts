@@ -8,6 +8,8 @@ const bytes = (text: string): Buffer => Buffer.from(text);
 
 it.each([
   ['put k v', 'k', 'v'],
+  ['put "a b"/c v', 'a b/c', 'v'],
+  [`put k 'it'"'"'s here'`, 'k', "it's here"],
   ['put k -5', 'k', '-5'],
   ['put k --', 'k', '--'],
   ['put -- -k --prefix', '-k', '--prefix'],
@@ -34,6 +36,10 @@ it.each([
   ["value('k') = 'it's here'", "it's here"],
 ])('parses the condition %s', (line, value) => {
   expect(parse(`${line}\n\nget k\n`).conditions).toEqual([cmp(bytes('k')).value.equals(bytes(value))]);
+});
+
+it.each(['yes', 'Y', 'on'])('reads --prefix=%s as true', (value) => {
+  expect(parse(`\nget k --prefix=${value}`).success).toMatchObject([get({ prefix: bytes('k') })]);
 });
 
 it('parses --count-only, which etcdctl 3.4 lacks', () => {
@@ -71,7 +77,10 @@ it.each([
   ['size("k") = "1"', 'compares value'],
   ['mod("k") = "x"', 'whole number'],
   ['\nput k "v', 'quoted string'],
-  ['\nput "k"v', 'quoted string'],
+  ['\nput "k"v', 'needs a key and a value'],
+  ['\nput k "v"--prev-kv', 'quoted string'],
+  ['\nput k "{"a":1}"', 'quoted string'],
+  ["\nput k 'it's'", 'quoted string'],
   ['\nput k two words', 'too many'],
   ['\nput k', 'needs a key and a value'],
   ['\nput k v --ignore-value', 'or a key and --ignore-value'],
