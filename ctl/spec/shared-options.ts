@@ -19,9 +19,10 @@ export const hangupOption: OptionSpec = {
   summary: 'what to do with HUP; default: ignore under nohup, else forward',
 };
 
-export const SIGNAL_DETAILS = `HUP is ignored under nohup. Node.js hides whether nohup was used, so quoratectl assumes it when none
-of stdin, stdout and stderr is a terminal, and stdout is a file, /dev/null or a pipe in a terminal
-session. --on-hup overrides this.
+export const SIGNAL_DETAILS = `HUP is ignored under nohup. Node.js hides whether nohup was used, so quoratectl assumes it when it
+starts with a controlling terminal, none of stdin, stdout and stderr is a terminal, and stdout is
+not a socket. Without a controlling terminal, as under a service manager, HUP is forwarded. --on-hup
+overrides this.
 
 A signal that is sent to every process, as when systemd stops a unit, reaches the command once. To
 detect this case, quoratectl delays each signal that it forwards by 250 ms.

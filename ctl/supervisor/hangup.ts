@@ -17,14 +17,12 @@ export function onForwardedSignal(
 }
 
 /**
- * Guesses whether this process runs under nohup: none of stdin, stdout and stderr is a terminal. Returns false under a
- * service manager, which sends SIGHUP to reload. There, stdout is a socket, or it is a pipe and the process has no
- * controlling terminal.
+ * Guesses whether this process runs under nohup: it has a controlling terminal, but stdin, stdout and stderr are all
+ * redirected. Without a controlling terminal no hangup can occur, so every SIGHUP is deliberate. A socket as stdout
+ * indicates a process manager. Call this at startup, because a hangup removes the controlling terminal.
  */
 function isUnderNohup(): boolean {
-  if ([0, 1, 2].some((fd) => isatty(fd))) return false;
-  const stdout = fstatSync(1);
-  return stdout.isFIFO() ? hasControllingTerminal() : !stdout.isSocket();
+  return ![0, 1, 2].some((fd) => isatty(fd)) && !fstatSync(1).isSocket() && hasControllingTerminal();
 }
 
 function hasControllingTerminal(): boolean {

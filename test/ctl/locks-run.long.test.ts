@@ -3,6 +3,7 @@
  * A grandchild of the command keeps writing the time to a file, and its last write is compared with the next
  * acquisition.
  */
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -11,10 +12,12 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
+import { shellWord } from '../../ctl/output/text.js';
 import { FaultProxy } from '../harness/fault-proxy.js';
 import { requirePeer, useMembers } from '../harness/etcd.js';
+import { needs } from '../harness/requirements.js';
 import { isExploring, runs } from '../harness/seed.js';
-import { childrenOf, type CommandEnd, RunningCommand } from './running-command.js';
+import { childrenOf, type CommandEnd, ctlMain, RunningCommand } from './running-command.js';
 
 /** Each in turn. */
 const faults = ['stopped', 'killed', 'cut off', 'without its watchdog', 'left by its child'] as const;
@@ -25,6 +28,8 @@ const TRIALS = runs({ always: faults.length, exploring: 200 });
 const TTL_MS = isExploring ? 3_000 : 6_000;
 /** So long after the next holder has the lock nothing may be written. */
 const QUIET_MS = 150;
+
+const needsScript = (): boolean => needs('script from util-linux', spawnSync('script', ['--version']).status === 0);
 
 describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring }, () => {
   // Whoever is cut off must not find the member by another way.
@@ -124,29 +129,54 @@ describe.skipIf(!requirePeer('quorate'))('locks run', { concurrent: !isExploring
     expect(told()).toBe('ready\nHUP\nTERM\n');
   });
 
-  it.for<[string, string[]]>([
+  describe.for<[string, string[]]>([
     ['locks', []],
     ['cron', ['--rule', '* * * * * *', '--timezone', 'UTC']],
-  ])('%s run ignores HUP with the stdio that nohup leaves', async ([group, options], { expect }) => {
-    const file = join(folder, `nohup-${group}`);
-    const args = [
+  ])('HUP in %s run', ([group, options]) => {
+    const argsFor = (name: string, script: string): readonly string[] => [
       group,
       'run',
-      `nohup-${group}`,
+      `${name}-${group}`,
       '--endpoints',
       endpoint,
       ...options,
       '--',
       'sh',
       '-c',
-      `touch ${file}; exec sleep 60`,
+      script,
     ];
-    const holder = new RunningCommand(args, {}, 'ignore');
-    await expect.poll(() => existsSync(file)).toBe(true);
-    holder.signal('SIGHUP');
-    await expect.poll(() => holder.errors).toContain('ignored SIGHUP');
-    holder.signal('SIGTERM');
-    expect(await holder.ended).toEqual({ code: group === 'locks' ? 143 : 0, signal: null });
+
+    it('is forwarded without a controlling terminal', async ({ expect }) => {
+      const script = 'trap "echo got HUP >&2; exit" HUP; echo ready >&2; while :; do sleep 0.05; done';
+      const holder = new RunningCommand(argsFor('reload', script), {}, 'ignore');
+      await expect.poll(() => holder.errors).toContain('ready');
+      holder.signal('SIGHUP');
+      await expect.poll(() => holder.errors).toContain('HUP');
+      expect(holder.errors).not.toContain('ignored');
+      await expect.poll(() => holder.errors).toContain('got HUP');
+      await holder.ended;
+    });
+
+    it.runIf(needsScript())('is ignored under nohup when the terminal closes', async ({ expect, onTestFinished }) => {
+      const file = join(folder, `nohup-${group}`);
+      const log = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '');
+      const script = 'trap "echo got TERM; exit" TERM; echo ready; while :; do sleep 0.05; done';
+      const command = [process.execPath, ctlMain, ...argsFor('nohup', script)].map(shellWord).join(' ');
+      // script(1) runs the line in a new pseudoterminal.
+      const terminal = spawn('script', ['-qc', `exec nohup ${command} > ${shellWord(file)}`, '/dev/null'], {
+        env: { PATH: process.env['PATH'], HOME: folder, QUORATE_TIMEOUT: '60s' },
+      });
+      onTestFinished(() => void terminal.kill());
+      await expect.poll(log).toContain('ready');
+      const [holder = NaN] = childrenOf(terminal.pid ?? NaN);
+      terminal.kill('SIGKILL');
+      try {
+        await expect.poll(log).toContain('ignored SIGHUP');
+      } finally {
+        process.kill(holder, 'SIGTERM');
+      }
+      await expect.poll(log).toContain('got TERM');
+    });
   });
 
   it('delivers TERM once when every process is signalled, as by systemd', async ({ expect }) => {

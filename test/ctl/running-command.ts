@@ -28,7 +28,9 @@ export class RunningCommand {
   ) {
     // A long timeout, because the test machine may be busy.
     const env = { PATH: process.env['PATH'], HOME: '/nonexistent', QUORATE_TIMEOUT: '60s', ...environment };
-    this.#child = spawn(process.execPath, [ctlMain, ...args], { stdio: ['ignore', output, 'pipe'], env });
+    // `detached` removes the controlling terminal, so that results do not depend on how the tests were started.
+    const detached = output === 'ignore';
+    this.#child = spawn(process.execPath, [ctlMain, ...args], { stdio: ['ignore', output, 'pipe'], env, detached });
     this.#child.stdout?.on('data', (text) => (this.output += text));
     this.#child.stderr?.on('data', (text) => (this.errors += text));
     // Waits for `exit` and not `close`, because child processes may keep the pipes open.
