@@ -35,11 +35,13 @@ export class Transcript {
     }
   }
 
-  /** Runs one command line, which is split at spaces outside single quotes. */
+  /** Runs and records one command line. */
   async one(command: string, input?: string): Promise<Outcome> {
     typed.push(command);
-    const args = (command.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^'(.*)'$/s, '$1'));
-    const outcome = await runCtl(args, { ...this.#hostOptions, ...(input !== undefined && { input }) });
+    const outcome = await runCtl(splitCommand(command), {
+      ...this.#hostOptions,
+      ...(input !== undefined && { input }),
+    });
     const said = outcome.errors === '' ? '' : `stderr:\n${outcome.errors}`;
     const code = outcome.code === 0 ? '' : `exit code ${outcome.code}\n`;
     const end = outcome.output === '' || outcome.output.endsWith('\n') ? '' : '⏎\n';
@@ -65,6 +67,11 @@ export class Transcript {
       return known;
     });
   }
+}
+
+/** Splits a command line at spaces outside single quotes. */
+export function splitCommand(command: string): readonly string[] {
+  return (command.match(/'[^']*'|\S+/g) ?? []).map((word) => word.replace(/^'(.*)'$/s, '$1'));
 }
 
 /** Masks timestamps within a day of now. Fixed timestamps that a test chose are kept. */

@@ -2,12 +2,10 @@
  * Snapshots of every `quoratectl` command in each output format, against an in-memory member. `vitest -u` rewrites the
  * transcripts in test/testdata/ctl; review the diff.
  */
-import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { z } from 'zod';
+import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.js';
 import { commands } from '../../ctl/spec/commands.js';
 import { createConfig } from '../../server/config/config.js';
@@ -15,6 +13,15 @@ import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
 import { runCtl } from './fake-host.js';
+import {
+  begunTerm,
+  startFeeds,
+  storePartitions,
+  storeQueues,
+  storeSchedules,
+  storeServices,
+  unrenewed,
+} from './transcript-fixtures.js';
 import { Transcript, typed } from './transcript.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'quorate-ctl-'));
@@ -41,26 +48,6 @@ afterAll(async () => {
   await server.stop();
   rmSync(folder, { recursive: true });
 });
-
-/** For as long as a test takes, also on a busy machine. */
-const unrenewed = { ttl: 900_000 };
-
-/** Somebody leads until the term is lost. */
-async function begunTerm(): Promise<{ readonly over: Promise<unknown> }> {
-  const leaving = new AbortController();
-  return new Promise((resolve) => {
-    const over: Promise<unknown> = client
-      .election('shift')
-      .lead(
-        (term) => {
-          resolve({ over });
-          return new Promise<void>((done) => term.signal.addEventListener('abort', () => (leaving.abort(), done())));
-        },
-        { ...unrenewed, metadata: 'epsilon', signal: leaving.signal },
-      )
-      .catch(() => undefined);
-  });
-}
 
 function transcript(isMeasured = false, more: Readonly<Record<string, string>> = {}): Transcript {
   const environment = { QUORATE_ENDPOINTS: endpoint, XDG_CONFIG_HOME: folder, ...more };
@@ -178,7 +165,7 @@ it('locks and elections', async () => {
   resigns();
   await led;
   for (const format of ['table', 'json', 'raw']) {
-    const { over } = await begunTerm();
+    const { over } = await begunTerm(client);
     await text.one(`elections resign shift -o ${format}`);
     await over;
   }
@@ -246,23 +233,7 @@ it('backups', async () => {
 });
 
 it('schedules', async () => {
-  const slot = '2026-01-01T03:00:00.000Z';
-  const startedAt = Date.parse(slot) + 250;
-  const run = {
-    state: 'failed',
-    claim: 'c',
-    attempt: 1,
-    by: 'host-a 17',
-    startedAt,
-    endedAt: startedAt + 4_000,
-    token: 7,
-  };
-  await client.kv.put('cron/report/spec', JSON.stringify({ rule: '0 3 * * *', timezone: 'UTC', since: slot }));
-  await client.kv.put(
-    'cron/report/last',
-    `${slot} ${JSON.stringify({ claim: 'c', next: '2026-01-02T03:00:00.000Z' })}`,
-  );
-  await client.kv.put(`cron/report/runs/${slot}`, JSON.stringify({ ...run, error: 'exit code 3' }));
+  await storeSchedules(client);
   const text = transcript();
   await text.all('cron history report');
   await text.all('cron history nothing');
@@ -375,11 +346,7 @@ it('add, append and --ttl', async () => {
 
 // The next tests write the records of workers by hand, so that the revisions are fixed. work.test.ts runs real workers.
 it('services', async () => {
-  const lease = await client.lease.grant(unrenewed);
-  for (const [id, state] of Object.entries({ a1: 'ready', a2: 'ready', a3: 'ready', b: 'failing' })) {
-    const record = { address: `${id}.internal:8080`, metadata: { zone: 'west' }, state };
-    await client.kv.put(`registry/api/${id}`, JSON.stringify(record), { lease });
-  }
+  await storeServices(client);
   const text = transcript();
   await text.all('services list');
   await text.all('services drain api a{}');
@@ -394,12 +361,7 @@ it('services', async () => {
 });
 
 it('partitions', async () => {
-  for (const [name, indexes] of Object.entries({ alpha: [0, 1, 2, 6], beta: [3, 4] })) {
-    const lease = await client.lease.grant(unrenewed);
-    await client.kv.put(`partitions/mail/workers/${lease.id}`, JSON.stringify({ name, count: 8 }), { lease });
-    for (const index of indexes) await client.kv.put(`partitions/mail/owners/${index}`, '', { lease });
-  }
-  await client.kv.put('partitions/mail/owners/7', '');
+  await storePartitions(client);
   const text = transcript();
   await text.all('partitions list');
   await text.all('partitions show mail');
@@ -413,16 +375,7 @@ it('partitions', async () => {
 });
 
 it('queues', async () => {
-  const job = (id: string, error?: string): string =>
-    `${JSON.stringify({ id, failures: 2, losses: 0, error })}\n{"to":"${id}"}`;
-  const lease = await client.lease.grant(unrenewed);
-  await client.kv.put(`queue/mail/consumers/${lease.id}`, JSON.stringify({ name: 'alpha', concurrency: 1 }), { lease });
-  await client.kv.put(`queue/mail/active/${lease.id}/0000`, job('running'));
-  for (const id of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3', 'c1', 'c2']) {
-    await client.kv.put(`queue/mail/dead/${id}/1`, job(id, 'mailbox full'));
-  }
-  await client.kv.put('queue/mail/depth', '9');
-  for (const name of ['old1', 'old2', 'old3']) await client.queue(name, { value: z.string() }).add('job');
+  await storeQueues(client);
   const text = transcript();
   await text.all('queues remove old{}');
   await text.all('queues remove old1');
@@ -442,28 +395,13 @@ it('queues', async () => {
 });
 
 it('feeds', async () => {
-  const { revision } = await client.kv.put('products/1', 'new');
-  for (const name of ['old1', 'old2', 'old3']) {
-    await client.kv.put(`feed/${name}/cursor`, JSON.stringify({ revision, synced: true, prefix: 'products/' }));
-  }
-  const consumer = await connect(server, { name: 'alpha' });
-  onTestFinished(() => consumer.close());
-  const stopping = new AbortController();
-  // The consumer stays in its snapshot, so that its cursor does not move.
-  await new Promise<void>((resolve) => {
-    void consumer.feed('search', { prefix: 'products/' }).consume(async ({ kind }) => {
-      if (kind !== 'synced') return;
-      resolve();
-      await once(stopping.signal, 'abort');
-    }, unrenewed);
-  });
+  await startFeeds(client, server);
   const text = transcript();
   await text.all('feeds list');
   await text.all('feeds show old1');
   await text.all('feeds show search');
   await text.all('feeds reset old{}');
   await text.all('feeds reset old1');
-  stopping.abort();
   await text.matches('feeds');
 });
 

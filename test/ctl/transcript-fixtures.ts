@@ -1,0 +1,98 @@
+/** The cluster state that transcripts start from. The transcripts of earlier releases depend on it too. */
+import { once } from 'node:events';
+import { onTestFinished } from 'vitest';
+import { z } from 'zod';
+import { type Client, connect } from '../../client/index.js';
+import type { RunningServer } from '../../server/host/running-server.js';
+
+/** A TTL that outlasts any test, even on a busy machine. */
+export const unrenewed = { ttl: 900_000 };
+
+/** Wins the election `shift`. `over` resolves when that term is lost. */
+export async function begunTerm(client: Client): Promise<{ readonly over: Promise<unknown> }> {
+  const leaving = new AbortController();
+  return new Promise((resolve) => {
+    const over: Promise<unknown> = client
+      .election('shift')
+      .lead(
+        (term) => {
+          resolve({ over });
+          return new Promise<void>((done) => term.signal.addEventListener('abort', () => (leaving.abort(), done())));
+        },
+        { ...unrenewed, metadata: 'epsilon', signal: leaving.signal },
+      )
+      .catch(() => undefined);
+  });
+}
+
+export async function storeSchedules(client: Client): Promise<void> {
+  const slot = '2026-01-01T03:00:00.000Z';
+  const startedAt = Date.parse(slot) + 250;
+  const run = {
+    state: 'failed',
+    claim: 'c',
+    attempt: 1,
+    by: 'host-a 17',
+    startedAt,
+    endedAt: startedAt + 4_000,
+    token: 7,
+  };
+  await client.kv.put('cron/report/spec', JSON.stringify({ rule: '0 3 * * *', timezone: 'UTC', since: slot }));
+  await client.kv.put(
+    'cron/report/last',
+    `${slot} ${JSON.stringify({ claim: 'c', next: '2026-01-02T03:00:00.000Z' })}`,
+  );
+  await client.kv.put(`cron/report/runs/${slot}`, JSON.stringify({ ...run, error: 'exit code 3' }));
+}
+
+export async function storeServices(client: Client): Promise<void> {
+  const lease = await client.lease.grant(unrenewed);
+  for (const [id, state] of Object.entries({ a1: 'ready', a2: 'ready', a3: 'ready', b: 'failing' })) {
+    const record = { address: `${id}.internal:8080`, metadata: { zone: 'west' }, state };
+    await client.kv.put(`registry/api/${id}`, JSON.stringify(record), { lease });
+  }
+}
+
+export async function storePartitions(client: Client): Promise<void> {
+  for (const [name, indexes] of Object.entries({ alpha: [0, 1, 2, 6], beta: [3, 4] })) {
+    const lease = await client.lease.grant(unrenewed);
+    await client.kv.put(`partitions/mail/workers/${lease.id}`, JSON.stringify({ name, count: 8 }), { lease });
+    for (const index of indexes) await client.kv.put(`partitions/mail/owners/${index}`, '', { lease });
+  }
+  await client.kv.put('partitions/mail/owners/7', '');
+}
+
+export async function storeQueues(client: Client): Promise<void> {
+  const job = (id: string, error?: string): string =>
+    `${JSON.stringify({ id, failures: 2, losses: 0, error })}\n{"to":"${id}"}`;
+  const lease = await client.lease.grant(unrenewed);
+  await client.kv.put(`queue/mail/consumers/${lease.id}`, JSON.stringify({ name: 'alpha', concurrency: 1 }), { lease });
+  await client.kv.put(`queue/mail/active/${lease.id}/0000`, job('running'));
+  for (const id of ['a1', 'a2', 'a3', 'b1', 'b2', 'b3', 'c1', 'c2']) {
+    await client.kv.put(`queue/mail/dead/${id}/1`, job(id, 'mailbox full'));
+  }
+  await client.kv.put('queue/mail/depth', '9');
+  for (const name of ['old1', 'old2', 'old3']) await client.queue(name, { value: z.string() }).add('job');
+}
+
+/** Stores three cursors, and runs a consumer of the feed `search` until the test ends. */
+export async function startFeeds(client: Client, server: RunningServer): Promise<void> {
+  const { revision } = await client.kv.put('products/1', 'new');
+  for (const name of ['old1', 'old2', 'old3']) {
+    await client.kv.put(`feed/${name}/cursor`, JSON.stringify({ revision, synced: true, prefix: 'products/' }));
+  }
+  const consumer = await connect(server, { name: 'alpha' });
+  const stopping = new AbortController();
+  onTestFinished(() => {
+    stopping.abort();
+    return consumer.close();
+  });
+  // The consumer stays in its snapshot, so that its cursor does not move.
+  await new Promise<void>((resolve) => {
+    void consumer.feed('search', { prefix: 'products/' }).consume(async ({ kind }) => {
+      if (kind !== 'synced') return;
+      resolve();
+      await once(stopping.signal, 'abort');
+    }, unrenewed);
+  });
+}
