@@ -1,7 +1,7 @@
 /** The entry point of a member: validates its arguments and hands over to `bootstrap/start.ts`. */
 import { startMember, type ServerDependencies } from './bootstrap/start.js';
 import { ConfigError, createConfig, type ServerConfig } from './config/config.js';
-import { checkDependencies, checkServerConfig } from './config/embedded-options.js';
+import { checkDependencies, checkExtraNames, checkServerConfig } from './config/embedded-options.js';
 import type { RunningServer } from './host/running-server.js';
 import { systemClock } from './lib/clock.js';
 
@@ -21,7 +21,7 @@ const TEST_TIME_OPTIONS = { ...MEMORY_OPTIONS, 'heartbeat-interval': 200, 'elect
  * Starts one member in this process and resolves when it accepts requests. A failed start leaves nothing running.
  *
  * @param options The result of `createConfig`, or `{ dataDir: ':memory:' }` for a member whose data ends with it.
- * @throws `ConfigError` if an option is invalid.
+ * @throws `ConfigError` if an option is invalid or a data directory is misplaced. Other unknown options cause a warning.
  * @throws `FatalError` if the member cannot start. Its `reason` names the cause.
  * @example
  * ```ts
@@ -39,12 +39,13 @@ export async function startServer(
     ? memoryConfig(clock === systemClock ? MEMORY_OPTIONS : TEST_TIME_OPTIONS)
     : options;
   checkServerConfig(config);
+  checkExtraNames(options, dependencies);
   if (clock !== systemClock && config.dataDir !== ':memory:') throw new ConfigError([NO_CLOCK]);
   return startMember(config, dependencies);
 }
 
 function isMemoryServer(options: ServerConfig | MemoryServer): options is MemoryServer {
-  return Object.entries(options ?? {}).join() === 'dataDir,:memory:';
+  return options?.dataDir === ':memory:' && !('memberId' in options);
 }
 
 function memoryConfig(options: typeof MEMORY_OPTIONS | typeof TEST_TIME_OPTIONS): ServerConfig {

@@ -18,7 +18,7 @@ import { collectGiven, type Environment, type GivenValue, type Settings } from '
 import { type Purpose, withEtcdEnvironment } from './etcd-environment.js';
 import type { Retention } from '../member/maintenance/auto-compaction.js';
 import { isAnyPort, isLoopback, isSecure, isWildcard, type EndpointUrl } from '../lib/endpoint-url.js';
-import { suggestion } from './nearest-name.js';
+import { checkOptionNames } from './unknown-options.js';
 import { pairProblems } from './option-pairs.js';
 import { compareBigints } from '../lib/bytes.js';
 import { laterPeerUrls, parsePodName, shortClientUrls, withPeerService } from './peer-service.js';
@@ -193,7 +193,8 @@ function parseValues(given: ReadonlyMap<OptionName, GivenValue>) {
 
 /**
  * Builds the configuration for `startServer`. Options are named like the flags of `quorate`, and have the same
- * defaults. Environment variables are not read.
+ * defaults. Environment variables are not read. An unknown option causes a process warning, but a misspelled
+ * `data-dir` is an error.
  *
  * @throws ConfigError with every problem found.
  * @example
@@ -205,10 +206,9 @@ export function createConfig(options: { readonly [Name in keyof OptionValues]?: 
     throw new ConfigError([`createConfig takes an object of options, not ${shown(given)}`]);
   }
   const values = new Map<OptionName, GivenValue>();
-  const problems: string[] = [];
+  const problems = checkOptionNames('createConfig', given, optionNames, options['data-dir']);
   for (const [name, value] of Object.entries(given)) {
-    if (!isOptionName(name)) problems.push(`${name} is unknown${suggestion(name, optionNames)}`);
-    else if (value !== undefined) values.set(name, { value, source: name });
+    if (isOptionName(name) && value !== undefined) values.set(name, { value, source: name });
   }
   return configFrom(values, problems, 'serve');
 }

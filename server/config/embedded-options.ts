@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
 import { ConfigError, createConfig, type ServerConfig } from './config.js';
-import { suggestion } from './nearest-name.js';
+import { checkOptionNames } from './unknown-options.js';
 
 const CLOCK_METHODS = ['now', 'wallTime', 'setTimer', 'defer'] as const satisfies readonly (keyof Clock)[];
 const LOGGER_METHODS = ['debug', 'info', 'warn', 'error'] as const satisfies readonly (keyof Logger)[];
@@ -28,7 +28,6 @@ export function checkServerConfig(given: unknown): void {
   if (!isObject(given) || !('memberId' in given)) throw new ConfigError([howToStart(given)]);
   const example: Readonly<Record<string, unknown>> = { ...createConfig() };
   const names = Object.keys(example);
-  const unknown = Object.keys(given).filter((name) => !names.includes(name));
   const wrong = names.filter((name) => ![kindOf(example[name]), otherKinds[name]].includes(kindOf(given[name])));
   const { grpcServer, console: mode } = given;
   const isUnknownMode = typeof mode === 'string' && !['auto', 'off', 'read-only', 'on'].includes(mode);
@@ -36,19 +35,25 @@ export function checkServerConfig(given: unknown): void {
   throwIfAny([
     ...(isUnknownServer ? [`grpcServer: ${inspect(grpcServer)}: must be builtin or grpc-js`] : []),
     ...(isUnknownMode ? [`console: ${inspect(mode)}: must be auto, off, read-only or on`] : []),
-    ...unknown.map((name) => `${name} is not a ServerConfig field${suggestion(name, names)}`),
+    ...checkOptionNames('startServer', given, names, given['dataDir']),
     ...wrong.map((name) => `${name}: ${inspect(given[name])}: must be of type ${kindOf(example[name])}`),
+  ]);
+}
+
+/** Checks the names in both arguments of `startServer` that `checkServerConfig` does not see. */
+export function checkExtraNames(options: { readonly dataDir: string }, dependencies: object): void {
+  const { dataDir } = options;
+  throwIfAny([
+    ...('memberId' in options ? [] : checkOptionNames('startServer', options, ['dataDir'], dataDir)),
+    ...checkOptionNames('startServer', dependencies, ['logger', 'signal', 'readScale', 'resolveSrv', 'clock'], dataDir),
   ]);
 }
 
 export function checkDependencies(given: unknown): void {
   if (!isObject(given))
     throw new ConfigError([`the second argument of startServer must be an object, not ${inspect(given)}`]);
-  const { logger, signal, readScale, resolveSrv, clock, ...others } = given;
-  const problems = Object.keys(others).map(
-    (name) =>
-      `${name} is not an option of startServer${suggestion(name, ['logger', 'signal', 'readScale', 'resolveSrv', 'clock'])}`,
-  );
+  const { logger, signal, readScale, resolveSrv, clock } = given;
+  const problems: string[] = [];
   for (const [name, part, methods] of [
     ['logger', logger, LOGGER_METHODS],
     ['clock', clock, CLOCK_METHODS],

@@ -1,5 +1,5 @@
 /** Runtime validation of the arguments that JavaScript callers pass to createConfig and startServer. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { ConfigError, createConfig, startServer, TestClock } from '../../../server/index.js';
 
 type Anything = Parameters<typeof startServer>[0];
@@ -16,7 +16,6 @@ async function problemsOf(...args: readonly unknown[]): Promise<readonly string[
 it.each([
   [{ dataDir: './mine' }, './mine'],
   [{ 'data-dir': '/srv/mine' }, '/srv/mine'],
-  [{ dataDir: ':memory:', name: 'm1' }, ':memory:'],
   [{}, './data'],
   ['./mine', './data'],
   [undefined, './data'],
@@ -30,8 +29,7 @@ it.each([
 
 it('a configuration that was changed is checked again', async () => {
   const config = createConfig({ 'data-dir': ':memory:' });
-  expect(await problemsOf({ ...config, maxTxnOp: 7, heartbeatMs: '100', logLevel: undefined })).toEqual([
-    'maxTxnOp is not a ServerConfig field (did you mean "maxTxnOps"?)',
+  expect(await problemsOf({ ...config, heartbeatMs: '100', logLevel: undefined })).toEqual([
     "heartbeatMs: '100': must be of type number",
     'logLevel: undefined: must be of type string',
   ]);
@@ -39,9 +37,6 @@ it('a configuration that was changed is checked again', async () => {
 
 it('a logger needs its methods', async () => {
   const memory = { dataDir: ':memory:' };
-  expect(await problemsOf(memory, { loger: console })).toEqual([
-    'loger is not an option of startServer (did you mean "logger"?)',
-  ]);
   expect(await problemsOf(memory, { logger: { info: () => undefined } })).toEqual([
     'logger: has no method debug, warn, error',
   ]);
@@ -58,7 +53,7 @@ it('a logger needs its methods', async () => {
 
 it.each<[options: unknown, problem: string]>([
   [{ dataDir: './mine' }, 'dataDir is unknown (did you mean "data-dir"?)'],
-  [{ heartbeat: 5 }, 'heartbeat is unknown'],
+  [{ 'dat-dir': './mine' }, 'dat-dir is unknown (did you mean "data-dir"?)'],
   [{ 'max-txn-ops': 5n }, 'max-txn-ops: 5n: must be an integer from 1 to 65536'],
   [{ 'max-txn-ops': Number.NaN }, 'max-txn-ops: NaN: must be an integer from 1 to 65536'],
   [{ 'data-dir': null }, 'data-dir: null: must be a path'],
@@ -70,4 +65,28 @@ it.each<[options: unknown, problem: string]>([
   ['./mine', 'createConfig takes an object of options, not "./mine"'],
 ])('createConfig(%o)', (options, problem) => {
   expect(() => createConfig(options as object)).toThrow(new ConfigError([problem]));
+});
+
+it('createConfig and startServer accept unknown options, with one warning per name', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const options = { 'data-dir': ':memory:', dataDir: ':memory:' as const, heartbeat: 5 };
+  const config = { ...createConfig(options), listenClientUrls: [], listenPeerUrls: [], maxTxnOp: 7 };
+  await (await startServer(config, { loger: console } as object)).stop();
+  await (await startServer(options)).stop();
+  expect(warn.mock.calls.map(([message]) => message)).toEqual([
+    'createConfig ignores "dataDir" (did you mean "data-dir"?)',
+    'createConfig ignores "heartbeat"',
+    'startServer ignores "maxTxnOp" (did you mean "maxTxnOps"?)',
+    'startServer ignores "loger" (did you mean "logger"?)',
+    'startServer ignores "data-dir" (did you mean "dataDir"?)',
+  ]);
+});
+
+it.each([
+  [{ dataDir: ':memory:', 'data-dir': './mine' }, {}],
+  [{ dataDir: ':memory:' }, { dataDir: './mine' }],
+  [{ ...createConfig({ 'data-dir': ':memory:' }), dataDirectory: './mine' }, {}],
+])('startServer rejects a misplaced data directory (%#)', async (options, dependencies) => {
+  expect(await problemsOf(options, dependencies)).toEqual([expect.stringMatching(/^data.+ is unknown/)]);
 });
