@@ -28,9 +28,8 @@ import { drainRuns } from './recipes/run-under.js';
 import { RwLock } from './recipes/rw-lock.js';
 import { Semaphore } from './recipes/semaphore.js';
 import { backoffMs } from './core/backoff.js';
-import { checkOptions, checkOptionsAndWarn } from './core/option-names.js';
+import { checkOptionsByPolicy, type OptionPolicy } from './core/option-names.js';
 import type { Clock } from './lib/clock.js';
-import type { Logger } from './lib/logger.js';
 import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
 import { Keyspace, type KeyspaceOptions } from './api/keyspace.js';
@@ -52,7 +51,7 @@ import { Registry } from './work/registry.js';
 import type { WorkPorts } from './work/worker.js';
 
 /** The dependencies of a `Client`, which connect.ts assembles. */
-export interface ClientParts {
+export interface ClientParts extends OptionPolicy {
   readonly admin: Admin;
   readonly caller: Caller;
   readonly requests: Requests;
@@ -69,7 +68,6 @@ export interface ClientParts {
   /** Connection settings for the streams of `election.observe`. */
   readonly observe: ObserveOptions;
   readonly isExactlyOnce: boolean;
-  readonly logger: Logger;
   /** Identifies this process as the holder of locks and in the run history of schedules. */
   readonly instance: string;
   readonly stats: () => CallerStats;
@@ -129,7 +127,7 @@ export class Client implements AsyncDisposable {
     const kvPorts = { ...parts, expiring: new ExpiringWrites(parts) };
     this.#txnPorts = kvPorts;
     this.kv = new Kv(kvPorts);
-    this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts.clock, parts.onLeaseEvent);
+    this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts, parts.onLeaseEvent);
     this.#pool = new LeasePool(this.lease, parts, timeoutMs);
     this.#grants = { ...parts, pool: this.#pool, kept: { count: 0 }, bodies: new Map(), terms: new ActiveTerms() };
     const watch: OpenWatch = (range, options) => this.watch(range, options);
@@ -197,7 +195,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a counting semaphore. Every client must use the same `permits` for a name. */
   semaphore(name: string, options: { readonly permits: number }): Semaphore {
-    checkOptions('client.semaphore', options, { permits: true });
+    checkOptionsByPolicy(this.#parts, 'client.semaphore', options, { permits: true });
     return new Semaphore(this.#grants, this.#nameOf('semaphore', name), options.permits);
   }
 
@@ -320,7 +318,7 @@ export class Client implements AsyncDisposable {
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
-    checkOptionsAndWarn(this.#parts.logger, 'client.watch', options, WATCH_OPTIONS, ['revision']);
+    checkOptionsByPolicy(this.#parts, 'client.watch', options, WATCH_OPTIONS);
     return new Watch(range, options, this.#watchPorts);
   }
 
@@ -329,13 +327,13 @@ export class Client implements AsyncDisposable {
     prefix: string,
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
-    checkOptions('client.keyspace', options, { value: true, key: true, codec: true }, ['ttl', 'lease']);
+    checkOptionsByPolicy(this.#parts, 'client.keyspace', options, { value: true, key: true, codec: true });
     return new Keyspace(this.kv, this.#recipePorts.watch, prefix, options);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
   status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
-    checkOptions('client.status', options, { signal: true });
+    checkOptionsByPolicy(this.#parts, 'client.status', options, { signal: true });
     return this.#parts.board.listen(options.signal);
   }
 

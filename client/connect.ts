@@ -12,6 +12,7 @@ import {
   CONNECT_OPTIONS,
   type ConnectOptions,
   proxyOf,
+  TLS_OPTIONS,
   tlsOf,
   tlsWarnings,
   usesWorker,
@@ -38,7 +39,7 @@ import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.j
 import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { checkOptions, unknownOptionsWarning } from './core/option-names.js';
+import { checkOptions, checkOptionsByPolicy } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
@@ -158,7 +159,7 @@ function textOf(path: string): string {
 interface Basis
   extends Omit<SessionCallerOptions, 'clientName'>,
     AdminRpcParts,
-    Pick<ClientParts, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end'> {
+    Pick<ClientParts, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions'> {
   readonly watchRotation: StreamRotation;
   readonly leaseRotation: StreamRotation;
   readonly leaseConnectionTo: (address: string) => Connection;
@@ -190,12 +191,11 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   checkTypes({ ...options, logger });
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
-  const warnings = [
-    unknownOptionsWarning('connect', options, CONNECT_OPTIONS),
-    unknownOptionsWarning('auth', options.auth, AUTH_OPTIONS),
-    ...tlsWarnings(options.tls, isSecure),
-  ];
-  for (const warning of warnings) if (warning !== undefined) logger.warn(warning);
+  const policy = { logger, strictOptions: options.strictOptions };
+  checkOptionsByPolicy(policy, 'connect', options, CONNECT_OPTIONS);
+  checkOptionsByPolicy(policy, 'auth', options.auth, AUTH_OPTIONS);
+  checkOptionsByPolicy(policy, 'tls', options.tls, TLS_OPTIONS);
+  for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
   const connections = new Connections(transport);
   // Keepalives use separate connections, so that other traffic cannot delay them.
@@ -231,7 +231,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
     timeoutMs,
     clock,
     random,
-    logger,
+    ...policy,
     instance: options.name ?? `${hostname()} ${process.pid}`,
     stats,
     history: new History({ clock, random, stats, onReplaced }),

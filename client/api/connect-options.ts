@@ -1,6 +1,6 @@
 /** The options of `connect` and `createAdmin`, and their validation. */
 import type { Credentials } from '../calls/authenticator.js';
-import { type NamesOf, unknownOptionsWarning } from '../core/option-names.js';
+import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Logger } from '../lib/logger.js';
@@ -9,7 +9,7 @@ import type { TlsOptions } from '../transport/tls-credentials.js';
 import type { Transport } from '../transport/transport.js';
 import type { Bytes } from '../wire/bytes.js';
 
-/** Options of `connect`. An unknown option is logged as a warning. */
+/** Options of `connect`. An unknown option is logged as a warning, unless `strictOptions` is set. */
 export interface ConnectOptions {
   /** Prefix that the client adds to all keys and lock names, and strips from results. `admin` ignores it. Default: none. */
   readonly namespace?: Bytes;
@@ -25,6 +25,11 @@ export interface ConnectOptions {
   readonly connectTimeout?: number;
   /** Receives the client's log messages. Default: warnings and errors become process warnings of type QuorateWarning. */
   readonly logger?: Logger;
+  /**
+   * Makes `connect` and this client's methods reject with INVALID_ARGUMENT the unknown options that they otherwise ignore
+   * with one warning per name. Options of `put`, `get` and `del` are checked by `commit`. Default: false.
+   */
+  readonly strictOptions?: boolean;
   /** Aborts `connect`, which then rejects with CANCELED. It has no effect once the client is connected. */
   readonly signal?: AbortSignal;
   /**
@@ -69,14 +74,16 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
   leaseRenewer: true,
   name: true,
   random: true,
+  strictOptions: true,
 };
 export const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true };
 
 /** Validates the options that would otherwise throw in a background callback, where the user cannot catch the error. */
-export function checkTypes({ logger, name, signal }: ConnectOptions): void {
+export function checkTypes({ logger, name, signal, strictOptions = false }: ConnectOptions): void {
   const missing = (['debug', 'info', 'warn', 'error'] as const).find((level) => typeof logger?.[level] !== 'function');
   if (missing !== undefined) throw invalidArgument(`logger has no method ${missing}`);
   if (name !== undefined && typeof name !== 'string') throw invalidArgument('name must be text');
+  if (typeof strictOptions !== 'boolean') throw invalidArgument('strictOptions must be true or false');
   if (signal === undefined || typeof signal?.addEventListener === 'function') return;
   throw invalidArgument('signal must be an AbortSignal: pass controller.signal, not the controller');
 }
@@ -111,7 +118,7 @@ export function usesWorker({ leaseRenewer = 'loop', transport }: ConnectOptions)
   );
 }
 
-const TLS_OPTIONS: NamesOf<TlsOptions> = {
+export const TLS_OPTIONS: NamesOf<TlsOptions> = {
   ca: true,
   cert: true,
   key: true,
@@ -136,7 +143,6 @@ export function tlsWarnings(
   const { cert, certFile, key, keyFile }: TlsOptions = tls === true ? {} : tls;
   return [
     isSecure === false ? 'the endpoints use http, but tls is set: the client connects with TLS only' : undefined,
-    unknownOptionsWarning('tls', tls, TLS_OPTIONS),
     ((certFile ?? cert) === undefined) === ((keyFile ?? key) === undefined)
       ? undefined
       : 'tls needs both the client certificate and its key: with only one, no certificate is presented',

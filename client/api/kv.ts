@@ -3,9 +3,12 @@ import { checkInteger, deadlineAfter } from '../core/numbers.js';
 import {
   CALL_OPTIONS,
   checkOptions,
-  checkOptionsAndWarn,
-  MISLEADING_IN_WRITES,
+  checkOptionsByPolicy,
+  isHandleField,
+  losesDataInDelete,
+  losesDataInPut,
   type NamesOf,
+  reportUnknownOptions,
 } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -13,7 +16,6 @@ import { KeyedQueue } from '../calls/keyed-queue.js';
 import type { RangeChunk } from '../calls/stream/range-stream.js';
 import { pauseAfterConflict, withTimeout } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
-import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { isSingleKey, type KeyRange, rangeAfter } from '../wire/key-range.js';
@@ -36,8 +38,7 @@ import {
   type Condition,
   get,
   MISLEADING_IN_ADD,
-  type Op,
-  put,
+  Op,
   putFields,
   type PutOptions,
   ttlOf,
@@ -100,7 +101,7 @@ interface Update {
   readonly created: LeaseOptions;
 }
 
-const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, revision: true, ...CALL_OPTIONS };
+export const READ_OPTIONS: NamesOf<ReadOptions> = { consistency: true, revision: true, ...CALL_OPTIONS };
 const LIST_OPTIONS: NamesOf<ListOptions> = { limit: true, keysOnly: true, sort: true, ...READ_OPTIONS };
 const SCAN_OPTIONS: NamesOf<ScanOptions> = { pageSize: true, keysOnly: true, ...READ_OPTIONS };
 const DELETE_OPTIONS: NamesOf<{ readonly prevKv?: boolean } & CallOptions> = { prevKv: true, ...CALL_OPTIONS };
@@ -121,7 +122,6 @@ interface KvPorts extends TxnPorts {
   readonly timeoutMs: number;
   readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly streamRange: (request: Uint8Array, options: CallOptions) => AsyncIterable<RangeChunk>;
 }
 
@@ -155,7 +155,8 @@ export class Kv {
   list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
     return this.#call(() => {
       this.#checkOptions('list', options, LIST_OPTIONS);
-      return this.#requests.range(range, consistencyOf(options), options);
+      const fields = isHandleField(options, 'revision') ? { ...options, revision: undefined } : options;
+      return this.#requests.range(range, consistencyOf(options), fields);
     }, options);
   }
 
@@ -176,7 +177,7 @@ export class Kv {
    * ```
    */
   async *scan(range: KeyRange, options: ScanOptions = NONE): AsyncGenerator<KeyValue, void, undefined> {
-    this.#checkOptions('scan', options, SCAN_OPTIONS, ['limit', 'sort']);
+    this.#checkOptions('scan', options, SCAN_OPTIONS);
     const { pageSize = PAGE_SIZE, keysOnly = false } = options;
     const consistency = consistencyOf(options);
     checkInteger('pageSize', pageSize, 0);
@@ -222,7 +223,7 @@ export class Kv {
    */
   put(key: Bytes, value: Bytes, options: PutOptions & CallOptions = NONE): Promise<PutResult> {
     try {
-      this.#checkOptions('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
+      this.#checkOptions('put', options, PUT_OPTIONS, losesDataInPut);
       const ttl = ttlOf(options);
       if (ttl === undefined) return this.#caller.call(this.#requests.put(key, value, putFields(options)), options);
       const { prevKv } = options;
@@ -246,7 +247,7 @@ export class Kv {
    * ```
    */
   async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
-    this.#checkOptions('add', options, KV_ADD_OPTIONS, MISLEADING_IN_ADD);
+    reportUnknownOptions(this.#ports, checkOptions('client.kv.add', options, KV_ADD_OPTIONS, MISLEADING_IN_ADD));
     const { signal, timeout = this.#ports.timeoutMs } = options;
     const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
     try {
@@ -284,7 +285,7 @@ export class Kv {
   /** Atomically deletes a key or a range of keys. With `prevKv`, the result includes the deleted entries. */
   delete(range: KeyRange, options: { readonly prevKv?: boolean } & CallOptions = NONE): Promise<DeleteResult> {
     return this.#call(() => {
-      this.#checkOptions('delete', options, DELETE_OPTIONS, ['revision', 'limit']);
+      this.#checkOptions('delete', options, DELETE_OPTIONS, losesDataInDelete);
       return this.#requests.delete(range, options.prevKv ?? false);
     }, options);
   }
@@ -296,12 +297,12 @@ export class Kv {
     next: Bytes,
     options: LeaseOptions & CallOptions = {},
   ): Promise<SwapResult> {
-    checkOptions('client.kv.compareAndSwap', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
+    checkOptionsByPolicy(this.#ports, 'client.kv.compareAndSwap', options, SWAP_OPTIONS);
     const { ok, revision, results } = await new Txn(this.#ports)
       .if(conditionOf(key, expected))
-      .then(put(key, next, options))
+      .then(new Op<PutResult>({ kind: 'put', key, value: next, options: putFields(options) }, ttlOf(options)))
       .else(get(key))
-      .commit(options);
+      .commit({ signal: options.signal, timeout: options.timeout });
     return ok ? { ok, revision } : { ok, revision, current: results[0] };
   }
 
@@ -323,7 +324,7 @@ export class Kv {
     change: (current: KeyValue | null) => Bytes | undefined | Promise<Bytes | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
-    checkOptions('client.kv.update', options, SWAP_OPTIONS, MISLEADING_IN_WRITES);
+    checkOptionsByPolicy(this.#ports, 'client.kv.update', options, SWAP_OPTIONS);
     const { lease, keepLease = lease === undefined && ttlOf(options) === undefined } = options;
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
     // A key that does not exist, for example because its lease has expired, has no lease to keep.
@@ -374,10 +375,10 @@ export class Kv {
     method: string,
     options: object,
     known: Readonly<Record<string, true>>,
-    misleading?: readonly string[],
+    isRejected?: (name: string) => boolean,
   ): void {
     if (options === NONE) return;
-    checkOptionsAndWarn(this.#ports.logger, `client.kv.${method}`, options, known, misleading);
+    checkOptionsByPolicy(this.#ports, `client.kv.${method}`, options, known, isRejected);
   }
 
   /** Builds and sends a request. A validation error from `make` becomes a rejection instead of a synchronous throw. */
@@ -391,9 +392,10 @@ export class Kv {
 }
 
 /** Throws INVALID_ARGUMENT when `revision` contradicts `consistency`. */
-function consistencyOf({ consistency, revision }: ReadOptions): Consistency {
+function consistencyOf(options: ReadOptions): Consistency {
+  const { consistency, revision } = options;
   const level = consistency ?? 'linearizable';
-  if (revision === undefined || revision === null) return level;
+  if (revision === undefined || revision === null || isHandleField(options, 'revision')) return level;
   if (typeof level === 'object' && 'revision' in level && level.revision !== revision) {
     throw invalidArgument(`revision is ${revision}, but consistency.revision is ${level.revision}`);
   }

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptionsByPolicy, HANDLE, type OptionPolicy } from '../core/option-names.js';
 import type { LeaseState } from '../core/lease-deadline.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -18,11 +18,17 @@ export interface GrantOptions extends CallOptions {
   readonly ttl: number;
 }
 
+interface LeasePorts extends OptionPolicy {
+  readonly clock: Clock;
+}
+
 /** A lease that the client keeps alive until it is revoked or lost, or the client closes. */
 export class Lease implements AsyncDisposable {
   readonly id: LeaseId;
   /** The store revision at which the lease was granted. */
   readonly revision: Revision;
+  /** @internal */
+  readonly [HANDLE]: object = this;
   readonly #kept: HeldLease;
   readonly #ended: AbortController;
   readonly #verify: () => void;
@@ -77,7 +83,6 @@ export class Lease implements AsyncDisposable {
 
   /** Revokes the lease, which deletes its keys. Also resolves if the lease has already ended. */
   async revoke(options: CallOptions = {}): Promise<void> {
-    checkOptions('lease.revoke', options, CALL_OPTIONS);
     return this.#revoke(options);
   }
 
@@ -100,7 +105,7 @@ export class Leases {
   readonly #caller: Caller;
   readonly #namespace: Namespace;
   readonly #keeper: Keeper;
-  readonly #clock: Clock;
+  readonly #ports: LeasePorts;
   readonly #onEvent: (event: LeaseEvent) => void;
   readonly #held = new Set<Lease>();
   #isClosed = false;
@@ -111,13 +116,13 @@ export class Leases {
     caller: Caller,
     namespace: Namespace,
     keeper: Keeper,
-    clock: Clock,
+    ports: LeasePorts,
     onEvent: (event: LeaseEvent) => void,
   ) {
     this.#caller = caller;
     this.#namespace = namespace;
     this.#keeper = keeper;
-    this.#clock = clock;
+    this.#ports = ports;
     this.#onEvent = onEvent;
   }
 
@@ -131,10 +136,10 @@ export class Leases {
    * ```
    */
   async grant({ ttl, ...options }: GrantOptions): Promise<Lease> {
-    checkOptions('client.lease.grant', options, { ttl: true, ...CALL_OPTIONS });
+    checkOptionsByPolicy(this.#ports, 'client.lease.grant', options, { ttl: true, ...CALL_OPTIONS });
     checkMs('ttl', ttl);
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
-    const sent = momentOf(this.#clock);
+    const sent = momentOf(this.#ports.clock);
     const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent };
     const { id, ttlMs, revision } = granted;
     // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
@@ -154,6 +159,7 @@ export class Leases {
     const lease: Lease = new Lease(kept, revision, ended, {
       verify: () => this.#keeper.verify(kept),
       revoke: async (revokeOptions) => {
+        checkOptionsByPolicy(this.#ports, 'lease.revoke', revokeOptions, CALL_OPTIONS);
         this.#keeper.release(kept);
         this.#held.delete(lease);
         ended.abort(lost(id));
@@ -175,7 +181,7 @@ export class Leases {
 
   /** Revokes any lease by its ID, which deletes its keys. Also resolves if the lease does not exist. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    checkOptions('client.lease.revoke', options, CALL_OPTIONS);
+    checkOptionsByPolicy(this.#ports, 'client.lease.revoke', options, CALL_OPTIONS);
     try {
       await this.#caller.call(leaseRevoke(id), options);
     } catch (error) {
@@ -185,7 +191,7 @@ export class Leases {
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
   async timeToLive(id: LeaseId, options: { readonly keys?: boolean } & CallOptions = {}): Promise<LeaseInfo> {
-    checkOptions('client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
+    checkOptionsByPolicy(this.#ports, 'client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
     const info = await this.#caller.call(leaseTimeToLive(this.#namespace, id, options.keys ?? false), options);
     return withJson(info, () => ({ ...info, keys: info.keys.map(printedBytes) }));
   }

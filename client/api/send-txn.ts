@@ -1,4 +1,5 @@
 /** Sends a transaction: chooses the leases of its expiring keys, and reports operations that the server lacks. */
+import type { OptionPolicy } from '../core/option-names.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.js';
 import type { LeaseId } from '../core/ids.js';
@@ -6,7 +7,7 @@ import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Condition, DecodedTxn, Guard, TxnOp } from '../wire/txn-wire.js';
 import type { Requests } from './requests.js';
 
-export interface TxnPorts {
+export interface TxnPorts extends OptionPolicy {
   readonly caller: Caller;
   readonly requests: Requests;
   readonly expiring: ExpiringWrites;

@@ -1,6 +1,18 @@
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkInteger, invalid } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, type NamesOf } from '../core/option-names.js';
+import {
+  CALL_OPTIONS,
+  checkOptions,
+  checkOptionsByPolicy,
+  findUnknownOptions,
+  isHandleField,
+  losesDataInDelete,
+  losesDataInPut,
+  MISLEADING_IN_WRITES,
+  type NamesOf,
+  reportUnknownOptions,
+  type UnknownOption,
+} from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';
 import { TTL_MS_MAX } from '../calls/expiring-writes.js';
@@ -25,6 +37,8 @@ export class Op<Result> {
   readonly ttl: number | undefined;
   /** @internal Receives the operation's result when a transaction has run it. */
   readonly onApplied: ((result: never) => void) | undefined;
+  /** @internal An operation has no client, so the client that commits it reports its unknown options. */
+  unknownOptions: readonly UnknownOption[] | undefined;
 
   /** @internal */
   constructor(wire: TxnOp, ttl?: number, onApplied?: (result: Result) => void) {
@@ -37,6 +51,11 @@ export class Op<Result> {
   get [brand](): true {
     return true;
   }
+}
+
+function withUnknown<Result>(options: readonly UnknownOption[], op: Op<Result>): Op<Result> {
+  op.unknownOptions = options;
+  return op;
 }
 
 /** A lease argument: a {@link Lease} of this client, or the ID of any lease. */
@@ -65,7 +84,7 @@ export interface PutOptions {
   readonly keepLease?: boolean;
 }
 
-const PUT_OPTIONS = { lease: true, ttl: true, prevKv: true, keepLease: true, keepValue: true } as const;
+export const TXN_PUT_OPTIONS = { lease: true, ttl: true, prevKv: true, keepLease: true, keepValue: true } as const;
 
 /** Returns an operation that writes a key. With `keepValue`, the key keeps its value and `value` must be empty. */
 export function put(
@@ -73,9 +92,9 @@ export function put(
   value: Bytes,
   options: PutOptions & { readonly keepValue?: boolean } = {},
 ): Op<PutResult> {
-  checkOptions('put', options, PUT_OPTIONS, MISLEADING_IN_WRITES);
+  const unknown = findUnknownOptions('put', options, TXN_PUT_OPTIONS, losesDataInPut);
   const fields = { ...putFields(options), keepValue: options.keepValue };
-  return new Op({ kind: 'put', key, value, options: fields }, ttlOf(options));
+  return withUnknown(unknown, new Op({ kind: 'put', key, value, options: fields }, ttlOf(options)));
 }
 
 /** Returns the validated `ttl` of a write, or undefined if it has none. */
@@ -157,18 +176,17 @@ const GET_OPTIONS: NamesOf<GetOptions> = { limit: true, keysOnly: true, sort: tr
 export function get(key: Bytes): Op<KeyValue | null>;
 export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<RangeResult>;
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
-  // A single-key read uses no options, and rejects `revision` because ignoring it would return newer data.
-  checkOptions('get', options, isSingleKey(range) ? {} : GET_OPTIONS, ['revision']);
-  return isSingleKey(range)
-    ? new Op<KeyValue | null>({ kind: 'getOne', key: range })
-    : new Op<RangeResult>({ kind: 'getRange', range, options });
+  const unknown = findUnknownOptions('get', options, isSingleKey(range) ? {} : GET_OPTIONS);
+  if (isSingleKey(range)) return withUnknown(unknown, new Op<KeyValue | null>({ kind: 'getOne', key: range }));
+  const fields = isHandleField(options, 'revision') ? { ...options, revision: undefined } : options;
+  return withUnknown(unknown, new Op<RangeResult>({ kind: 'getRange', range, options: fields }));
 }
 
 /** Returns an operation that deletes a key or a range. With `prevKv`, its result includes the deleted entries. */
 export function del(range: KeyRange, options: { readonly prevKv?: boolean } = {}): Op<DeleteResult> {
-  checkOptions('del', options, { prevKv: true }, ['revision', 'limit']);
+  const unknown = findUnknownOptions('del', options, { prevKv: true }, losesDataInDelete);
   const { prevKv = false } = options;
-  return new Op({ kind: 'delete', range, prevKv });
+  return withUnknown(unknown, new Op({ kind: 'delete', range, prevKv }));
 }
 
 /**
@@ -329,8 +347,9 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
 
   /** Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
-    checkOptions('txn.commit', options, CALL_OPTIONS, ['revision']);
+    checkOptionsByPolicy(this.#ports, 'txn.commit', options, CALL_OPTIONS, losesDataInPut);
     const { required, conditions, success, failure } = this.#parts;
+    for (const op of [...success, ...failure]) reportUnknownOptions(this.#ports, op.unknownOptions ?? []);
     for (const grant of required) grant.assertHeld();
     const guards = required.length === 0 ? undefined : required.flatMap((grant) => grant.guards);
     const wired = conditions.map(({ wire }) => wire);

@@ -5,21 +5,26 @@ import { invalidArgument } from './quorate-error.js';
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
 export type NamesOf<Options> = { readonly [Name in keyof Options]-?: true };
 
-/** Returns a warning that lists the options in `given` that are not `known`, if any. `of` names the method. */
-export function unknownOptionsWarning(
-  of: string,
-  given: unknown,
-  known: Readonly<Record<string, true>>,
-): string | undefined {
-  if (typeof given !== 'object' || given === null) return undefined;
-  const unknown = Object.entries(given).filter(([name, value]) => value !== undefined && !Object.hasOwn(known, name));
-  if (unknown.length === 0) return undefined;
-  const names = unknown.map(([name]) => JSON.stringify(name)).join(', ');
-  return `${of} ignores ${names}: its options are ${Object.keys(known).join(', ')}`;
+/** How a client treats unknown options. See `ConnectOptions.strictOptions`. */
+export interface OptionPolicy {
+  readonly logger: Logger;
+  readonly strictOptions?: boolean | undefined;
 }
 
 /**
- * Options that a method tolerates even if it does not use them, because programs often pass one options object to
+ * The property in which a lock, lease, term or cron run refers to itself. Programs pass these handles as options because
+ * they have a `signal`. The property survives object spread, so a handle's fields are recognized in copies too.
+ */
+export const HANDLE = Symbol.for('@quorate/client/handle');
+
+/** Returns whether `options[name]` is a field of a handle, such as the `revision` of a lease, and so is not an option. */
+export function isHandleField(options: object, name: string): boolean {
+  const handle = (options as { readonly [HANDLE]?: object })[HANDLE];
+  return handle !== undefined && Reflect.get(handle, name) === Reflect.get(options, name);
+}
+
+/**
+ * Options that `checkOptions` tolerates in any method, because programs often pass one options object to
  * several calls. A method still rejects those that it would be misleading to ignore, such as `revision` on a put.
  */
 const SHARED_OPTIONS: ReadonlySet<string> = new Set([
@@ -40,43 +45,76 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ],
 ]);
 
-const ALL_SHARED = [...SHARED_OPTIONS];
+/** Ignoring `revision` would overwrite a value that the caller expects a condition to protect. */
+export const losesDataInPut = (name: string): boolean => name === 'revision';
+/** Ignoring `revision` or `limit` would delete keys that the caller expects to keep. */
+export const losesDataInDelete = (name: string): boolean => MISLEADING_IN_WRITES.includes(name);
 
 /** Shared options that a write rejects, because their caller expects a condition or a limit. */
 export const MISLEADING_IN_WRITES: readonly string[] = ['revision', 'limit'];
 export const CALL_OPTIONS = { signal: true, timeout: true } as const;
 
+type Known = Readonly<Record<string, true>>;
+
+/** An option that was passed to a method that does not have it. */
+export interface UnknownOption {
+  readonly method: string;
+  readonly name: string;
+  readonly known: Known;
+}
+
 /**
- * Throws INVALID_ARGUMENT if `given` has an option that is not in `known`. SHARED_OPTIONS are tolerated too, except
- * those listed in `misleading`. Undefined and null values, methods and getters are not checked.
+ * Returns the options in `given` that are not `known`, except undefined values, getters and the fields of handles.
+ * Throws INVALID_ARGUMENT for one that `isRejected` selects, unless its value is null or a function.
  */
-export function checkOptions(
+export function findUnknownOptions(
   method: string,
   given: unknown,
-  known: Readonly<Record<string, true>>,
-  misleading: readonly string[] = [],
-): void {
-  if (typeof given !== 'object' || given === null) return;
+  known: Known,
+  isRejected?: (name: string) => boolean,
+): readonly UnknownOption[] {
+  if (typeof given !== 'object' || given === null) return [];
+  const found: UnknownOption[] = [];
   for (const name of Object.keys(given)) {
-    if (Object.hasOwn(known, name) || (SHARED_OPTIONS.has(name) && !misleading.includes(name))) continue;
+    if (Object.hasOwn(known, name)) continue;
     const value: unknown = Object.getOwnPropertyDescriptor(given, name)?.value;
-    if (value === undefined || value === null || typeof value === 'function') continue;
-    const detail = `${method} has no option ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ') || 'none'}`;
-    throw invalidArgument(detail);
+    if (value === undefined || isHandleField(given, name)) continue;
+    const option = { method, name, known };
+    if (value !== null && typeof value !== 'function' && isRejected?.(name))
+      throw invalidArgument(describe(option, 'has no option'));
+    found.push(option);
+  }
+  return found;
+}
+
+/** Logs one warning per option name, or throws INVALID_ARGUMENT if the client has `strictOptions`. */
+export function reportUnknownOptions(policy: OptionPolicy, options: readonly UnknownOption[]): void {
+  for (const option of options) {
+    if (policy.strictOptions) throw invalidArgument(describe(option, 'has no option'));
+    warnOnce(policy.logger, option.name, describe(option, 'ignores'));
   }
 }
 
-/** Like `checkOptions`, but tolerates no shared option. */
-export function checkOptionsStrictly(method: string, given: unknown, known: Readonly<Record<string, true>>): void {
-  checkOptions(method, given, known, ALL_SHARED);
+/** Finds and reports unknown options. For methods that accepted them in any release, and so must keep accepting them. */
+export function checkOptionsByPolicy(policy: OptionPolicy, ...search: Parameters<typeof findUnknownOptions>): void {
+  reportUnknownOptions(policy, findUnknownOptions(...search));
 }
 
-/** Like `checkOptions`, and also logs one warning about the tolerated options that the method ignores. */
-export function checkOptionsAndWarn(
-  logger: Logger,
-  ...[method, given, known, misleading]: Parameters<typeof checkOptions>
-): void {
-  checkOptions(method, given, known, misleading);
-  const warning = unknownOptionsWarning(method, given, known);
-  if (warning !== undefined) warnOnce(logger, warning);
+/** Throws INVALID_ARGUMENT for an unknown option. Tolerates and returns the SHARED_OPTIONS that are not `misleading`. */
+export function checkOptions(
+  method: string,
+  given: unknown,
+  known: Known,
+  misleading: readonly string[] = [],
+): readonly UnknownOption[] {
+  return findUnknownOptions(method, given, known, (name) => !SHARED_OPTIONS.has(name) || misleading.includes(name));
+}
+
+/** Like `checkOptions`, but tolerates no shared option. */
+export function checkOptionsStrictly(method: string, given: unknown, known: Known): void {
+  findUnknownOptions(method, given, known, () => true);
+}
+
+function describe({ method, name, known }: UnknownOption, verb: string): string {
+  return `${method} ${verb} ${JSON.stringify(name)}: its options are ${Object.keys(known).join(', ') || 'none'}`;
 }

@@ -5,10 +5,9 @@
  */
 import type { Lease } from '../api/lease.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../core/numbers.js';
-import { checkOptionsAndWarn, type NamesOf } from '../core/option-names.js';
+import { checkOptionsByPolicy, type NamesOf, type OptionPolicy } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { tracedAttempt } from '../core/trace-context.js';
-import type { Logger } from '../lib/logger.js';
 import { randomId } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
 import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../wire/grant-wire.js';
@@ -20,8 +19,7 @@ import type { ActiveTerms } from './terms.js';
 import { type SharedLeasePorts, underLease, underSharedLease } from './under-lease.js';
 import { withRetries } from './retry.js';
 
-export interface GrantPorts extends ReleasePorts, SharedLeasePorts {
-  readonly logger: Logger;
+export interface GrantPorts extends ReleasePorts, SharedLeasePorts, OptionPolicy {
   /** The client's default call timeout. */
   readonly timeoutMs: number;
   /** The number of locks that the client's mutexes currently cache (`keepFor`). */
@@ -100,7 +98,7 @@ export function tryGrant(
   mayWait = false,
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
-  checkOptionsAndWarn(ports.logger, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
+  checkOptionsByPolicy(ports, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
   // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.

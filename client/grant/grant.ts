@@ -1,6 +1,6 @@
 import type { Lease } from '../api/lease.js';
 import type { CallOptions } from '../calls/caller.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptionsByPolicy, HANDLE, type OptionPolicy } from '../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
 import type { Timer } from '../lib/clock.js';
@@ -22,7 +22,7 @@ import { withRetries } from './retry.js';
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
 export interface GrantParts {
-  readonly ports: ReleasePorts;
+  readonly ports: ReleasePorts & OptionPolicy;
   readonly use: LeaseUse;
   /** The names of the held locks as the cluster stores them, including namespace and kind. */
   readonly names: readonly Buffer[];
@@ -52,6 +52,8 @@ export class Grant implements AsyncDisposable {
    * increasing fencing tokens.
    */
   readonly slots: readonly number[];
+  /** @internal */
+  readonly [HANDLE]: object = this;
   readonly #parts: GrantParts;
   readonly #watchTimer: Timer;
   readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
@@ -128,7 +130,7 @@ export class Grant implements AsyncDisposable {
    * rejects, the client keeps retrying the release in the background while the lease lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
-    checkOptions('grant.release', options, CALL_OPTIONS);
+    checkOptionsByPolicy(this.#parts.ports, 'grant.release', options, CALL_OPTIONS);
     this.#releasing ??= this.#release('', options);
     return this.#releasing;
   }
@@ -162,7 +164,7 @@ export class Grant implements AsyncDisposable {
    * waiter, it rejects with GRANT_NOT_FOUND and changes nothing.
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
-    checkOptions('term.resign', options, { to: true, ...CALL_OPTIONS });
+    checkOptionsByPolicy(this.#parts.ports, 'term.resign', options, { to: true, ...CALL_OPTIONS });
     if (this.#releasing !== undefined) return this.#releasing;
     const releasing = this.#release(to, options);
     this.#releasing = releasing;
@@ -183,7 +185,7 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   async proclaim(value: Buffer, options: CallOptions): Promise<void> {
-    checkOptions('term.proclaim', options, CALL_OPTIONS);
+    checkOptionsByPolicy(this.#parts.ports, 'term.proclaim', options, CALL_OPTIONS);
     this.assertHeld();
     const { ports, attempt } = this.#parts;
     this.#proclaimed += 1;

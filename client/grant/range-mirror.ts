@@ -1,3 +1,4 @@
+import type { OptionPolicy } from '../core/option-names.js';
 import type { Kv } from '../api/kv.js';
 import type { Txn } from '../api/txn.js';
 import type { OpenWatch, Watch, WatchBatch } from '../api/watch.js';
@@ -46,7 +47,7 @@ export class RangeMirror {
 }
 
 /** The parts of the client that barriers, latches and schedules depend on. */
-export interface RecipePorts extends SharedLeasePorts {
+export interface RecipePorts extends SharedLeasePorts, OptionPolicy {
   readonly kv: Kv;
   readonly txn: () => Txn;
   readonly watch: OpenWatch;

@@ -32,14 +32,14 @@ export function createWarningLogger(): Logger {
 }
 
 const warned = new WeakMap<Logger, Set<string>>();
-/** Limits the distinct messages that `warnOnce` logs and remembers, because they contain user input. */
-const DISTINCT_WARNINGS_MAX = 100;
+/** Limits the keys that `warnOnce` remembers and warns about, because they contain user input. */
+export const DISTINCT_WARNINGS_MAX = 100;
 
-/** Logs each distinct warning once per logger. For API misuse that would otherwise be reported on every call. */
-export function warnOnce(logger: Logger, message: string): void {
+/** Logs one warning per key and logger. For API misuse that would otherwise be reported on every call. */
+export function warnOnce(logger: Logger, key: string, message: string): void {
   const before = warned.get(logger) ?? new Set();
   warned.set(logger, before);
-  if (before.has(message) || before.size >= DISTINCT_WARNINGS_MAX) return;
-  before.add(message);
+  if (before.has(key) || before.size >= DISTINCT_WARNINGS_MAX) return;
+  before.add(key);
   logger.warn(message);
 }

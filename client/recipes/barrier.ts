@@ -7,7 +7,7 @@ import type { CallOptions } from '../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../calls/waiting.js';
 import type { Revision } from '../core/ids.js';
 import { checkInteger } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptionsByPolicy, type OptionPolicy } from '../core/option-names.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import type { KeyValue } from '../wire/key-value.js';
 import type { LeaseUse } from '../grant/lease-pool.js';
@@ -35,10 +35,12 @@ const PARTICIPANT_ID = /^[0-9a-f]{16}$/;
 /** A participant's membership in a barrier that it has passed. `await using` leaves the barrier. */
 export class Presence implements AsyncDisposable {
   readonly #leave: (options: CallOptions) => Promise<void>;
+  readonly #policy: OptionPolicy;
   #hasLeft = false;
 
   /** @internal */
-  constructor(leave: (options: CallOptions) => Promise<void>) {
+  constructor(policy: OptionPolicy, leave: (options: CallOptions) => Promise<void>) {
+    this.#policy = policy;
     this.#leave = leave;
   }
 
@@ -47,7 +49,7 @@ export class Presence implements AsyncDisposable {
    * DEADLINE_EXCEEDED or CANCELED, call it again to resume waiting.
    */
   async leave(options: CallOptions = {}): Promise<void> {
-    checkOptions('presence.leave', options, CALL_OPTIONS);
+    checkOptionsByPolicy(this.#policy, 'presence.leave', options, CALL_OPTIONS);
     if (this.#hasLeft) return;
     await this.#leave(options);
     this.#hasLeft = true;
@@ -85,7 +87,7 @@ export class Barrier {
    * `count` others entered first or the previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED.
    */
   async enter(options: EnterOptions): Promise<Presence> {
-    checkOptions('barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
+    checkOptionsByPolicy(this.#ports, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     checkInteger('count', count, 1);
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
@@ -97,7 +99,7 @@ export class Barrier {
           await this.#register(own, use, left);
           return this.#awaitGroup(own, count, left);
         });
-        return new Presence((leaving) => this.#leave(own, use, readyRevision, leaving));
+        return new Presence(this.#ports, (leaving) => this.#leave(own, use, readyRevision, leaving));
       } catch (error) {
         if (isLoss(error)) use.end(false);
         else void this.#withdraw(own, use);

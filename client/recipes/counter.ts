@@ -1,6 +1,6 @@
 import { closableIterator } from '../api/closable-iterator.js';
 import { integerIn } from '../api/decimal.js';
-import type { ReadOptions } from '../api/kv.js';
+import { READ_OPTIONS, type ReadOptions } from '../api/kv.js';
 import type { AddOptions } from '../api/txn.js';
 import type { Watch } from '../api/watch.js';
 import type { CallOptions } from '../calls/caller.js';
@@ -34,6 +34,7 @@ export class Counter {
 
   /** Returns the value. Rejects with NOT_AN_INTEGER if the counter's key was overwritten with something else. */
   async get(options: ReadOptions = {}): Promise<number> {
+    checkOptions('counter.get', options, READ_OPTIONS);
     return integerIn(await this.#ports.kv.get(this.#key, options));
   }
 

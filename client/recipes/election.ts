@@ -3,7 +3,7 @@ import { pause } from '../calls/waiting.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { ObserveStream } from '../calls/stream/observe-stream.js';
 import { checkMs } from '../core/numbers.js';
-import { checkOptions } from '../core/option-names.js';
+import { checkOptionsByPolicy, HANDLE } from '../core/option-names.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
@@ -29,6 +29,8 @@ type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { re
 
 /** One period of leadership, passed to the callback of {@link Election.lead}. It is unrelated to Raft terms. */
 export class Term {
+  /** @internal */
+  readonly [HANDLE]: object = this;
   readonly #grant: Grant;
   readonly #ending = new AbortController();
   readonly #stopping = new AbortController();
@@ -246,7 +248,7 @@ export class Election {
 
   /** Yields the current leader, then each change of leader or value. It may skip states but never goes back in time. */
   observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
-    checkOptions('election.observe', options, { signal: true }, ['from', 'revision']);
+    checkOptionsByPolicy(this.#ports, 'election.observe', options, { signal: true });
     const { signal } = options;
     const stream = this.#openStream();
     const forget = onAbort(signal, () => stream.end());

@@ -1,11 +1,11 @@
 /** Optimistic transactions: reads come from one revision, and the commit checks that none of the read keys changed. */
 import { checkKey } from '../api/requests.js';
-import { cmp, del, type Op, put, type PutOptions } from '../api/txn.js';
+import { cmp, del, type Op, put, type PutOptions, TXN_PUT_OPTIONS } from '../api/txn.js';
 import type { CallOptions } from '../calls/caller.js';
 import { pauseAfterConflict, type TimeLeft, withTimeout } from '../calls/waiting.js';
 import { type Revision, revision } from '../core/ids.js';
 import { deadlineAfter } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { RecipePorts } from '../grant/range-mirror.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
@@ -57,6 +57,7 @@ export class Transaction {
     if (typeof value !== 'string' && !(value instanceof Uint8Array))
       throw invalidArgument('value must be a string or a Uint8Array');
     const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
+    checkOptions('put', options, TXN_PUT_OPTIONS, MISLEADING_IN_WRITES);
     this.#writes.set(id, { op: put(key, value, options), entry });
   }
 

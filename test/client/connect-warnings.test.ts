@@ -31,7 +31,12 @@ const file = '/etc/some.pem';
 describe('connect warns of', () => {
   it.each([
     ['a misspelt option', 'a:1', { timeOut: 5 }, ['connect ignores "timeOut": its options are namespace, tls']],
-    ['a login beside auth', 'a:1', { username: 'u', password: 'p' }, ['connect ignores "username", "password"']],
+    [
+      'a login beside auth',
+      'a:1',
+      { username: 'u', password: 'p' },
+      ['connect ignores "username"', 'connect ignores "password"'],
+    ],
     ['a name of Node.js', 'a:1', { tls: { rejectUnauthorized: false } }, ['tls ignores "rejectUnauthorized"']],
     ['half a certificate', 'a:1', { tls: { certFile: file } }, ['tls needs both the client certificate and its key']],
     ['plain text to https', 'https://a:1', { tls: false }, ['the endpoints use https, but tls is false']],

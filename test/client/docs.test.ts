@@ -12,7 +12,16 @@ type OptionName = keyof ConnectOptions | `tls.${keyof TlsOptions}` | `auth.${key
 
 /** The compiler rejects this object when an option is added or removed, so it cannot go out of date. */
 const connectOptions: Readonly<Record<OptionName, true>> = {
-  ...{ namespace: true, timeout: true, connectTimeout: true, signal: true, proxy: true, name: true, logger: true },
+  ...{
+    namespace: true,
+    timeout: true,
+    connectTimeout: true,
+    signal: true,
+    proxy: true,
+    name: true,
+    logger: true,
+    strictOptions: true,
+  },
   ...{ leaseRenewer: true, clock: true, random: true, transport: true },
   ...{ tls: true, 'tls.ca': true, 'tls.cert': true, 'tls.key': true, 'tls.serverName': true },
   ...{ 'tls.caFile': true, 'tls.certFile': true, 'tls.keyFile': true },

@@ -1,19 +1,37 @@
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect, del, get, put, revision as revisionOf } from '../../../client/index.js';
+import { DISTINCT_WARNINGS_MAX, silentLogger } from '../../../client/lib/logger.js';
 import { type RunningServer, startServer } from '../../../server/index.js';
 
 let server: RunningServer;
 let client: Client;
+let namespace: string;
+let warnings: string[];
+
+function open(options: object = {}): Promise<Client> {
+  return connect(server, {
+    namespace,
+    logger: { ...silentLogger, warn: (message) => warnings.push(message) },
+    ...options,
+  });
+}
+
+async function useStrictClient(): Promise<void> {
+  await client.close();
+  client = await open({ strictOptions: true });
+}
 
 beforeAll(async () => {
   server = await startServer({ dataDir: ':memory:' });
-  client = await connect(server);
 });
-afterAll(async () => {
-  await client.close();
-  await server.stop();
+afterAll(() => server.stop());
+beforeEach(async ({ task }) => {
+  namespace = `${task.id}/`;
+  warnings = [];
+  client = await open();
 });
+afterEach(() => client.close());
 
 it('reads return the state at the revision option, and refuse two different revisions', async () => {
   const { revision } = await client.kv.put('r/a', 'old');
@@ -45,9 +63,17 @@ const calls: Record<string, (options: object) => unknown> = {
   'kv.compareAndSwap': (options) => client.kv.compareAndSwap('k', 'absent', 'v', options),
   'kv.update': (options) => client.kv.update('k', () => 'v', options),
   'kv.compact': (options) => client.kv.compact(revisionOf(1), options),
-  put: (options) => put('k', 'v', options),
-  get: (options) => get({ prefix: 'k' }, options),
-  del: (options) => del('k', options),
+  put: (options) =>
+    client
+      .txn()
+      .then(put('k', 'v', options))
+      .commit(),
+  get: (options) =>
+    client
+      .txn()
+      .else(get({ prefix: 'k' }, options))
+      .commit(),
+  del: (options) => client.txn().then(del('k', options)).commit(),
   'txn.commit': (options) => client.txn().commit(options),
   'lease.grant': (options) => client.lease.grant({ ttl: 5_000, ...options }),
   'lease.revoke': async (options) => (await client.lease.grant({ ttl: 5_000 })).revoke(options),
@@ -63,22 +89,105 @@ const calls: Record<string, (options: object) => unknown> = {
   'barrier.enter': (options) => client.barrier('b').enter({ count: 1, ...options }),
   'presence.leave': async (options) => (await client.barrier('left').enter({ count: 1 })).leave(options),
   'latch.countDown': (options) => client.latch('l', ['a']).countDown('a', options),
-  'latch.wait': (options) => client.latch('l', ['a']).wait(options),
+  'latch.wait': (options) =>
+    Promise.all([client.latch('l', ['a']).wait(options), client.latch('l', ['a']).countDown('a')]),
   'latch.remove': (options) => client.latch('l', ['a']).remove(options),
   'election.observe': (options) => client.election('e').observe(options),
+  cron: (options) => client.cron('c', { rule: '0 3 * * *', timezone: 'UTC', ...options }, () => undefined),
+  'term.resign': (options) => client.election('e').lead((term) => term.resign(options)),
   'term.proclaim': (options) => client.election('e').lead((term) => term.proclaim('v', options)),
 };
 
-it.each<readonly [string, string]>([
-  ...Object.keys(calls).map((method) => [method, 'timeOut'] as const),
-  ['kv.put', 'revision'],
-  ['kv.delete', 'limit'],
-  ['kv.scan', 'limit'],
-  ['watch', 'revision'],
-])('%s refuses the option %s and writes no key', async (method, name) => {
-  await expect((async () => calls[method]?.({ [name]: 1 }))()).rejects.toMatchObject({
+async function expectRejected(name: string, call: () => unknown): Promise<void> {
+  await expect((async () => call())()).rejects.toMatchObject({
     code: 'INVALID_ARGUMENT',
     detail: expect.stringContaining(`has no option "${name}"`),
   });
   expect(await client.kv.get('k')).toBeNull();
+}
+
+const ignored: readonly (readonly [method: string, name: string])[] = [
+  ...Object.keys(calls).map((method) => [method, 'timeOut'] as const),
+  ['kv.put', 'limit'],
+  ['kv.scan', 'limit'],
+  ['kv.compareAndSwap', 'revision'],
+  ['watch', 'revision'],
+];
+
+it.each(ignored)('%s accepts the unknown option %s with a warning', async (method, name) => {
+  await calls[method]?.({ [name]: 1 });
+  expect(warnings).toEqual([expect.stringContaining(`ignores "${name}"`)]);
+});
+
+it.each(ignored)('%s rejects the unknown option %s with strictOptions', async (method, name) => {
+  await useStrictClient();
+  await expectRejected(name, () => calls[method]?.({ [name]: 1 }));
+});
+
+it.each([
+  ['kv.put', 'revision'],
+  ['put', 'revision'],
+  ['txn.commit', 'revision'],
+  ['kv.delete', 'limit'],
+  ['kv.delete', 'revision'],
+  ['del', 'limit'],
+  ['del', 'revision'],
+])('%s rejects %s, because ignoring it could lose data', async (method, name) => {
+  await expectRejected(name, () => calls[method]?.({ [name]: 1 }));
+});
+
+it('methods that never accepted unknown options reject them', async () => {
+  const options: object = { timeOut: 1 };
+  await expectRejected('timeOut', () => client.kv.add('k', 1, options));
+  await expectRejected('timeOut', () => client.counter('c').get(options));
+  await expectRejected('timeOut', () => client.transact((transaction) => transaction.put('k', 'v', options)));
+});
+
+it('strictOptions applies to connect, and not to other clients', async () => {
+  await expectRejected('timeOut', () => open({ strictOptions: true, timeOut: 1 }));
+  await expect(open({ strictOptions: 'false' })).rejects.toThrow('strictOptions must be true or false');
+  const strict = await open({ strictOptions: true });
+  const op = put('k', 'v', { requestId: 1 } as object);
+  await expectRejected('requestId', () => strict.txn().then(op).commit());
+  expect((await client.txn().then(op).commit()).ok).toBe(true);
+  await strict.close();
+});
+
+it('a client warns once per option name, up to a limit', async () => {
+  await client.kv.get('k', { a: 1 } as object);
+  await client.kv.put('k', 'v', { a: 1, b: 1 } as object);
+  expect(warnings).toEqual([expect.stringContaining('"a"'), expect.stringContaining('"b"')]);
+  for (let index = 0; index < DISTINCT_WARNINGS_MAX; index += 1) client.mutex('m', { [`option${index}`]: 1 });
+  expect(warnings).toHaveLength(DISTINCT_WARNINGS_MAX);
+});
+
+it.each<[string, (body: (handle: object) => Promise<void>) => Promise<unknown>]>([
+  ['lock', (body) => client.mutex('m').run(body)],
+  ['lease', async (body) => body(await client.lease.grant({ ttl: 5_000 }))],
+  ['term', (body) => client.election('e').lead(body)],
+  [
+    'cron run',
+    (body) =>
+      new Promise((resolve, reject) => {
+        client
+          .cron('c', { rule: '* * * * * *', timezone: 'UTC' }, (run) => body(run).then(resolve, reject))
+          .catch(reject);
+      }),
+  ],
+])('a %s passed as options sets no expiry and no read revision, even with strictOptions', async (_, hold) => {
+  await useStrictClient();
+  await hold(async (handle) => {
+    await client.kv.put('h/a', '1', handle);
+    await client.kv.update('h/a', () => '2', handle);
+    expect(await client.kv.get('h/a', handle)).toMatchObject({ version: 2, lease: undefined });
+    expect((await client.keyspace('h/', { value: z.number() }).list(handle)).count).toBe(1);
+    const { results } = await client
+      .txn()
+      .then(get({ prefix: 'h/' }, handle))
+      .commit(handle);
+    expect(results[0]?.count).toBe(1);
+    await expectRejected('limit', () => client.kv.delete('h/a', { ...handle, limit: 1 } as object));
+    await client.kv.delete('h/a', handle);
+  });
+  expect(warnings).toEqual([]);
 });

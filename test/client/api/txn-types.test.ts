@@ -7,6 +7,7 @@ import { cmp, del, get, type Op, put, Txn } from '../../../client/api/txn.js';
 import { Requests } from '../../../client/api/requests.js';
 import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
 import { systemClock } from '../../../client/lib/clock.js';
+import { silentLogger } from '../../../client/lib/logger.js';
 import { systemRandom } from '../../../client/lib/random.js';
 import type { KeyValue } from '../../../client/wire/key-value.js';
 import type { DeleteResult, PutResult, RangeResult } from '../../../client/wire/kv-responses.js';
@@ -17,6 +18,7 @@ const failingCaller = {
   close: () => Promise.resolve(),
 };
 const ports = {
+  logger: silentLogger,
   caller: failingCaller,
   clock: systemClock,
   random: systemRandom,

@@ -5,6 +5,7 @@ import type { Lease } from '../../../client/api/lease.js';
 import type { Caller } from '../../../client/calls/caller.js';
 import { Grant } from '../../../client/grant/grant.js';
 import { type ReleasePorts, releaseAbandoned } from '../../../client/grant/release.js';
+import { silentLogger } from '../../../client/lib/logger.js';
 import type { LeaseUse } from '../../../client/grant/lease-pool.js';
 import { type ErrorCode, isQuorateError, QuorateError } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
@@ -51,7 +52,7 @@ class Rig {
   grant(): Grant {
     const { ports, use } = this;
     return new Grant({
-      ports,
+      ports: { ...ports, logger: silentLogger },
       use,
       names: [Buffer.from('n')],
       attempt: 'a',

@@ -21,7 +21,13 @@ describe('leases that a thread renews', () => {
       while (performance.now() < end);
       return { id: 7n, ttlMs: 20, revision: 1, clusterId: '' };
     };
-    const leases = new Leases({ call } as unknown as Caller, undefined as never, keeper, systemClock, () => undefined);
+    const leases = new Leases(
+      { call } as unknown as Caller,
+      undefined as never,
+      keeper,
+      { clock: systemClock, logger: silentLogger },
+      () => undefined,
+    );
     await expect(leases.grant({ ttl: 20 })).rejects.toMatchObject({ code: 'LEASE_LOST' });
   });
 });
