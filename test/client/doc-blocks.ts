@@ -4,6 +4,8 @@ import { join, relative, resolve } from 'node:path';
 
 const root = resolve(import.meta.dirname, '../..');
 const generatedFolders = new Set(['node_modules', 'dist', 'api-docs', 'coverage']);
+/** The pages whose examples are complete programs. Earlier releases kept the SDK guides in `client/docs`. */
+const PAGES = /^((client\/)?docs\/.+|(examples\/|client\/)?README|ARCHITECTURE|CONTRIBUTING)\.md$/;
 
 export interface DocBlock {
   /** The page's path and the block's position in it, such as `README.md 1`. */
@@ -34,15 +36,17 @@ export async function markdownFiles(folder: string = root): Promise<readonly str
  * - `<!-- docs: frameworks -->`: needs NestJS, Fastify or Express, and runs in frameworks/packed.long.test.ts
  * - `<!-- docs: shows -->`: is not run
  */
-export async function runnableBlocks(needs: 'nothing' | 'databases' = 'nothing'): Promise<readonly DocBlock[]> {
-  const readmes = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'examples/README.md', 'client/README.md'];
-  const documents = [...readmes.map((file) => join(root, file)), ...(await markdownFiles(join(root, 'docs')))];
+export async function runnableBlocks(
+  needs: 'nothing' | 'databases' = 'nothing',
+  checkout: string = root,
+): Promise<readonly DocBlock[]> {
+  const documents = (await markdownFiles(checkout)).filter((file) => PAGES.test(relative(checkout, file)));
   const blocks: DocBlock[] = [];
   for (const document of documents) {
     const text = await readFile(document, 'utf8');
     const found = [...text.matchAll(/(?:<!-- docs: (\w+) -->\n+)?```ts\n([\s\S]*?)```/g)];
     for (const [index, [, mark, code = '']] of found.entries()) {
-      const name = `${relative(root, document)} ${index + 1}`;
+      const name = `${relative(checkout, document)} ${index + 1}`;
       const isWanted = needs === 'databases' ? mark === 'databases' : mark === undefined || mark === 'grants';
       if (isWanted) blocks.push({ name, code, needsGrants: mark === 'grants' });
     }

@@ -1,62 +1,10 @@
 /** Runs the TypeScript examples of the documentation against a Quorate member and against an etcd member. */
-import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
-import { transform } from 'esbuild';
-import { afterAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { requirePeer, useMembers } from '../harness/etcd.js';
-import { type DocBlock, runnableBlocks } from './doc-blocks.js';
+import { runnableBlocks } from './doc-blocks.js';
+import { expectExamplesToRun } from './run-examples.js';
 
-const run = promisify(execFile);
-const root = resolve(import.meta.dirname, '../..');
 const blocks = await runnableBlocks();
-const client = join(root, 'client/dist/index.js');
-const server = join(root, 'server/dist/index.js');
-const builtModules: Readonly<Record<string, string>> = {
-  quorate: client,
-  '@quorate/client': client,
-  'quorate/server': server,
-  '@quorate/server': server,
-  'quorate/testing': join(root, 'dist/testing/index.js'),
-  'quorate/cron': join(root, 'client/dist/cron-index.js'),
-  'quorate/otel': join(root, 'client/dist/otel/index.js'),
-  '@grpc/grpc-js': fileURLToPath(import.meta.resolve('@grpc/grpc-js')),
-  zod: fileURLToPath(import.meta.resolve('zod')),
-  'node-cron': fileURLToPath(import.meta.resolve('node-cron')),
-};
-
-/**
- * Runs the files in its arguments in one process, so that the client is loaded only once. Each example starts when the
- * event loop has drained, so an example that would not exit on its own still causes a timeout.
- */
-const runner = `
-  import { once } from 'node:events';
-  for (const file of process.argv.slice(2)) {
-    await import('./' + file);
-    await new Promise(setImmediate);
-    await once(process, 'beforeExit');
-    console.log('finished: ' + file);
-  }
-`;
-
-const folder = await mkdtemp(join(tmpdir(), 'quorate-examples-'));
-afterAll(() => rm(folder, { recursive: true, force: true }));
-
-/** Compiles an example to import the built packages and connect to `endpoint`. Returns the name of the file. */
-async function writeExample({ name, code }: DocBlock, endpoint: string): Promise<string> {
-  const source = code
-    .replaceAll(/(?<=from )'((?:quorate|@quorate|@grpc|node-cron|zod)(?:\/[\w-]+)?)'/g, (_, specifier: string) =>
-      JSON.stringify(builtModules[specifier]),
-    )
-    .replaceAll('127.0.0.1:2379', endpoint);
-  const compiled = await transform(source, { loader: 'ts', target: 'node20', sourcefile: name });
-  const file = `${name.replaceAll(/\W/g, '-')}.mjs`;
-  await writeFile(join(folder, file), compiled.code);
-  return file;
-}
 
 describe.each(['quorate', 'etcd 3.4'] as const)('the documentation examples, against %s', (program) => {
   if (!requirePeer(program, 'quorate')) return;
@@ -66,14 +14,6 @@ describe.each(['quorate', 'etcd 3.4'] as const)('the documentation examples, aga
     const [endpoint = ''] = cluster().endpoints;
     const runnable = blocks.filter(({ needsGrants }) => program === 'quorate' || !needsGrants);
     expect(runnable.length).toBeGreaterThanOrEqual(10);
-    const files = await Promise.all(runnable.map((block) => writeExample(block, endpoint)));
-    await writeFile(join(folder, 'runner.mjs'), runner);
-    // After a failure, the first file that is missing from the output is the example that failed.
-    const { stdout, stderr } = await run(process.execPath, ['runner.mjs', ...files], {
-      cwd: folder,
-      timeout: 180_000,
-    }).catch((error: Error & { stdout: string }) => ({ stdout: error.stdout, stderr: error.message }));
-    const finished = [...stdout.matchAll(/^finished: (.+)$/gm)].map(([, file]) => file);
-    expect({ finished, stderr }).toEqual({ finished: files, stderr: '' });
+    await expectExamplesToRun(runnable, endpoint);
   });
 });
