@@ -3,21 +3,20 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe } from 'vitest';
-import { rocksdbRefusal, thisHost } from '../../server/storage/choose-engine.js';
 import { ClassicLevelEngine } from '../../server/storage/engine/classic-level-engine.js';
 import type { Engine } from '../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../server/storage/engine/memory-engine.js';
 import { RocksdbEngine } from '../../server/storage/engine/rocksdb-engine.js';
 import { describeEngine, type EngineFixture } from './engine.contract.js';
-import { needs } from '../harness/requirements.js';
+import { needsRocksdb } from '../harness/rocksdb.js';
 
 describeEngine('memory', async () => {
   const disk = new MemoryDisk();
   return { create: () => new MemoryEngine(disk), dispose: async () => undefined };
 });
 // The RocksDB binding is never imported where it would abort the process.
-describe.runIf(needs('RocksDB', rocksdbRefusal(thisHost()) === undefined))('where RocksDB loads', () => {
+describe.runIf(needsRocksdb())('where RocksDB loads', () => {
   describeEngine('rocksdb', () => onDisk((location) => new RocksdbEngine(location)));
 });
 describeEngine('classic-level', () => onDisk((location) => new ClassicLevelEngine(location)));

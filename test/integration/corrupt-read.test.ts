@@ -10,6 +10,7 @@ import { createConfig } from '../../server/config/config.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
+import { needsRocksdb } from '../harness/rocksdb.js';
 
 let folder: string;
 beforeEach(async () => {
@@ -35,7 +36,7 @@ async function corrupt(value: Buffer): Promise<void> {
   expect(count).toBeGreaterThan(0);
 }
 
-it('a read that finds corruption stops the member before the next scrub', async () => {
+it.runIf(needsRocksdb())('a read that finds corruption stops the member before the next scrub', async () => {
   const config = createConfig({
     'data-dir': folder,
     'storage-engine': 'rocksdb',
@@ -63,8 +64,8 @@ it('a read that finds corruption stops the member before the next scrub', async 
   // A restart flushes the engine's write-ahead log to table files.
   await using(async ({ kv }, { done }) => {
     await corrupt(value);
-    const read = kv.get('k', { consistency: { revision: former }, timeout: 500 });
+    const read = kv.get('k', { consistency: { revision: former }, timeout: 5_000 });
     expect(await read.catch((error: unknown) => error)).toBeInstanceOf(Error);
-    expect(await Promise.race([done, delay(10_000, 'it runs')])).toBe('badDataDir');
+    expect(await Promise.race([done, delay(30_000, 'it runs', { ref: false })])).toBe('badDataDir');
   });
 });

@@ -28,7 +28,7 @@ import {
   putRevision,
   SYNC,
 } from './member-kit.js';
-import { needs } from '../../harness/requirements.js';
+import { needsRocksdb } from '../../harness/rocksdb.js';
 
 type Name = (typeof ENGINES)[number];
 const REPOSITORY = fileURLToPath(new URL('../../..', import.meta.url));
@@ -255,19 +255,16 @@ describe.each(ENGINES)('%s', (name) => {
   });
 });
 
-test.runIf(needs('RocksDB', ENGINES.includes('rocksdb')))(
-  'rocksdb: no empty value reaches the binding, which leaks memory for each',
-  async () => {
-    const path = join(folder, 'empty');
-    const engine = createEngine('rocksdb', path);
-    await engine.open();
-    await engine.write([{ type: 'put', key: Buffer.from('k'), value: Buffer.alloc(0) }], SYNC);
-    await engine.close();
-    const child = script('rocksdb', path, BARE_READ);
-    const [output] = await once(child.stdout, 'data');
-    expect(String(output).trim()).toBe('value of 1 bytes');
-  },
-);
+test.runIf(needsRocksdb())('rocksdb: no empty value reaches the binding, which leaks memory for each', async () => {
+  const path = join(folder, 'empty');
+  const engine = createEngine('rocksdb', path);
+  await engine.open();
+  await engine.write([{ type: 'put', key: Buffer.from('k'), value: Buffer.alloc(0) }], SYNC);
+  await engine.close();
+  const child = script('rocksdb', path, BARE_READ);
+  const [output] = await once(child.stdout, 'data');
+  expect(String(output).trim()).toBe('value of 1 bytes');
+});
 
 /** Runs on the unwrapped packages in a child process. `open()` returns { has(key), batch(ops, sync) }. */
 const BARE_OPEN = `

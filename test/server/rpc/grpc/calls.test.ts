@@ -128,11 +128,15 @@ describe.each(SERVERS)('%s: a unary call', (kind) => {
     const huge = Buffer.alloc(8 * 1024 * 1024, 'h');
     const large = ask('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
+    const small = ask('/a/Wait', Buffer.from('b'));
+    await expect.poll(() => unary.length).toBe(2);
     let isThere = false;
     void large.then(() => (isThere = true));
     unary[0]?.respond(huge);
-    expect((await ask('/a/Same', Buffer.from('small'))).toString()).toBe('small');
-    expect(isThere).toBe(false);
+    unary[1]?.respond(Buffer.from('small'));
+    expect((await small).toString()).toBe('small');
+    // With grpc-js, Node.js schedules the streams, and Node.js 24 finishes the earlier response first.
+    if (kind === 'builtin') expect(isThere).toBe(false);
     expect((await large).equals(huge)).toBe(true);
   });
 

@@ -1,7 +1,8 @@
 import { once } from 'node:events';
 import { connect, createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, createServer as createTcpServer, type Server } from 'node:net';
-import { afterEach, describe, expect, it } from 'vitest';
+import { getDefaultHighWaterMark, setDefaultHighWaterMark } from 'node:stream';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { type Clock, systemClock } from '../../../../server/lib/clock.js';
 import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { GrpcConnections } from '../../../../server/rpc/grpc/connections.js';
@@ -251,6 +252,10 @@ describe('a stream without grpc-js, at both ends', () => {
   });
 
   it('is not given up while the other end takes data: on a slow line the sign of life waits behind it', async () => {
+    // Each write must fill the socket's buffer, whose default size depends on the Node.js release.
+    const defaultBytes = getDefaultHighWaterMark(false);
+    setDefaultHighWaterMark(false, 16_384);
+    onTestFinished(() => setDefaultHighWaterMark(false, defaultBytes));
     const clock = new VirtualClock();
     let taken = 0;
     const mute = createTcpServer((socket) => {

@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
 import { RocksdbEngine } from '../../../../server/storage/engine/rocksdb-engine.js';
+import { needsRocksdb } from '../../../harness/rocksdb.js';
 
 type Done = (error?: Error) => void;
 
@@ -18,7 +19,8 @@ vi.mock('rocksdb', () => ({
   }),
 }));
 
-it('RocksDB is not asked to close after it has found a full disk', async () => {
+// Vitest can mock only an installed package.
+it.runIf(needsRocksdb())('RocksDB is not asked to close after it has found a full disk', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-full-'));
   const engine = new RocksdbEngine(join(folder, 'rocksdb'));
   await engine.open();
