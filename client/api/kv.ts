@@ -4,7 +4,7 @@ import {
   CALL_OPTIONS,
   checkOptions,
   checkOptionsByPolicy,
-  isHandleField,
+  hasLeaseRevision,
   losesDataInDelete,
   losesDataInPut,
   type NamesOf,
@@ -155,7 +155,7 @@ export class Kv {
   list(range: KeyRange, options: ListOptions = NONE): Promise<RangeResult> {
     return this.#call(() => {
       this.#checkOptions('list', options, LIST_OPTIONS);
-      const fields = isHandleField(options, 'revision') ? { ...options, revision: undefined } : options;
+      const fields = hasLeaseRevision(options) ? { ...options, revision: undefined } : options;
       return this.#requests.range(range, consistencyOf(options), fields);
     }, options);
   }
@@ -395,7 +395,7 @@ export class Kv {
 function consistencyOf(options: ReadOptions): Consistency {
   const { consistency, revision } = options;
   const level = consistency ?? 'linearizable';
-  if (revision === undefined || revision === null || isHandleField(options, 'revision')) return level;
+  if (revision === undefined || revision === null || hasLeaseRevision(options)) return level;
   if (typeof level === 'object' && 'revision' in level && level.revision !== revision) {
     throw invalidArgument(`revision is ${revision}, but consistency.revision is ${level.revision}`);
   }

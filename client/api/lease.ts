@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptionsByPolicy, HANDLE, type OptionPolicy } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptionsByPolicy, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
 import type { LeaseState } from '../core/lease-deadline.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -28,7 +28,7 @@ export class Lease implements AsyncDisposable {
   /** The store revision at which the lease was granted. */
   readonly revision: Revision;
   /** @internal */
-  readonly [HANDLE]: object = this;
+  readonly [LEASE_REVISION]: Revision;
   readonly #kept: HeldLease;
   readonly #ended: AbortController;
   readonly #verify: () => void;
@@ -43,6 +43,7 @@ export class Lease implements AsyncDisposable {
   ) {
     this.id = kept.id;
     this.revision = revision;
+    this[LEASE_REVISION] = this.revision;
     this.#kept = kept;
     this.#ended = ended;
     this.#verify = hooks.verify;

@@ -5,7 +5,7 @@ import {
   checkOptions,
   checkOptionsByPolicy,
   findUnknownOptions,
-  isHandleField,
+  hasLeaseRevision,
   losesDataInDelete,
   losesDataInPut,
   MISLEADING_IN_WRITES,
@@ -178,7 +178,7 @@ export function get(range: Exclude<KeyRange, Bytes>, options?: GetOptions): Op<R
 export function get(range: KeyRange, options: GetOptions = {}): Op<KeyValue | null> | Op<RangeResult> {
   const unknown = findUnknownOptions('get', options, isSingleKey(range) ? {} : GET_OPTIONS);
   if (isSingleKey(range)) return withUnknown(unknown, new Op<KeyValue | null>({ kind: 'getOne', key: range }));
-  const fields = isHandleField(options, 'revision') ? { ...options, revision: undefined } : options;
+  const fields = hasLeaseRevision(options) ? { ...options, revision: undefined } : options;
   return withUnknown(unknown, new Op<RangeResult>({ kind: 'getRange', range, options: fields }));
 }
 

@@ -11,16 +11,18 @@ export interface OptionPolicy {
   readonly strictOptions?: boolean | undefined;
 }
 
-/**
- * The property in which a lock, lease, term or cron run refers to itself. Programs pass these handles as options because
- * they have a `signal`. The property survives object spread, so a handle's fields are recognized in copies too.
- */
-export const HANDLE = Symbol.for('@quorate/client/handle');
+/** The property in which a lease repeats its `revision`. It survives object spread, so copies are recognized too. */
+export const LEASE_REVISION = Symbol.for('@quorate/client/lease-revision');
 
-/** Returns whether `options[name]` is a field of a handle, such as the `revision` of a lease, and so is not an option. */
-export function isHandleField(options: object, name: string): boolean {
-  const handle = (options as { readonly [HANDLE]?: object })[HANDLE];
-  return handle !== undefined && Reflect.get(handle, name) === Reflect.get(options, name);
+/**
+ * Returns whether `options.revision` is the field of a lease, which programs pass as options for its `signal`. As an
+ * option, that revision would cause a stale read.
+ */
+export function hasLeaseRevision(options: {
+  readonly revision?: unknown;
+  readonly [LEASE_REVISION]?: unknown;
+}): boolean {
+  return options.revision !== undefined && options[LEASE_REVISION] === options.revision;
 }
 
 /**
@@ -64,7 +66,7 @@ export interface UnknownOption {
 }
 
 /**
- * Returns the options in `given` that are not `known`, except undefined values, getters and the fields of handles.
+ * Returns the options in `given` that are not `known`, except undefined values, getters and the `revision` of a lease.
  * Throws INVALID_ARGUMENT for one that `isRejected` selects, unless its value is null or a function.
  */
 export function findUnknownOptions(
@@ -78,7 +80,7 @@ export function findUnknownOptions(
   for (const name of Object.keys(given)) {
     if (Object.hasOwn(known, name)) continue;
     const value: unknown = Object.getOwnPropertyDescriptor(given, name)?.value;
-    if (value === undefined || isHandleField(given, name)) continue;
+    if (value === undefined || (name === 'revision' && hasLeaseRevision(given))) continue;
     const option = { method, name, known };
     if (value !== null && typeof value !== 'function' && isRejected?.(name))
       throw invalidArgument(describe(option, 'has no option'));

@@ -1,4 +1,3 @@
-import { HANDLE } from '../core/option-names.js';
 import type { Grant, GrantState } from '../grant/grant.js';
 import { printAsJson } from '../lib/printing.js';
 import type { Guard } from '../wire/txn-wire.js';
@@ -16,8 +15,6 @@ export class CronRun {
    * A job that returns counts as succeeded, so throw to leave it unfinished: `run.stopSignal.throwIfAborted()`.
    */
   readonly stopSignal: AbortSignal;
-  /** @internal */
-  readonly [HANDLE]: object = this;
   readonly #grant: Grant;
 
   /** @internal */

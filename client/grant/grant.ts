@@ -1,6 +1,6 @@
 import type { Lease } from '../api/lease.js';
 import type { CallOptions } from '../calls/caller.js';
-import { CALL_OPTIONS, checkOptionsByPolicy, HANDLE, type OptionPolicy } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptionsByPolicy, type OptionPolicy } from '../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
 import type { Timer } from '../lib/clock.js';
@@ -52,8 +52,6 @@ export class Grant implements AsyncDisposable {
    * increasing fencing tokens.
    */
   readonly slots: readonly number[];
-  /** @internal */
-  readonly [HANDLE]: object = this;
   readonly #parts: GrantParts;
   readonly #watchTimer: Timer;
   readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');

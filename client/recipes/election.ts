@@ -3,7 +3,7 @@ import { pause } from '../calls/waiting.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { ObserveStream } from '../calls/stream/observe-stream.js';
 import { checkMs } from '../core/numbers.js';
-import { checkOptionsByPolicy, HANDLE } from '../core/option-names.js';
+import { checkOptionsByPolicy } from '../core/option-names.js';
 import { backoffMs } from '../core/backoff.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
@@ -29,8 +29,6 @@ type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { re
 
 /** One period of leadership, passed to the callback of {@link Election.lead}. It is unrelated to Raft terms. */
 export class Term {
-  /** @internal */
-  readonly [HANDLE]: object = this;
   readonly #grant: Grant;
   readonly #ending = new AbortController();
   readonly #stopping = new AbortController();

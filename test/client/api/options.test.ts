@@ -174,8 +174,7 @@ it.each<[string, (body: (handle: object) => Promise<void>) => Promise<unknown>]>
           .catch(reject);
       }),
   ],
-])('a %s passed as options sets no expiry and no read revision, even with strictOptions', async (_, hold) => {
-  await useStrictClient();
+])('a %s passed as options sets no expiry and no read revision', async (_, hold) => {
   await hold(async (handle) => {
     await client.kv.put('h/a', '1', handle);
     await client.kv.update('h/a', () => '2', handle);
@@ -189,5 +188,12 @@ it.each<[string, (body: (handle: object) => Promise<void>) => Promise<unknown>]>
     await expectRejected('limit', () => client.kv.delete('h/a', { ...handle, limit: 1 } as object));
     await client.kv.delete('h/a', handle);
   });
-  expect(warnings).toEqual([]);
+});
+
+it('a lock or lease passed as options causes a warning, or an error with strictOptions', async () => {
+  await client.mutex('m').run((lock) => client.kv.put('a', 'v', lock));
+  expect(warnings).toContainEqual(expect.stringContaining('ignores "token"'));
+  await useStrictClient();
+  const lease = await client.lease.grant({ ttl: 60_000 });
+  await expectRejected('id', () => client.kv.put('k', 'v', lease));
 });
