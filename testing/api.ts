@@ -17,7 +17,10 @@ export interface TestClusterOptions {
 }
 
 /** The options of `connect` that apply to a client of a test cluster. By default, warnings go to the timeline. */
-export type TestClientOptions = Pick<ConnectOptions, 'namespace' | 'auth' | 'timeout' | 'connectTimeout' | 'logger'>;
+export type TestClientOptions = Pick<
+  ConnectOptions,
+  'namespace' | 'auth' | 'timeout' | 'connectTimeout' | 'logger' | 'strictOptions'
+>;
 
 /** A client, a member, or the name of either. */
 export type FaultTarget = Client | TestMember | string;

@@ -30,6 +30,7 @@ const CLIENT_OPTIONS: NamesOf<TestClientOptions> = {
   auth: true,
   timeout: true,
   connectTimeout: true,
+  strictOptions: true,
   logger: true,
 };
 const MEMBERS_MAX = 7;

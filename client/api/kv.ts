@@ -8,6 +8,7 @@ import {
   losesDataInDelete,
   losesDataInPut,
   type NamesOf,
+  type OptionFilter,
   reportUnknownOptions,
 } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
@@ -375,7 +376,7 @@ export class Kv {
     method: string,
     options: object,
     known: Readonly<Record<string, true>>,
-    isRejected?: (name: string) => boolean,
+    isRejected?: OptionFilter,
   ): void {
     if (options === NONE) return;
     checkOptionsByPolicy(this.#ports, `client.kv.${method}`, options, known, isRejected);

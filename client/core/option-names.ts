@@ -47,10 +47,12 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ],
 ]);
 
+export type OptionFilter = (name: string, given: object) => boolean;
+
 /** Ignoring `revision` would overwrite a value that the caller expects a condition to protect. */
-export const losesDataInPut = (name: string): boolean => name === 'revision';
+export const losesDataInPut: OptionFilter = (name, given) => name === 'revision' && !hasLeaseRevision(given);
 /** Ignoring `revision` or `limit` would delete keys that the caller expects to keep. */
-export const losesDataInDelete = (name: string): boolean => MISLEADING_IN_WRITES.includes(name);
+export const losesDataInDelete: OptionFilter = (name, given) => name === 'limit' || losesDataInPut(name, given);
 
 /** Shared options that a write rejects, because their caller expects a condition or a limit. */
 export const MISLEADING_IN_WRITES: readonly string[] = ['revision', 'limit'];
@@ -66,23 +68,23 @@ export interface UnknownOption {
 }
 
 /**
- * Returns the options in `given` that are not `known`, except undefined values, getters and the `revision` of a lease.
+ * Returns the options in `given` that are not `known`, except undefined values and getters.
  * Throws INVALID_ARGUMENT for one that `isRejected` selects, unless its value is null or a function.
  */
 export function findUnknownOptions(
   method: string,
   given: unknown,
   known: Known,
-  isRejected?: (name: string) => boolean,
+  isRejected?: OptionFilter,
 ): readonly UnknownOption[] {
   if (typeof given !== 'object' || given === null) return [];
   const found: UnknownOption[] = [];
   for (const name of Object.keys(given)) {
     if (Object.hasOwn(known, name)) continue;
     const value: unknown = Object.getOwnPropertyDescriptor(given, name)?.value;
-    if (value === undefined || (name === 'revision' && hasLeaseRevision(given))) continue;
+    if (value === undefined) continue;
     const option = { method, name, known };
-    if (value !== null && typeof value !== 'function' && isRejected?.(name))
+    if (value !== null && typeof value !== 'function' && isRejected?.(name, given))
       throw invalidArgument(describe(option, 'has no option'));
     found.push(option);
   }

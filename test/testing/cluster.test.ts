@@ -19,6 +19,11 @@ const events = (cluster: TestCluster) => cluster.timeline.map((line) => line.rep
 const realDelay = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 describe('requests', () => {
+  it('reject unknown options on a client with strictOptions', async () => {
+    const client = await (await start({ members: 1 })).connect('a', { strictOptions: true });
+    await expect(client.kv.get('k', { timeOut: 1 } as object)).rejects.toThrow('has no option "timeOut"');
+  });
+
   it.each([1, 3, 7])('complete without advance on %i members', async (members) => {
     const cluster = await start({ members });
     const client = await cluster.connect('a');

@@ -197,3 +197,8 @@ it('a lock or lease passed as options causes a warning, or an error with strictO
   const lease = await client.lease.grant({ ttl: 60_000 });
   await expectRejected('id', () => client.kv.put('k', 'v', lease));
 });
+
+it('queue.add rejects a lease as options, whose ID would deduplicate the jobs', async () => {
+  const lease: object = await client.lease.grant({ ttl: 60_000 });
+  await expectRejected('revision', () => client.queue('q', { value: z.number() }).add(1, lease));
+});
