@@ -40,6 +40,7 @@ const slowFiles = [
   /\.long\./,
   /\.(property|fuzz)\./,
   /^server\/node\/(power-cut|persist\/snapshots)\./,
+  /^server\/state\/heap-bytes\./,
   /^server\/storage\/(corruption\/|engine\/files\/|on-disk\.)/,
 ];
 const unitTests = readdirSync(new URL('test', import.meta.url), { recursive: true, encoding: 'utf8' })

@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 /** Connects `run`, `dev`, `restore` and `importEtcd` to the real process. Only this file exits it, with a code from host/exit-codes.ts. */
 import { isatty } from 'node:tty';
+import { tolerateFullHeap } from './host/heap-limit.js';
 import { optimizeEarly } from './host/v8-tiering.js';
 import { type ExitReason, exitCodes } from './host/exit-codes.js';
 import { systemClock } from './lib/clock.js';
@@ -58,6 +59,7 @@ async function serve(memberHost: HostProcess): Promise<ExitReason> {
     const server = await startServer(config, deps);
     // Lower V8's optimization threshold only now: optimizing startup code, which runs briefly, would slow the start.
     optimizeEarly();
+    tolerateFullHeap();
     void deprioritizeCompaction();
     void notifyReady(host.environment, deps.logger);
     return server;

@@ -1,11 +1,13 @@
 /** Startup step 2: loads the log and the state, and handles `--force-new-cluster` and a diverged state. */
 import type { ServerConfig } from '../config/config.js';
 import { assert } from '../lib/assert.js';
+import type { HeapAccount } from '../lib/heap-account.js';
+import { occupiedHeapBytes } from '../metrics/gc-stats.js';
 import { rebuildState } from '../node/apply/rebuild.js';
 import type { StateMachine } from '../state/state-machine.js';
 import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import { readIdentity } from '../storage/data-dir/identity.js';
-import type { LoadedMember } from '../storage/member-store.js';
+import type { LoadedMember, MemberStore } from '../storage/member-store.js';
 import { forceNewCluster } from './force-new-cluster.js';
 import { findLivePeer } from './live-peers.js';
 import type { OpenedStore } from './open-store.js';
@@ -22,11 +24,11 @@ export interface MemberState {
 export async function loadMember(
   { store, identityFile }: OpenedStore,
   config: ServerConfig,
-  { logger, signal, certificates, page }: StartContext,
+  { logger, signal, certificates, heap }: StartContext,
 ): Promise<MemberState> {
   const found = await store.load();
   const { clusterId, memberId, boot, hardState, applied } = found;
-  const machine = await rebuildState(store, page);
+  const machine = await loadState(store, heap);
   const point = { term: hardState.term, applied: applied.index, revision: machine.revision };
   // Log the last entry's term and index: after quorum loss, operators compare them to find the most recent member.
   const { term: lastTerm, index: lastIndex } = found.entries.at(-1) ?? found.logStart;
@@ -55,6 +57,16 @@ export async function loadMember(
     return { loaded: forced, machine, founders };
   }
   const { initialCluster } = config;
+  machine.discardData();
   const loaded = await resyncState({ ...peerParts, store, loaded: found, members: machine.members(), initialCluster });
-  return { loaded, machine: await rebuildState(store, page), founders };
+  return { loaded, machine: await loadState(store, heap), founders };
+}
+
+/** Builds the state machine from the store. Rejects with HeapError if it does not fit into the heap. */
+export async function loadState(store: MemberStore, heap: HeapAccount): Promise<StateMachine> {
+  heap.forgetMeasurements();
+  const machine = await rebuildState(store, (stateBytes) => heap.assertLoadable(stateBytes, occupiedHeapBytes));
+  // A measurement during the loading took the new state for memory of another kind.
+  heap.forgetMeasurements();
+  return machine;
 }

@@ -1,5 +1,6 @@
 import type { ProbeServer } from '../http/probe-server.js';
 import type { Clock } from '../lib/clock.js';
+import type { HeapAccount } from '../lib/heap-account.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 import type { ReadScale } from '../membership/stateful-set.js';
 import type { MetricsPage } from '../metrics/metrics-page.js';
@@ -15,6 +16,7 @@ export interface StartContext extends WaitOptions {
   readonly clock: Clock;
   readonly certificates: PortCertificates;
   readonly probes: ProbeServer;
+  readonly heap: HeapAccount;
   readonly stats: Stats;
   readonly page: MetricsPage;
   readonly tokens: TokenScheme;

@@ -1,8 +1,8 @@
 /** Startup step 3: builds and starts the peer transport, the Raft node, the client server and the background tasks. */
-import { getHeapStatistics } from 'node:v8';
 import type { ServerConfig } from '../config/config.js';
 import type { RunningServer } from '../host/running-server.js';
 import { ownVersion } from '../host/version.js';
+import type { HeapAccount } from '../lib/heap-account.js';
 import { systemRandom } from '../lib/system-random.js';
 import { TransportTap } from '../member/diagnosis/transport-tap.js';
 import type { InitialRoot } from '../member/auth/initial-root.js';
@@ -16,18 +16,15 @@ import { MissingMembers } from '../membership/missing-members.js';
 import { Peers } from '../membership/peers.js';
 import { ScaleDown } from '../membership/scale-down.js';
 import type { MetricsPage } from '../metrics/metrics-page.js';
-import { rebuildState } from '../node/apply/rebuild.js';
-import { LIMITS } from '../node/limits.js';
 import type { NodeParts } from '../node/node-parts.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
-import { watchLimitsWithin } from '../watch/watch-limits.js';
 import { consoleUrlOf, openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
 import { diagnosisOf } from '../wiring/diagnosis.js';
 import { initialRootOf } from '../wiring/initial-root.js';
-import type { MemberState } from './load-member.js';
+import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
 import type { StartContext } from './start-context.js';
 import { spaceAt } from './wait-for-disk.js';
@@ -45,18 +42,13 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
   readonly gate: InitialRoot | undefined;
 }
 
-const watchLimits = watchLimitsWithin(getHeapStatistics().heap_size_limit);
-
-/** Limit of the in-memory log as a share of the heap limit. The log is off-heap, and a container must hold both. */
-const LOG_HEAP_SHARE = 1 / 8;
-
 export async function startServices(
   opened: OpenedStore,
   { loaded, machine, founders }: MemberState,
   config: ServerConfig,
   context: StartContext,
 ): Promise<Services> {
-  const { certificates, logger, probes, tokens, readScale, stats, page, clock } = context;
+  const { certificates, logger, probes, tokens, readScale, stats, page, heap, clock } = context;
   const random = systemRandom();
   const { store } = opened;
   const { clusterId } = loaded;
@@ -67,11 +59,12 @@ export async function startServices(
   await transport.listen();
   const transportTap = new TransportTap(transport);
   const parts = { store, loaded, machine, transport: transportTap, clock, random, logger, observer: page.observer };
-  const node = nodeOf(parts, config, page);
-  const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, watchLimits, heap: page.heap });
+  const node = nodeOf(parts, config, heap);
+  heap.track(() => node.machine);
+  const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, heap });
   peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
-  const space = spaceAlarmOf({ node, store, member: member.admin, clock, logger }, config, page);
+  const space = spaceAlarmOf({ node, store, member: member.admin, heap, clock, logger }, config, page);
   const diskCallMs = (): number => context.diskCalls.longestMs;
   const sources = { config, node, member, space, links: transport, transport: transportTap, clusterId, diskCallMs };
   const diagnosis = diagnosisOf({ ...opened, ...context, ...sources });
@@ -83,7 +76,7 @@ export async function startServices(
     gate = initialRootOf(config, { node, clock, clusterId, logger });
     const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };
     const peerReports = transport.reports;
-    const measured = { heap: page.heap, grantStats: page.grants };
+    const measured = { heap, grantStats: page.grants };
     clients = await openClientPort({ ...parts, ...measured, peerReports, clock, random, logger }, config);
   } catch (error) {
     await transport.stop();
@@ -117,16 +110,18 @@ export async function startServices(
   return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown, gate, missing };
 }
 
-function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, { heap }: MetricsPage): RaftNode {
+function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, heap: HeapAccount): RaftNode {
   return new RaftNode({
     ...parts,
-    rebuild: () => rebuildState(parts.store, { heap }),
+    heap,
+    rebuild: () => loadState(parts.store, heap),
     options: {
       heartbeatMs: config.heartbeatMs,
       electionMs: config.electionTimeoutMs,
       snapshotCount: config.snapshotCount,
       snapshotCatchUpEntries: config.snapshotCatchupEntries,
-      logBytesMax: Math.min(LIMITS.logBytesMax, getHeapStatistics().heap_size_limit * LOG_HEAP_SHARE),
+      logBytesMax: heap.budget.logBytesMax,
+      logEntriesMax: heap.budget.logEntriesMax,
       learnersMax: config.maxLearners,
       checkInvariants: config.checkInvariants,
     },
@@ -139,5 +134,5 @@ function spaceAlarmOf(
   page: MetricsPage,
 ): SpaceAlarm {
   const disk = dataDir === ':memory:' ? undefined : () => spaceAt(dataDir);
-  return new SpaceAlarm({ ...parts, quotaBytes, disk, heap: page.heap, measureHeap: () => page.measureHeap() });
+  return new SpaceAlarm({ ...parts, quotaBytes, disk, measureHeap: () => page.measureHeap() });
 }

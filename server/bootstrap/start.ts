@@ -1,10 +1,12 @@
 /** The startup sequence of a member, from top to bottom. Each step has its own file in this folder. */
 import { resolveSrv } from 'node:dns/promises';
 import type { ServerConfig } from '../config/config.js';
+import { heapLimitBytes } from '../host/heap-limit.js';
 import type { RunningServer } from '../host/running-server.js';
 import { ownVersion } from '../host/version.js';
 import { ProbeServer } from '../http/probe-server.js';
 import { type Clock, systemClock } from '../lib/clock.js';
+import { HeapAccount } from '../lib/heap-account.js';
 import { type Logger, silentLogger } from '../lib/logger.js';
 import { apiAccess, type ReadScale, scaleReader } from '../membership/stateful-set.js';
 import { MetricsPage } from '../metrics/metrics-page.js';
@@ -69,7 +71,8 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
   });
   const probes = new ProbeServer(() => diskCalls.longestMs, certificates.client, new CloseLog(systemClock, logger));
   const writtenBytes = (): number => diskCalls.writtenBytes;
-  const page = new MetricsPage({ stats, writtenBytes, certificates, clock: systemClock, logger });
+  const heap = new HeapAccount(heapLimitBytes());
+  const page = new MetricsPage({ heap, stats, writtenBytes, certificates, clock: systemClock, logger });
   probes.routes.add('/metrics', () => page.answer());
   return {
     logger,
@@ -77,6 +80,7 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
     clock,
     certificates,
     probes,
+    heap,
     stats,
     page,
     tokens,

@@ -17,8 +17,6 @@ const CHUNK_KEYS_MIN = CHUNK_KEYS_MAX / 8;
 interface Chunk<V> {
   readonly keys: ByteString[];
   readonly values: V[];
-  /** Whether `scanLive` has found no live value in the chunk since its last `set`. */
-  isDead: boolean;
 }
 
 export class SortedKeys<V> {
@@ -41,12 +39,11 @@ export class SortedKeys<V> {
     const index = this.#chunkFor(key);
     const chunk = this.#chunks[index];
     if (chunk === undefined) {
-      this.#insertChunk(0, { keys: [key], values: [value], isDead: false });
+      this.#insertChunk(0, { keys: [key], values: [value] });
       this.#size = 1;
       return;
     }
     const at = lowerBound(chunk.keys, key);
-    chunk.isDead = false;
     if (chunk.keys[at] === key) {
       chunk.values[at] = value;
       return;
@@ -98,42 +95,33 @@ export class SortedKeys<V> {
     return undefined;
   }
 
-  /**
-   * Like `scan` without a limit, but visits only the values for which `liveOf` has a result. It remembers the chunks that
-   * have none and skips them later, so a value that becomes live again must be passed to `set`.
-   */
-  scanLive<Live>(
-    from: ByteString,
-    end: ByteString | undefined,
-    liveOf: (value: V) => Live | undefined,
-    visit: (live: Live, value: V) => boolean,
-  ): void {
+  /** Counts the keys in [from, end). It visits each chunk of the range, but no key. */
+  count(from: ByteString, end: ByteString | undefined): number {
+    if (end !== undefined && end <= from) return 0;
     const first = this.#chunkFor(from);
-    const last = end === undefined ? this.#chunks.length - 1 : this.#chunkFor(end);
-    for (let index = first; index <= last; index += 1) {
-      const chunk = this.#chunks[index];
-      if (chunk === undefined || chunk.isDead) continue;
-      const { keys, values } = chunk;
-      const start = index === first ? lowerBound(keys, from) : 0;
-      const stop = index === last && end !== undefined ? lowerBound(keys, end) : keys.length;
-      let isDead = start === 0 && stop === keys.length;
-      for (let at = start; at < stop; at += 1) {
-        const value = values[at] as V;
-        const live = liveOf(value);
-        if (live === undefined) continue;
-        if (!visit(live, value)) return;
-        isDead = false;
-      }
-      chunk.isDead = isDead;
-    }
+    const last = end === undefined ? this.#chunks.length : this.#chunkFor(end);
+    let count = end === undefined ? 0 : lowerBound(this.#chunks[last]?.keys ?? [], end);
+    for (let index = first; index < last; index += 1) count += this.#chunks[index]?.keys.length ?? 0;
+    return count - lowerBound(this.#chunks[first]?.keys ?? [], from);
   }
 
-  /** Estimates the number of keys in [from, to) from the number of chunks. Returns 0 for a range within one chunk. */
-  estimateCount(from: ByteString, to: ByteString | undefined): number {
-    const chunks = this.#chunks.length;
-    if (chunks === 0) return 0;
-    const last = to === undefined ? chunks - 1 : this.#chunkFor(to);
-    return Math.max(0, last - this.#chunkFor(from)) * (this.#size / chunks);
+  /** Returns a new map with the entries whose value `keeps` accepts. It compares no keys. */
+  filter(keeps: (value: V) => boolean): SortedKeys<V> {
+    const kept = new SortedKeys<V>();
+    let chunk: Chunk<V> | undefined;
+    this.scan('', undefined, Infinity, (value, key) => {
+      if (!keeps(value)) return true;
+      kept.#size += 1;
+      if (chunk === undefined || chunk.keys.length === CHUNK_KEYS_MAX) {
+        chunk = { keys: [key], values: [value] };
+        kept.#insertChunk(kept.#chunks.length, chunk);
+      } else {
+        chunk.keys.push(key);
+        chunk.values.push(value);
+      }
+      return true;
+    });
+    return kept;
   }
 
   /** Returns the index of the only chunk that can contain `key`. */
@@ -151,11 +139,7 @@ export class SortedKeys<V> {
   #split(index: number, chunk: Chunk<V>, insertedAt: number): void {
     // An insert at the end starts a new chunk, because sequential inserts would otherwise leave every chunk half empty.
     const middle = insertedAt === CHUNK_KEYS_MAX ? CHUNK_KEYS_MAX : CHUNK_KEYS_MAX >>> 1;
-    this.#insertChunk(index + 1, {
-      keys: chunk.keys.splice(middle),
-      values: chunk.values.splice(middle),
-      isDead: false,
-    });
+    this.#insertChunk(index + 1, { keys: chunk.keys.splice(middle), values: chunk.values.splice(middle) });
   }
 
   #insertChunk(index: number, chunk: Chunk<V>): void {
@@ -169,7 +153,6 @@ export class SortedKeys<V> {
     const from = this.#chunks[left + 1];
     if (into !== undefined && from !== undefined) {
       if (into.keys.length + from.keys.length > CHUNK_KEYS_MAX) return;
-      into.isDead &&= from.isDead;
       into.keys.push(...from.keys);
       into.values.push(...from.values);
       this.#chunks.splice(left + 1, 1);

@@ -130,6 +130,7 @@ export class AdminMember implements Admin {
   async #hash(cursor: HashCursor, signal: AbortSignal | undefined): Promise<HashReply> {
     const { machine } = this.#node;
     const header = this.#requests.header(machine.revision);
+    const isCurrent = (): boolean => this.#node.machine === machine && this.#node.isServing;
     this.#hashing += 1;
     try {
       await this.#node.written();
@@ -137,16 +138,14 @@ export class AdminMember implements Admin {
       try {
         for (;;) {
           const slice = await records.nextRevisions(LIMITS.rebuildSliceRecords);
-          if (slice.length === 0) break;
+          if (slice.length === 0 || !isCurrent()) break;
           signal?.throwIfAborted();
           for (const record of slice) cursor.add(record);
         }
       } finally {
         await records.close();
       }
-      if (this.#node.machine !== machine || !this.#node.isServing) {
-        throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state');
-      }
+      if (!isCurrent()) throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state');
       const { compactedRevision, revision: hashRevision } = cursor;
       return { header, hash: cursor.result(), compactRevision: compactedRevision, hashRevision };
     } finally {

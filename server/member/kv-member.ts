@@ -1,7 +1,7 @@
 /** Serves the KV and watch APIs: converts requests to proposals and reads, and their results to responses. */
 import type { ByteString } from '../lib/bytes.js';
 import type { Clock } from '../lib/clock.js';
-import type { MeasuredHeap } from '../lib/heap-usage.js';
+import { HeapAccount } from '../lib/heap-account.js';
 import { isLearner } from '../raft/membership.js';
 import type { Caller } from '../state/model/caller.js';
 import type {
@@ -44,7 +44,7 @@ import { WatchFeeder } from './watch/watch-feeder.js';
 
 export interface KvMemberOptions {
   readonly watchLimits?: Partial<WatchLimits>;
-  readonly heap?: MeasuredHeap;
+  readonly heap?: HeapAccount;
   /** Resolves when peers report that this member was removed from the cluster. */
   readonly removed?: Promise<void>;
 }
@@ -65,7 +65,7 @@ export class KvMember implements Member, WatchSource {
     store: MemberStore,
     clock: Clock,
     clusterId: bigint,
-    { watchLimits = {}, heap, removed = new Promise(() => undefined) }: KvMemberOptions = {},
+    { watchLimits = {}, heap = new HeapAccount(), removed = new Promise(() => undefined) }: KvMemberOptions = {},
   ) {
     this.#node = node;
     this.#ranges = new RangeReader(node, store, clock, heap);

@@ -3,7 +3,6 @@
  * error is OUTCOME_UNKNOWN.
  */
 import { type ByteString, compareBigints } from '../lib/bytes.js';
-import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { Random } from '../lib/random.js';
 import type { LogIndex } from '../raft/types.js';
@@ -64,7 +63,6 @@ const TTL_MIN_ELECTIONS = 1.5;
 export interface LeaseMemberParts extends MemberParts {
   readonly random: Random;
   readonly electionMs: number;
-  readonly heap?: MeasuredHeap;
 }
 
 /** The part of NodeLeaseMember that the lease service calls, so that tests can substitute a fake. */
@@ -83,7 +81,7 @@ export class NodeLeaseMember {
 
   /**
    * Grants a lease, with a random id if `id` is 0n. A TTL below the minimum is raised to it. Rejects with
-   * LEASE_TTL_TOO_LARGE, LEASE_EXISTS or TOO_MANY_LEASES.
+   * LEASE_TTL_TOO_LARGE, LEASE_EXISTS, TOO_MANY_LEASES or NO_SPACE.
    */
   async grant({ id, ttl }: { id: bigint; ttl: bigint }, options?: RequestOptions): Promise<LeaseGrantReply> {
     for (let attempt = 1; ; attempt += 1) {
@@ -99,18 +97,10 @@ export class NodeLeaseMember {
   /** Builds the log command that grants a lease. Throws LEASE_TTL_TOO_LARGE or TOO_MANY_LEASES. */
   grantCommand({ id, ttl }: { id: bigint; ttl: bigint }): LeaseGrantCommand {
     if (ttl > TTL_MAX) throw new QuorateError('LEASE_TTL_TOO_LARGE', `${ttl} s, at most ${TTL_MAX}`);
-    this.#assertRoom();
+    if (this.#parts.node.machine.leases.size >= LEASES_MAX)
+      throw new QuorateError('TOO_MANY_LEASES', `there are ${LEASES_MAX} already`);
     const granted = ttl < this.#ttlMin ? this.#ttlMin : ttl;
     return { kind: 'leaseGrant', id: id === 0n ? this.#randomId() : id, ttlMs: Number(granted) * SECOND_MS };
-  }
-
-  /** Throws TOO_MANY_LEASES at the count or heap limit. A NOSPACE alarm does not block leases: locks need them. */
-  #assertRoom(): void {
-    const { node, heap } = this.#parts;
-    const { size } = node.machine.leases;
-    if (size >= LEASES_MAX) throw new QuorateError('TOO_MANY_LEASES', `there are ${LEASES_MAX} already`);
-    if (isFull(heap?.()))
-      throw new QuorateError('TOO_MANY_LEASES', `there are ${size}, and the memory of this member is full`);
   }
 
   /** Rejects with LEASE_NOT_FOUND if the lease does not exist. */

@@ -3,7 +3,7 @@
  * yield to the event loop, and load the values of old revisions from the store.
  */
 import type { Clock } from '../lib/clock.js';
-import type { MeasuredHeap } from '../lib/heap-usage.js';
+import type { HeapAccount } from '../lib/heap-account.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import { RANGE_SLICE_KEYS, type RangeCursor } from '../state/mvcc/range-cursor.js';
 import type { RangeResult } from '../state/model/result.js';
@@ -17,8 +17,6 @@ import type { RaftNode } from '../node/raft-node.js';
  * about 30 bytes, so reads can use about a quarter of the heap.
  */
 const HEAP_BYTES_PER_KEY = 128;
-/** The heap limit assumed before the first measurement: the Node.js default on a large machine. */
-const HEAP_BYTES_USUAL = 4 * 1024 ** 3;
 
 /** Keys that one read may select. A read keeps them in one array, and V8 aborts the process at about 112 million elements. */
 export const RANGE_KEYS_MAX = 50_000_000;
@@ -27,13 +25,13 @@ export class RangeReader {
   readonly #node: RaftNode;
   readonly #store: MemberStore;
   readonly #clock: Clock;
-  readonly #heap: MeasuredHeap | undefined;
+  readonly #heap: HeapAccount;
   /** Bytes of old key versions that all range reads in progress have loaded from disk. */
   #fetched = 0;
   #keys = 0;
   #inProgress = 0;
 
-  constructor(node: RaftNode, store: MemberStore, clock: Clock, heap?: MeasuredHeap) {
+  constructor(node: RaftNode, store: MemberStore, clock: Clock, heap: HeapAccount) {
     this.#heap = heap;
     this.#node = node;
     this.#store = store;
@@ -72,6 +70,7 @@ export class RangeReader {
         countKeys();
         if (cursor.progress === 'missing') await this.#supply(cursor, machine, count);
         else await new Promise<void>((resolve) => this.#clock.defer(resolve));
+        this.#assertCurrent(machine);
         if (cursor.progress === 'more') cursor.step(RANGE_SLICE_KEYS);
       }
       return cursor.result();
@@ -93,13 +92,16 @@ export class RangeReader {
     const records: (StoredRevision | undefined)[] = [];
     for (let at = 0; at < revisions.length; at += LIMITS.fetchedVersions) {
       const part = await this.#store.readRevisions(revisions.slice(at, at + LIMITS.fetchedVersions));
-      if (this.#node.machine !== machine || !this.#node.isServing) {
-        throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state under this read');
-      }
+      this.#assertCurrent(machine);
       records.push(...part);
       count(part.reduce((bytes, record) => bytes + (record?.kv.value.length ?? 0), 0));
     }
     cursor.supply(records);
+  }
+
+  #assertCurrent(machine: StateMachine): void {
+    if (this.#node.machine === machine && this.#node.isServing) return;
+    throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state under this read');
   }
 
   /**
@@ -111,7 +113,7 @@ export class RangeReader {
       const detail = `the read selects at least ${selected} keys, at most ${RANGE_KEYS_MAX}: use a smaller range`;
       throw new QuorateError('RESPONSE_TOO_LARGE', detail);
     }
-    const keysMax = Math.floor((this.#heap?.()?.limitBytes ?? HEAP_BYTES_USUAL) / HEAP_BYTES_PER_KEY);
+    const keysMax = Math.floor(this.#heap.limitBytes / HEAP_BYTES_PER_KEY);
     if (this.#keys <= keysMax || this.#inProgress === 1) return;
     const detail = `concurrent reads have selected ${this.#keys} keys, at most ${keysMax}: use a limit`;
     throw new QuorateError('TOO_MANY_REQUESTS', detail);

@@ -111,11 +111,11 @@ export class Requests {
 
   /** Throws TOO_MANY_OPS if a txn's compares would block the event loop too long (for a write, on all members). */
   assertCompareCost(txn: TxnCommand): void {
-    const keys = Math.round(this.#node.machine.comparedKeys(txn));
+    const keys = this.#node.machine.comparedKeys(txn, LIMITS.comparedKeysMax);
     if (keys <= LIMITS.comparedKeysMax) return;
     throw new QuorateError(
       'TOO_MANY_OPS',
-      `the compares would examine about ${keys} keys, at most ${LIMITS.comparedKeysMax}`,
+      `the compares would examine at least ${keys} keys, at most ${LIMITS.comparedKeysMax}`,
     );
   }
 
@@ -149,6 +149,8 @@ export class Requests {
   /** Whether this member must catch up with the leader before it can allow or deny the action. */
   #needsFreshState(action: Action, options: RequestOptions | undefined): boolean {
     if (this.#refusalOf(action, options) !== undefined) return true;
+    // A member has no leases while it installs a snapshot. Unlike a write, a renewal is not authorized again later.
+    if (action.kind === 'renewLease' && !this.#node.isServing && this.#node.machine.auth.isEnabled) return true;
     return usesUnknownLease(this.#node.machine, options?.caller ?? NOBODY, action);
   }
 

@@ -1,5 +1,4 @@
 /** Serves /metrics on every HTTP port: process metrics from the start, and member metrics once the member exists. */
-import type { HeapUsage } from '../lib/heap-usage.js';
 import type { Logger } from '../lib/logger.js';
 import type { Health } from '../member/health.js';
 import type { NodeObserver } from '../node/node-parts.js';
@@ -33,7 +32,7 @@ export class MetricsPage {
   readonly #ofProcess = new MetricSet();
   /** The metrics that need a running member. Replaced on each attempt to start the member. */
   #ofMember = new MetricSet();
-  readonly #gc = new GcStats();
+  readonly #gc: GcStats;
   readonly #parts: MetricsPageParts;
   readonly grants: GrantStats;
   readonly #cluster: ClusterStats;
@@ -42,9 +41,10 @@ export class MetricsPage {
   constructor(parts: MetricsPageParts) {
     const { stats, certificates, clock } = parts;
     this.#parts = parts;
+    this.#gc = new GcStats(parts.heap);
     this.grants = new GrantStats(clock);
     this.#cluster = new ClusterStats(clock, this.grants, () => this.#node?.core.role === 'leader');
-    addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc);
+    addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc, parts.heap.limitBytes);
     this.#gc.start();
     addCertificateMetrics(this.#ofProcess, certificates);
     // Startup can wait indefinitely for peers or the disk. Export has_leader=0 now: a missing series raises no alert.
@@ -56,11 +56,9 @@ export class MetricsPage {
     return this.#cluster;
   }
 
-  /** Returns the V8 heap usage, or undefined if it has not been measured yet. */
-  readonly heap = (): HeapUsage | undefined => this.#gc.heap;
-
-  measureHeap(): HeapUsage {
-    return this.#gc.collect();
+  /** Forces a full garbage collection, which updates the heap account. */
+  measureHeap(): void {
+    this.#gc.collect();
   }
 
   /** Registers the metrics of a member. Call it before the node starts. */

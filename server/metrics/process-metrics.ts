@@ -4,7 +4,12 @@ import type { LoopDelays } from '../stats/loop-delays.js';
 import type { GcStats } from './gc-stats.js';
 import type { MetricSet } from './metric-set.js';
 
-export function addProcessMetrics(metrics: MetricSet, loopDelays: LoopDelays, collections: GcStats): void {
+export function addProcessMetrics(
+  metrics: MetricSet,
+  loopDelays: LoopDelays,
+  collections: GcStats,
+  heapLimitBytes: number,
+): void {
   metrics.gauge('process_resident_memory_bytes', 'Resident memory size.', () => process.memoryUsage.rss());
   metrics.counter('process_cpu_seconds_total', 'User and system CPU time.', () => {
     const { user, system } = process.cpuUsage();
@@ -22,12 +27,12 @@ export function addProcessMetrics(metrics: MetricSet, loopDelays: LoopDelays, co
   metrics.gauge(
     'quorate_heap_kept_bytes',
     'V8 heap in use after the last full garbage collection.',
-    () => collections.heap?.usedBytes,
+    () => collections.keptBytes,
   );
   metrics.gauge(
     'quorate_heap_limit_bytes',
     'V8 old-generation heap limit (--max-old-space-size).',
-    () => collections.heap?.limitBytes,
+    () => heapLimitBytes,
   );
   metrics.histogram('quorate_event_loop_delay_seconds', 'Event loop delay.', loopDelays.timings.lifetime);
   metrics.histograms('nodejs_gc_duration_seconds', 'Garbage collection pauses, by kind.', () =>

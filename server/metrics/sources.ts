@@ -1,4 +1,5 @@
 /** The parts of a running member from which its metrics are read. */
+import type { HeapAccount } from '../lib/heap-account.js';
 import type { Clock } from '../lib/clock.js';
 import type { KvMember } from '../member/kv-member.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
@@ -24,6 +25,7 @@ export interface MemberSources {
 
 /** The sources that exist before the member starts. */
 export interface ProcessSources {
+  readonly heap: HeapAccount;
   readonly stats: Stats;
   /** Returns the total bytes written to the storage engine. */
   readonly writtenBytes: () => number;

@@ -1,6 +1,6 @@
 /** An error that made the node stop itself. */
 import { InvariantError } from '../lib/assert.js';
-import { HeapError } from '../lib/heap-usage.js';
+import { HeapError } from '../lib/heap-account.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
 import { LostEntriesError } from '../raft/log.js';
 import { StorageCorruptionError } from '../storage/storage-errors.js';

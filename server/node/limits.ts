@@ -1,4 +1,4 @@
-/** The node's limits and tuning constants. */
+/** The node's fixed limits and tuning constants. lib/memory-budget.ts has the limits that depend on the heap. */
 export const LIMITS = {
   /** Pending proposals from this member's clients. More fail with TOO_MANY_REQUESTS. */
   proposalsMax: 16_384,
@@ -24,9 +24,6 @@ export const LIMITS = {
   forwardBytesMax: 1024 * 1024,
   /** Maximum total bytes of the commands that are batched into one log entry. */
   batchBytesMax: 16 * 1024,
-  /** State writes that are applied in memory but not yet in the storage engine. Apply pauses at this limit. */
-  pendingWritesMax: 50_000,
-  pendingWriteBytesMax: 64 * 1024 * 1024,
   /** Compaction deletes per disk batch. A batch is encoded synchronously, and client writes wait behind it. */
   pendingRemovalsMax: 4_000,
   /**
@@ -61,7 +58,4 @@ export const LIMITS = {
   fetchedBytesTogetherMax: 256 * 1024 * 1024,
   /** Old versions loaded per disk read. Each can be as large as a request. */
   fetchedVersions: 64,
-  /** Above this size the older half of the log is trimmed, even if a follower that is catching up still needs it. */
-  logBytesMax: 256 * 1024 * 1024,
-  logEntriesMax: 500_000,
 } as const;

@@ -1,5 +1,6 @@
 /** The dependencies of a RaftNode. The server passes real implementations; tests and the simulator pass their own. */
 import type { Clock } from '../lib/clock.js';
+import type { HeapAccount } from '../lib/heap-account.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import type { Command, Stamp } from '../state/model/command.js';
@@ -22,6 +23,8 @@ export interface NodeParts {
   readonly logger: Logger;
   readonly options: NodeOptions;
   readonly observer?: NodeObserver;
+  /** The use of this member's heap. Without it, no write is refused for lack of memory. */
+  readonly heap?: HeapAccount | undefined;
 }
 
 /** Hooks for collecting statistics about the node. They must not change state or throw. */

@@ -13,8 +13,12 @@ export interface NodeOptions {
   readonly snapshotCount: number;
   /** Applied entries that stay in the log when it is trimmed, so that lagging followers can avoid a snapshot. */
   readonly snapshotCatchUpEntries: number;
-  /** Size limit of the log, which is also held in memory. Default: `LIMITS.logBytesMax`. */
+  /**
+   * Above these limits the older half of the log is trimmed, even if a follower that is catching up still needs it.
+   * Default: those of the memory budget.
+   */
   readonly logBytesMax?: number;
+  readonly logEntriesMax?: number;
   /**
    * Interval at which the leader checkpoints the remaining time of unrenewed leases whose TTL is longer than this. A
    * leader change extends such a lease by not much more than the interval. Default: 5 minutes.

@@ -44,7 +44,16 @@ export type PeerMessage =
   | ForwardResult
   | LeaseQuestions
   | LeaseAnswers
-  | StateCheck;
+  | StateCheck
+  | HeapReport;
+
+/** A follower's heap, which the leader must not overfill. */
+export interface HeapReport {
+  readonly kind: 'heapReport';
+  readonly limitBytes: number;
+  /** What the follower retains beside the state, such as code and watchers. */
+  readonly otherBytes: number;
+}
 
 /** Proposals that a follower forwards to the leader of `term`. A leader of any other term appends none of them. */
 export interface Forward {

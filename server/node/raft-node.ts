@@ -30,6 +30,7 @@ import { type Features, FEATURES, raftConfig, requestTimeoutMs, tickMs } from '.
 import { ProposalRouter } from './propose/router.js';
 import type { IncomingSnapshot, LeaseRequest, PeerMessage, PeerReceiver } from './ports.js';
 import { type ProposalWaiter, Proposals } from './propose/proposals.js';
+import { WriteAdmission } from './propose/write-admission.js';
 import { type Freshness, Reads } from './read/reads.js';
 import { SaveQueue, type SavedBatch } from './persist/save-queue.js';
 import { HashCheck } from './apply/hash-check.js';
@@ -51,6 +52,7 @@ export class RaftNode implements PeerReceiver {
   readonly #leases: Leases;
   readonly #clusterTime: ClusterTime;
   readonly #router: ProposalRouter;
+  readonly #admission: WriteAdmission | undefined;
   readonly #snapshots: Snapshots;
   readonly #fatal = createDeferred<Fatal>();
   readonly #listeners: { readonly applied: (events: readonly Event[]) => void; readonly reloaded: () => void }[] = [];
@@ -68,15 +70,20 @@ export class RaftNode implements PeerReceiver {
   readonly #ticker: Ticker;
 
   constructor(parts: NodeParts) {
-    const { loaded, options, store, transport, logger } = parts;
+    const { loaded, options, store, transport, logger, heap } = parts;
     this.#parts = parts;
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
     this.#raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, parts.random);
-    this.#saveQueue = new SaveQueue(store, loaded, {
-      saved: (batch) => this.#guard(() => this.#saved(batch)),
-      failed: (error) => this.#stopFor(diskFailure(error)),
-    });
+    this.#saveQueue = new SaveQueue(
+      store,
+      loaded,
+      {
+        saved: (batch) => this.#guard(() => this.#saved(batch)),
+        failed: (error) => this.#stopFor(diskFailure(error)),
+      },
+      heap?.budget,
+    );
     this.#scheduler = new Scheduler(parts.clock, this.#saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
     this.#leases = new Leases({
@@ -103,7 +110,9 @@ export class RaftNode implements PeerReceiver {
     // Retry reads only after a full election timeout. A follower's read takes two round trips, so with a shorter
     // timeout, a distant leader's response would always arrive too late.
     this.#reads = new Reads(this.#raft, options.electionMs);
+    this.#admission = heap && new WriteAdmission({ raft: this.#raft, transport, heap, state });
     this.#router = new ProposalRouter({
+      admission: this.#admission,
       raft: this.#raft,
       proposals: this.#proposals,
       transport,
@@ -303,6 +312,7 @@ export class RaftNode implements PeerReceiver {
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
       if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
+      if (message.kind === 'heapReport') return this.#admission?.receive(from, message, this.#parts.clock.now());
       // Drop an `installSnapshot` that arrives as an ordinary message instead of through a snapshot transfer. It comes
       // without data, but the Raft core would assume that the snapshot is already on disk.
       if (message.kind === 'raft' && message.message.type === 'installSnapshot') return undefined;
@@ -426,6 +436,8 @@ export class RaftNode implements PeerReceiver {
   /** Rebuilds the in-memory state from the snapshot just installed on disk. Nothing is applied or read until then. */
   #reload(point: SnapshotMeta): void {
     this.#proposals.snapshotInstalled(point.index);
+    // The heap may be too small for both states.
+    this.machine.discardData();
     void this.#parts.rebuild().then(
       (machine) =>
         this.#guard(() => {
@@ -447,6 +459,7 @@ export class RaftNode implements PeerReceiver {
     this.#housekeeping.checkDisk(now);
     this.#proposals.expire(now);
     this.#router.tick(now);
+    this.#admission?.tick(now);
     this.#reads.tick(now);
     this.#leases.tick(now);
     this.#clusterTime.tick(now);

@@ -11,6 +11,7 @@ import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.j
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { SessionDefinition } from '@quorate/proto/quorate/v1/session.js';
 import type { Clock } from '../lib/clock.js';
+import type { HeapAccount } from '../lib/heap-account.js';
 import type { Logger } from '../lib/logger.js';
 import { CallStats } from '../stats/call-stats.js';
 import type { Random } from '../lib/random.js';
@@ -49,6 +50,8 @@ export interface ClientServicesOptions {
   readonly sessions: SessionMember;
   readonly grants: GrantMember;
   readonly auth: AuthMember;
+  /** Limits the memory of requests and connections. Default: the budget of a large heap. */
+  readonly heap?: HeapAccount;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;

@@ -19,7 +19,7 @@ export { checkDeleteRange, checkPut, checkRange } from './txn/etcd-ops.js';
 export const TXN_OPS_MAX = 65_536;
 /** Maximum nesting of transactions. A transaction without nested ones has depth 1. */
 export const TXN_DEPTH_MAX = 16;
-/** The highest operand of a count comparison, which counts one key more than its operand. */
+/** The highest operand of a count comparison. Apply enforces it, so it must be equal in all releases. */
 export const COUNT_COMPARE_MAX = 100_000;
 
 const COMPARE_RESULTS: ReadonlySet<CompareResult> = new Set(['equal', 'greater', 'less', 'notEqual']);

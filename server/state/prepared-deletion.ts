@@ -80,9 +80,8 @@ export class PreparedDeletion {
     let next: ByteString | undefined = range.key;
     while (next !== undefined && !this.#isTooLarge) {
       if (this.#budget === 0) yield;
-      next = this.#store.keys.scan(next, endOf(range), this.#budget, (history, key) => {
+      next = this.#store.liveKeys.scan(next, endOf(range), this.#budget, (history, key) => {
         this.#budget -= 1;
-        if (history.live === undefined) return true;
         deletions.push(allocateDeletion(history, cause));
         this.#isTooLarge = this.#size.addDelete({ key, rangeEnd: '' }) !== undefined;
         return !this.#isTooLarge;
@@ -108,18 +107,18 @@ export class PreparedDeletion {
 }
 
 /**
- * Counts the keys in the ranges and leases that `op` may delete, including tombstones and both branches of a
- * transaction. Counting may stop early once it reaches `max`.
+ * Counts the keys in the ranges and leases that `op` may delete, in both branches of a transaction. Counting
+ * stops once it reaches `max`.
  */
 function countKeys(store: Store, op: Command | TxnOp, max: number): number {
   let count = 0;
   if (op.kind === 'txn') {
-    for (const inner of op.success) count += countKeys(store, inner, max - count);
-    for (const inner of op.failure) count += countKeys(store, inner, max - count);
+    for (const branch of [op.success, op.failure])
+      for (const inner of branch) if (count < max) count += countKeys(store, inner, max - count);
   } else if (op.kind === 'leaseRevoke' || op.kind === 'leaseExpire') {
     for (const id of leasesEndedBy(store, op)) count += store.leases.keyCount(id);
   } else if (op.kind === 'deleteRange' && !isSingleKey(op)) {
-    store.keys.scan(op.key, endOf(op), max, () => (count += 1) > 0);
+    count = store.countLive(op);
   }
   return count;
 }

@@ -42,6 +42,7 @@ import { RANGE_SLICE_KEYS, RangeCursor } from './mvcc/range-cursor.js';
 import { afterAllOf } from './mvcc/revision.js';
 import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import { Store } from './mvcc/store.js';
+import type { Size } from './mvcc/store-size.js';
 import { validatePut } from './txn/etcd-ops.js';
 import { comparedKeys, decidePath, executePath, validatePath } from './txn/txn.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
@@ -57,6 +58,7 @@ import {
   type StateWrite,
   type KeyValue,
 } from './model/result.js';
+import { REQUEST_WRITES_MAX } from './model/write-limits.js';
 import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
 
 export interface StateParts {
@@ -71,15 +73,17 @@ export interface StateParts {
 export type Opened<Cursor> = { readonly ok: true; readonly cursor: Cursor } | Refusal;
 
 export class StateMachine {
-  readonly #store: Store;
+  #store: Store;
   readonly #members: MemberTable;
-  readonly #sessions: SessionTable;
+  #sessions: SessionTable;
   readonly #auth: AuthTable;
   readonly #alarms: AlarmTable;
-  readonly #compaction: Compaction;
+  #compaction: Compaction;
   /** Prepared large deletions. Each is garbage collected with its command, even if that is never applied. */
-  readonly #deletions = new WeakMap<Command, PreparedDeletion>();
+  #deletions = new WeakMap<Command, PreparedDeletion>();
   #level: number;
+  /** The size of the discarded data, which stands in for the state that is loaded in its place. */
+  #discardedHeapBytes = 0;
 
   /** Wraps existing state. See `create` for an empty one, and StateRebuild for loading from disk. */
   constructor({ store, members, sessions, auth, alarms, level }: StateParts) {
@@ -110,12 +114,12 @@ export class StateMachine {
 
   /** The estimated disk size of all keys, values and old versions. It shrinks as compaction removes versions. */
   get bytes(): number {
-    return this.#store.bytes;
+    return this.#store.size.bytes;
   }
 
   /** The estimated disk size of the current versions of existing keys: `bytes` without old versions and tombstones. */
   get liveBytes(): number {
-    return this.#store.liveBytes;
+    return this.#store.size.liveBytes;
   }
 
   /** The number of keys in memory, including deleted keys that are not compacted yet. */
@@ -125,17 +129,28 @@ export class StateMachine {
 
   /** The number of keys that exist now. */
   get liveKeyCount(): number {
-    return this.#store.liveKeyCount;
+    return this.#store.liveKeys.size;
   }
 
-  /** The number of replaced versions that compaction has not removed yet. */
-  get oldVersions(): number {
-    return this.#store.oldVersions;
+  /** The estimated heap that the whole state takes: keys, history, leases, locks, sessions and users. */
+  get heapBytes(): number {
+    return this.#store.heapBytes + this.#sessions.heapBytes + this.#auth.heapBytes + this.#discardedHeapBytes;
   }
 
-  /** Estimates how many keys must be scanned to evaluate a transaction's comparisons over key ranges. */
-  comparedKeys(txn: TxnCommand): number {
-    return comparedKeys(this.#store, txn);
+  /** The most keys that one request could delete now. */
+  get deletableKeys(): number {
+    return Math.min(this.liveKeyCount, REQUEST_WRITES_MAX);
+  }
+
+  /** What the old versions and deleted keys take. It is part of `bytes` and `heapBytes`. */
+  get history(): Size {
+    const { bytes, liveBytes, historyHeapBytes } = this.#store.size;
+    return { bytes: bytes - liveBytes, heapBytes: historyHeapBytes };
+  }
+
+  /** Counts the keys that a transaction's comparisons over key ranges visit. Counting stops above `max`. */
+  comparedKeys(txn: TxnCommand, max: number): number {
+    return comparedKeys(this.#store, txn, max);
   }
 
   /** The cluster's feature level, like etcd's cluster version. Every member supports all commands up to it. */
@@ -296,9 +311,13 @@ export class StateMachine {
     return { ok: true, cursor: new RangeCursor(this.#store, query, point, maxKeys) };
   }
 
-  /** Visits the existing keys among the next `max` from `from` on. Returns the key at which to resume, if any is left. */
+  hasKey(key: ByteString): boolean {
+    return this.#store.live(key) !== undefined;
+  }
+
+  /** Visits up to `max` existing keys from `from` on. Returns the key at which to resume, if any is left. */
   visitKeys(from: ByteString, max: number, visit: (kv: KeyValue) => void): ByteString | undefined {
-    return this.#store.keys.scan(from, undefined, max, ({ live }) => {
+    return this.#store.liveKeys.scan(from, undefined, max, ({ live }) => {
       if (live !== undefined) visit(live);
       return true;
     });
@@ -339,6 +358,20 @@ export class StateMachine {
   /** Runs one slice of physical compaction. It visits up to `maxKeys` keys and removes up to as many versions. */
   compactionStep(maxKeys: number): CompactionSlice {
     return this.#compaction.step(maxKeys);
+  }
+
+  /**
+   * Frees the keys, leases, locks and sessions, because a snapshot is replacing this state. The revisions, members, users
+   * and alarms stay readable. Nothing may be applied afterward.
+   */
+  discardData(): void {
+    this.#discardedHeapBytes += this.#store.heapBytes + this.#sessions.heapBytes;
+    const { timeMs, lastId } = this.#sessions;
+    this.#store = new Store({ revision: this.revision, compactedRevision: this.compactedRevision });
+    this.#compaction = new Compaction(this.#store);
+    this.#deletions = new WeakMap();
+    this.#sessions = new SessionTable();
+    this.#sessions.restore({ kind: 'sessionClock', clock: { timeMs, lastId } });
   }
 
   #applyPut(command: PutCommand): Applied {

@@ -1,15 +1,15 @@
 /** Rebuilds a state machine from its stored records, slice by slice, at startup or after a snapshot is installed. */
 import { assert } from '../lib/assert.js';
+import type { ByteString } from '../lib/bytes.js';
 import { AlarmTable } from './alarms.js';
 import type { AuthRecord } from './model/auth-records.js';
 import { AuthTable } from './auth/auth-table.js';
 import type { Alarm } from './model/command.js';
 import type { GrantRecord } from './grant/grant-table.js';
-import { KeyHistory } from './mvcc/key-history.js';
 import { isVisibleAt, type RevisionRecord } from './mvcc/revision.js';
 import { tombstone } from './mvcc/revision-writer.js';
 import { Store, type StorePoint } from './mvcc/store.js';
-import type { LeaseInfo, MemberRecord, Revision } from './model/result.js';
+import type { KeyValue, LeaseInfo, MemberRecord, Revision } from './model/result.js';
 import { type SessionRecord, SessionTable } from './session/session-table.js';
 import { StateMachine } from './state-machine.js';
 
@@ -26,6 +26,11 @@ export class StateRebuild {
     this.#store = new Store(point);
     this.#members = point.members;
     this.#level = point.level;
+  }
+
+  /** The estimated heap that the records added so far take. */
+  get heapBytes(): number {
+    return this.#store.heapBytes + this.#sessions.heapBytes + this.#auth.heapBytes;
   }
 
   /** Adds key versions in ascending revision order. Compacted versions that were not removed yet are harmless. */
@@ -64,6 +69,7 @@ export class StateRebuild {
 
   /** Returns the rebuilt state machine. It resumes any physical compaction that was unfinished. */
   finish(): StateMachine {
+    this.#store.finishLoading();
     this.#store.leases.assertComplete();
     this.#sessions.finishRestore();
     return new StateMachine({
@@ -84,11 +90,14 @@ export class StateRebuild {
       revision: this.#store.revision,
     });
     this.#last = revision;
-    const version = isTombstone ? tombstone(kv.key, main) : kv;
     const history = this.#store.keys.get(kv.key);
-    this.#store.countWrite(version, history?.live);
-    this.#store.leases.move(kv.key, history?.live?.lease ?? 0n, version.lease);
-    if (history === undefined) this.#store.keys.set(kv.key, new KeyHistory(version, sub));
-    else history.append(version, sub);
+    // All versions of a key share one string, as they do when they are written.
+    const key = history?.key ?? kv.key;
+    this.#store.load(isTombstone ? tombstone(key, main) : history === undefined ? kv : withKey(kv, key), sub, history);
   }
+}
+
+/** Lists each field, because in V8 a spread creates a larger object. */
+function withKey({ value, createRevision, modRevision, version, lease }: KeyValue, key: ByteString): KeyValue {
+  return { key, value, createRevision, modRevision, version, lease };
 }

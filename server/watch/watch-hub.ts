@@ -7,7 +7,7 @@
  * and below its `next` revision if it is behind.
  */
 import { assert } from '../lib/assert.js';
-import { isFull, type MeasuredHeap } from '../lib/heap-usage.js';
+import { HeapAccount } from '../lib/heap-account.js';
 import type { Event } from '../state/model/result.js';
 import { EventRun } from './event-run.js';
 import { RecentEvents } from './recent-events.js';
@@ -27,8 +27,8 @@ export interface HubOptions {
   /** Called when a stream has output or a watcher needs history. See takeReadable() and nextBehind(). */
   readonly wake: () => void;
   readonly limits?: Partial<WatchLimits>;
-  /** Reports heap usage, or undefined until it is measured. New watchers are rejected while the heap is full. */
-  readonly heap?: MeasuredHeap | undefined;
+  /** Limits the watchers. Default: the budget of a large heap. */
+  readonly heap?: HeapAccount;
 }
 
 export interface WatchLoad {
@@ -43,10 +43,13 @@ export interface WatchLoad {
   readonly bytes: number;
 }
 
+/** The heap that a watcher takes without its keys. */
+const WATCHER_BYTES = 500;
+
 export class WatchHub {
   readonly limits: WatchLimits;
   readonly #wake: () => void;
-  readonly #heap: MeasuredHeap | undefined;
+  readonly #heap: HeapAccount;
   readonly #index = new WatchIndex<StreamWatcher>();
   readonly #recent: RecentEvents;
   readonly #streams = new Set<WatchStream>();
@@ -65,11 +68,12 @@ export class WatchHub {
   #watchers = 0;
   #keyBytes = 0;
 
-  constructor({ revision, wake, limits, heap }: HubOptions) {
+  constructor({ revision, wake, limits, heap = new HeapAccount() }: HubOptions) {
     this.#revision = revision;
     this.#wake = wake;
     this.#heap = heap;
-    this.limits = { ...WATCH_LIMITS, ...limits };
+    const { watchersMax, watchedKeyBytesMax } = heap.budget;
+    this.limits = { ...WATCH_LIMITS, watchersMax, watchedKeyBytesMax, ...limits };
     this.#recent = new RecentEvents(revision + 1, this.limits);
     this.#host = this.#hostOfStreams();
   }
@@ -323,7 +327,7 @@ export class WatchHub {
     const bytes = keyBytesOf(watcher);
     const { watchersMax, watchedKeyBytesMax } = this.limits;
     if (this.#watchers >= watchersMax || this.#keyBytes + bytes > watchedKeyBytesMax) return false;
-    if (isFull(this.#heap?.())) return false;
+    if (!this.#heap.tryRetain(WATCHER_BYTES + bytes)) return false;
     this.#watchers += 1;
     this.#keyBytes += bytes;
     this.#index.add(watcher);
@@ -334,6 +338,7 @@ export class WatchHub {
   #dismiss(watcher: StreamWatcher): void {
     this.#watchers -= 1;
     this.#keyBytes -= keyBytesOf(watcher);
+    this.#heap.dismiss(WATCHER_BYTES + keyBytesOf(watcher));
     this.#index.remove(watcher);
     this.#stopLagging(watcher);
   }

@@ -1,3 +1,5 @@
+import { USUAL_BUDGET } from '../lib/memory-budget.js';
+
 export const WATCH_LIMITS = {
   /**
    * Limits of a watch stream's output queue, in responses and in bytes. Once either is reached, a watcher with new
@@ -20,25 +22,9 @@ export const WATCH_LIMITS = {
   /** The size of the cache of recent events, from which lagging watchers catch up without disk reads. */
   recentRevisionsMax: 16_384,
   recentBytesMax: 8 * 1024 * 1024,
-  /** Limits on all watchers of a member, beyond which new ones are rejected. They are lower with a small heap. */
-  watchersMax: 1_000_000,
-  watchedKeyBytesMax: 256 * 1024 * 1024,
+  /** Limits on all watchers of a member, beyond which new ones are rejected. A smaller heap has lower ones. */
+  watchersMax: USUAL_BUDGET.watchersMax,
+  watchedKeyBytesMax: USUAL_BUDGET.watchedKeyBytesMax,
 } as const;
 
 export type WatchLimits = { readonly [Name in keyof typeof WATCH_LIMITS]: number };
-
-/**
- * One watcher is allowed per this many bytes of heap. A watcher takes about 500 bytes, so watchers can use a quarter of
- * the heap. The next constant likewise limits their keys to a sixteenth.
- */
-const HEAP_BYTES_PER_WATCHER = 2_048;
-const HEAP_BYTES_PER_KEY_BYTE = 16;
-
-/** Returns the watcher limits for a member whose heap limit is `heapBytes`. */
-export function watchLimitsWithin(heapBytes: number): Partial<WatchLimits> {
-  const { watchersMax, watchedKeyBytesMax } = WATCH_LIMITS;
-  return {
-    watchersMax: Math.min(watchersMax, Math.floor(heapBytes / HEAP_BYTES_PER_WATCHER)),
-    watchedKeyBytesMax: Math.min(watchedKeyBytesMax, Math.floor(heapBytes / HEAP_BYTES_PER_KEY_BYTE)),
-  };
-}

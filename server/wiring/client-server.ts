@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import type { ServerConfig } from '../config/config.js';
 import { ClientHttp, type ClientHttpParts } from '../http/client-http.js';
 import { isWildcard } from '../lib/endpoint-url.js';
+import type { HeapAccount } from '../lib/heap-account.js';
 import { OriginCheck } from '../http/origin-check.js';
 import type { ProbeServer } from '../http/probe-server.js';
 import { receiveOverheadBytes } from '../rpc/client-services.js';
@@ -16,7 +17,6 @@ import { NodeLeaseMember } from '../member/lease-member.js';
 import { NodeSessionMember } from '../member/session-member.js';
 import type { TokenScheme } from '../member/auth/tokens.js';
 import type { GrantStats } from '../metrics/grant-stats.js';
-import type { MetricsPage } from '../metrics/metrics-page.js';
 import type { NodeParts } from '../node/node-parts.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { PortCertificates } from './certificates.js';
@@ -27,7 +27,8 @@ import type { PeerReports } from '../rpc/peer/peer-reports.js';
 import { WatchCalls } from '../rpc/watch/watch-service.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
-export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'>, Pick<MetricsPage, 'heap'> {
+export interface ClientPortParts extends Pick<NodeParts, 'clock' | 'random' | 'logger'> {
+  readonly heap: HeapAccount;
   readonly node: RaftNode;
   readonly clusterId: bigint;
   readonly member: KvMember;
@@ -46,7 +47,7 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
   const { electionTimeoutMs: electionMs } = config;
   // Lease IDs use a secure generator. The seeded `random` has only 32 bits of state, so members' IDs would collide.
   const ids = { below: (bound: number) => randomInt(bound) };
-  const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs, heap });
+  const leases = new NodeLeaseMember({ node, clock, random: ids, clusterId, electionMs });
   const auth = new NodeAuthMember({ node, clock, clusterId, secrets: nodeSecrets, tokens: parts.tokens, logger });
   const watchCalls = new WatchCalls();
   const sources = { ...parts, name: config.name, auth, watchCalls };
@@ -61,6 +62,7 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     grants: new NodeGrantMember({ node, clock, clusterId }),
     auth,
     watchCalls,
+    heap,
     electionMs,
     clock,
     random,

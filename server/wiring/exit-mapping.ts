@@ -1,6 +1,6 @@
 /** Maps errors to exit reasons, and adds advice for the operator. */
 import { type ExitReason, FatalError } from '../host/exit-codes.js';
-import { HeapError } from '../lib/heap-usage.js';
+import { HeapError } from '../lib/heap-account.js';
 import { NewerReleaseError } from '../lib/newer-release-error.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { Fatal } from '../node/fatal.js';

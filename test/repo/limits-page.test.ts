@@ -2,13 +2,13 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { optionsSchema } from '../../server/config/config-options.js';
+import { HEAP_FULL, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
 import { LIMITS } from '../../server/node/limits.js';
 import * as auth from '../../server/state/auth/auth-limits.js';
 import * as grants from '../../server/state/grant/grant-limits.js';
 import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../server/state/lease/lease-table.js';
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../../server/state/model/write-limits.js';
 import * as sessions from '../../server/state/session/session-limits.js';
-import { WATCH_LIMITS, watchLimitsWithin } from '../../server/watch/watch-limits.js';
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
 
@@ -43,7 +43,6 @@ function numbersIn(text: string): number[] {
 
 const defaults = optionsSchema.parse({});
 const connections = (name: string): number => constant('rpc/listener/connection-limits', name);
-const heapOfAllWatchers = 2 ** 32;
 
 const expected: Record<string, () => number[]> = {
   'Size of a write request': () => [defaults['max-request-bytes']],
@@ -75,12 +74,8 @@ const expected: Record<string, () => number[]> = {
   'Requests in flight per session stream': () => [constant('rpc/session/session-exchange', 'requestsInFlightMax')],
   'Flow control window': () =>
     ['rpc/client-server', 'rpc/peer/peer-transport'].map((file) => constant(file, 'WINDOW_BYTES')),
-  'Watchers per member': () => {
-    const { watchersMax, watchedKeyBytesMax } = WATCH_LIMITS;
-    expect(watchLimitsWithin(heapOfAllWatchers)).toEqual({ watchersMax, watchedKeyBytesMax });
-    return [watchersMax, watchedKeyBytesMax, heapOfAllWatchers];
-  },
-  'Keys, values and index in memory': () => [constant('member/maintenance/heap-space', 'HEAP_FULL')],
+  'Watchers per member': () => [USUAL_BUDGET.watchersMax, USUAL_BUDGET.watchedKeyBytesMax, USUAL_BUDGET.heapBytes],
+  'Keys, values and index in memory': () => [HEAP_FULL],
   // The second number is etcd's default.
   'Keys, values and history (quota)': () => [defaults['quota-backend-bytes'], 2],
   History: () => [],

@@ -116,7 +116,8 @@ export class SpaceAlarm {
     void this.#space.check();
     this.#isReached = this.#space.grownShare >= 1;
     this.#warn();
-    const change = this.#ownChange() ?? this.#missingChange();
+    // While a snapshot is installed, the size of the state is unknown.
+    const change = this.#parts.node.isServing ? (this.#ownChange() ?? this.#missingChange()) : undefined;
     if (change !== undefined) await this.#propose(change);
     this.#isChecking = false;
     if (this.#timer !== undefined) this.start();

@@ -2,10 +2,18 @@
  * Measures this member's use of its quota, its disk and its heap, each as a fraction where 1 means full. Before the
  * disk is full, it has the storage engine reclaim the space of deleted data.
  */
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { shareOf } from '../../lib/memory-budget.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { MemberStore } from '../../storage/member-store.js';
-import { RECOVERED_SHARE, HeapSpace, type HeapSpaceParts } from './heap-space.js';
 
+/** A full heap or quota counts as full until usage drops below this fraction, so that the alarm does not flap. */
+const RECOVERED_SHARE = 0.9;
+/**
+ * After this many consecutive checks (30 s) with a full heap, a new measurement is forced. The heap is measured at a
+ * full garbage collection, and none may occur while writes are rejected, so the last figure may be outdated.
+ */
+const FULL_CHECKS_MAX = 150;
 /** The least free disk space that a member needs. Startup waits for half of this amount. */
 const FREE_BYTES_MIN = 32 * 1024 * 1024;
 /** The minimum free disk space as a fraction of the disk's size. It applies where it is less than FREE_BYTES_MIN. */
@@ -28,13 +36,17 @@ const DISK_TIGHT = 0.7;
  */
 const RECLAIM_SHARE = 0.1;
 
-export interface SpaceParts extends HeapSpaceParts {
+export interface SpaceParts {
   readonly node: Pick<RaftNode, 'isServing' | 'machine' | 'status' | 'trimTail' | 'written'>;
   /** The quota for keys, values and their history, or 0 for no limit. */
   readonly quotaBytes: number;
   /** Returns the free and total bytes of the data disk. Undefined for in-memory storage. */
   readonly disk?: (() => Promise<DiskUsage>) | undefined;
   readonly store: Pick<MemberStore, 'reclaim'>;
+  /** Undefined if the heap is not limited, as in a simulation. */
+  readonly heap?: HeapAccount | undefined;
+  /** Forces a heap measurement, which may pause the process briefly. */
+  readonly measureHeap?: () => void;
 }
 
 export interface DiskUsage {
@@ -46,7 +58,8 @@ export interface DiskUsage {
 
 export class Space {
   readonly #parts: SpaceParts;
-  readonly #heap: HeapSpace;
+  /** Consecutive checks that found the heap full. */
+  #fullChecks = 0;
   /** The disk usage at the last check. */
   #disk: DiskUsage | undefined;
   #hasChecked = false;
@@ -59,7 +72,6 @@ export class Space {
 
   constructor(parts: SpaceParts) {
     this.#parts = parts;
-    this.#heap = new HeapSpace(parts);
   }
 
   get disk(): DiskUsage | undefined {
@@ -76,7 +88,8 @@ export class Space {
   }
 
   get heapShare(): number {
-    return this.#heap.share;
+    const { heap } = this.#parts;
+    return heap === undefined ? 0 : shareOf(heap);
   }
 
   /** The higher of the quota share and the heap share. Unlike the disk share, it is current after each write. */
@@ -92,7 +105,8 @@ export class Space {
   /** Measures heap and disk usage. If free disk space is low, starts reclaiming space without awaiting it. */
   async check(): Promise<void> {
     const { disk } = this.#parts;
-    this.#heap.check();
+    this.#fullChecks = this.heapShare >= (this.#fullChecks > 0 ? RECOVERED_SHARE : 1) ? this.#fullChecks + 1 : 0;
+    if (this.#fullChecks === FULL_CHECKS_MAX) this.#parts.measureHeap?.();
     this.#isDiskFull = this.diskShare >= (this.#isDiskFull ? DISK_ENOUGH : 1);
     if (disk === undefined || this.#isChecking) return;
     this.#isChecking = true;
@@ -123,11 +137,11 @@ export class Space {
 
   /** Returns usage figures for logs and warnings. */
   describe(): Readonly<Record<string, number>> {
-    const { node, quotaBytes } = this.#parts;
+    const { node, quotaBytes, heap } = this.#parts;
     return {
       usedBytes: node.machine.bytes,
       ...(quotaBytes > 0 && { quotaBytes }),
-      ...this.#heap.describe(),
+      ...(heap && { heapBytes: heap.retainedBytes, heapLimitBytes: heap.limitBytes }),
       ...(this.#disk && { freeBytes: this.#disk.free, neededBytes: this.#neededBytes(this.#disk) }),
       ...(this.#disk?.freeFiles !== undefined && { freeFiles: this.#disk.freeFiles }),
     };

@@ -1,28 +1,30 @@
 /** Rebuilds the in-memory state machine from disk. It reads in slices, so the event loop stays responsive. */
-import { assertFits, type MeasuredHeap } from '../../lib/heap-usage.js';
 import { StateRebuild } from '../../state/state-rebuild.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import { LIMITS } from '../limits.js';
 
-/** Loads the state machine from `store`. Rejects with HeapError if the state does not fit in memory. */
+/**
+ * Loads the state machine from `store`. `assertFits` gets the estimated heap size of the state after each slice, and
+ * may throw to end the loading.
+ */
 export async function rebuildState(
   store: MemberStore,
-  { heap }: { readonly heap?: MeasuredHeap } = {},
+  assertFits?: (heapBytes: number) => void,
 ): Promise<StateMachine> {
   const records = await store.openState();
-  async function* slices<T>(read: (most: number) => Promise<readonly T[]>): AsyncGenerator<readonly T[]> {
-    for (;;) {
-      const slice = await read(LIMITS.rebuildSliceRecords);
-      if (slice.length === 0) return;
-      yield slice;
-      assertFits(heap?.());
-    }
-  }
   try {
     const { applied, compactedRevision, members } = records;
     const { revision, level } = applied;
     const rebuild = new StateRebuild({ revision, level, compactedRevision, members });
+    async function* slices<T>(read: (most: number) => Promise<readonly T[]>): AsyncGenerator<readonly T[]> {
+      for (;;) {
+        const slice = await read(LIMITS.rebuildSliceRecords);
+        if (slice.length === 0) return;
+        yield slice;
+        assertFits?.(rebuild.heapBytes);
+      }
+    }
     for await (const slice of slices((most) => records.nextRevisions(most))) rebuild.add(slice);
     for await (const slice of slices((most) => records.nextLeases(most))) rebuild.addLeases(slice);
     for await (const slice of slices((most) => records.nextSessions(most))) rebuild.addSessions(slice);

@@ -2,9 +2,9 @@
  * Computes how far to trim the Raft log. It keeps a tail for slightly lagging followers and every entry that an active
  * follower still needs, unless the log exceeds its size limits.
  */
+import { USUAL_BUDGET } from '../../lib/memory-budget.js';
 import type { PeerStatus } from '../../raft/progress.js';
 import type { LogIndex } from '../../raft/types.js';
-import { LIMITS } from '../limits.js';
 import type { NodeOptions } from '../options.js';
 
 export interface LogView {
@@ -23,14 +23,17 @@ export interface NeededLog {
   readonly neededIndex: LogIndex;
 }
 
-export type TrimOptions = Pick<NodeOptions, 'snapshotCount' | 'snapshotCatchUpEntries' | 'logBytesMax'>;
+export type TrimOptions = Pick<
+  NodeOptions,
+  'snapshotCount' | 'snapshotCatchUpEntries' | 'logBytesMax' | 'logEntriesMax'
+>;
 
 /** Returns the new start index of the log, or undefined if nothing should be trimmed. */
 export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions): LogIndex | undefined {
   const { startIndex, lastIndex, logBytes } = log;
   const { durableIndex, neededIndex } = needed;
-  const isFull =
-    logBytes > (options.logBytesMax ?? LIMITS.logBytesMax) || lastIndex - startIndex > LIMITS.logEntriesMax;
+  const { logBytesMax = USUAL_BUDGET.logBytesMax, logEntriesMax = USUAL_BUDGET.logEntriesMax } = options;
+  const isFull = logBytes > logBytesMax || lastIndex - startIndex > logEntriesMax;
   if (durableIndex - startIndex <= options.snapshotCount && !isFull) return undefined;
   const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);
   const kept = Math.min(wanted, ...log.peers.filter(isReplicating).map(({ match }) => match));

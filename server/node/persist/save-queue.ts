@@ -3,6 +3,7 @@
  * in the next. Log entries, hard state, applied state and trims share a batch, so they cannot be reordered.
  */
 import { assert } from '../../lib/assert.js';
+import { type MemoryBudget, USUAL_BUDGET } from '../../lib/memory-budget.js';
 import type { Ready } from '../../raft/ready.js';
 import type { Entry, HardState, Message, SnapshotMeta } from '../../raft/types.js';
 import type { StateWrite } from '../../state/model/result.js';
@@ -58,6 +59,7 @@ type SaveStore = Pick<MemberStore, 'save' | 'installSnapshot'>;
 export class SaveQueue {
   readonly #store: SaveStore;
   readonly #events: SaveQueueEvents;
+  readonly #budget: MemoryBudget;
   #pending = emptyBatch();
   #inFlight: Promise<void> | undefined;
   #isSyncInFlight = false;
@@ -73,7 +75,13 @@ export class SaveQueue {
   #written: AppliedPoint;
   #durable: AppliedPoint;
 
-  constructor(store: SaveStore, start: { hardState: HardState; applied: AppliedPoint }, events: SaveQueueEvents) {
+  constructor(
+    store: SaveStore,
+    start: { hardState: HardState; applied: AppliedPoint },
+    events: SaveQueueEvents,
+    budget = USUAL_BUDGET,
+  ) {
+    this.#budget = budget;
     this.#store = store;
     this.#events = events;
     this.#lastHardState = start.hardState;
@@ -94,7 +102,8 @@ export class SaveQueue {
   }
   /** Whether state writes are queuing faster than the disk takes them. Apply pauses while this is true. */
   get isFull(): boolean {
-    return this.pendingWrites >= LIMITS.pendingWritesMax || this.#pending.writeBytes >= LIMITS.pendingWriteBytesMax;
+    const { writes, writeBytes } = this.#pending;
+    return writes.length >= this.#budget.pendingWritesMax || writeBytes >= this.#budget.pendingWriteBytesMax;
   }
   /** Whether the next disk write already holds the maximum number of deletes of compacted key versions. */
   get hasEnoughMaintenance(): boolean {

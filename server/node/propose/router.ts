@@ -9,15 +9,17 @@ import type { ClusterLevel } from './cluster-level.js';
 import { batchLengths, encodeBatch } from '../codec/entry-batch.js';
 import { SeenForwards } from './forwards.js';
 import { LIMITS } from '../limits.js';
-import { ConfChanges, type ConfChangesParts, type Refusal } from './conf-changes.js';
+import { type Appended, ConfChanges, type ConfChangesParts, type Refusal } from './conf-changes.js';
 import type { Forward, ForwardRefusal, ForwardResult, PeerTransport, RefusedForward } from '../ports.js';
 import type { Attempt, Proposal, Proposals } from './proposals.js';
+import type { WriteAdmission } from './write-admission.js';
 
 export interface ProposalRouterParts {
   readonly raft: Pick<Raft, 'role' | 'leader' | 'term' | 'awaitCommit'> & ConfChangesParts['raft'];
   readonly proposals: Proposals;
   readonly transport: Pick<PeerTransport, 'send' | 'levelOf'>;
   readonly level: Pick<ClusterLevel, 'reach'>;
+  readonly admission?: Pick<WriteAdmission, 'admit'> | undefined;
   readonly machine: ConfChangesParts['machine'];
   readonly learnersMax?: ConfChangesParts['learnersMax'];
   readonly boot: number;
@@ -105,7 +107,7 @@ export class ProposalRouter {
         refused.push({ attempt, reason: levelResult === 'later' ? 'retry' : 'oldMembers' });
         continue;
       }
-      const result = this.#changes.append(data, forward.level);
+      const result = this.#append(data, forward.level);
       if (result.ok) {
         accepted.push({ attempt, index: result.id.index });
         raft.awaitCommit(from, result.id.index);
@@ -141,13 +143,18 @@ export class ProposalRouter {
       }
       return;
     }
-    const placed = this.#changes.append(data, needed);
+    const placed = this.#append(data, needed);
     for (const proposal of together) {
       if (placed.ok) proposals.placed(proposal, placed.id.term, placed.id.index);
       else if (placed.reason === 'refused') proposals.fail(proposal, errorOf(placed.refusal));
       else if (placed.reason === 'tooManyUncommitted') proposals.fail(proposal, tooManyUncommitted());
       else proposals.putBack(proposal);
     }
+  }
+
+  #append(data: Uint8Array, level: number): Appended {
+    const append = (): Appended => this.#changes.append(data, level);
+    return this.#parts.admission?.admit(data, append) ?? append();
   }
 
   #forward(proposals: readonly Attempt[]): void {

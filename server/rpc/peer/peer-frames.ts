@@ -171,6 +171,11 @@ function toWire(message: Exclude<PeerMessage, { readonly kind: 'raft' }>): WireF
       return forwardToWire(message);
     case 'stateCheck':
       return { $case: 'stateCheck', value: stateCheckToWire(message) };
+    case 'heapReport':
+      return {
+        $case: 'heapReport',
+        value: { limitBytes: BigInt(message.limitBytes), otherBytes: BigInt(message.otherBytes) },
+      };
   }
 }
 
@@ -295,6 +300,10 @@ export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
     case 'stateCheck': {
       const check = stateCheckFromWire(frame.value);
       return check === undefined ? [] : [check];
+    }
+    case 'heapReport': {
+      const { limitBytes, otherBytes } = frame.value;
+      return [{ kind: 'heapReport', limitBytes: safeInteger(limitBytes), otherBytes: safeInteger(otherBytes) }];
     }
     default:
       return assertNever(frame);

@@ -3,6 +3,7 @@
  * modify the table.
  */
 import { compareByteStrings } from '../../lib/bytes.js';
+import { roleBytes, userBytes } from '../heap-bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import { FROM_KEY_ON } from '../model/key-range.js';
 import type { AuthChange } from '../model/command.js';
@@ -34,7 +35,11 @@ export class AuthTable {
   readonly #rights = new Map<string, KeyRights>();
   #settings: AuthSettings = { isEnabled: false, revision: 1, lastId: LAST_RESERVED, tokenKey: '' };
   #version: object = {};
+  #heapBytes = 0;
 
+  get heapBytes(): number {
+    return this.#heapBytes;
+  }
   get settings(): AuthSettings {
     return this.#settings;
   }
@@ -216,20 +221,24 @@ export class AuthTable {
         this.#settings = write.settings;
         return;
       case 'putUser':
+        this.#heapBytes += userBytes(write.user) - userBytes(this.#users.get(write.user.name));
         this.#forgetLogin(write.user.name);
         this.#users.set(write.user.name, write.user);
         this.#byLogin.set(write.user.login, write.user);
         this.#byId.set(write.user.id, write.user);
         return;
       case 'deleteUser':
+        this.#heapBytes -= userBytes(this.#users.get(write.name));
         this.#forgetLogin(write.name);
         this.#byId.delete(this.#users.get(write.name)?.id ?? 0);
         this.#users.delete(write.name);
         return;
       case 'putRole':
+        this.#heapBytes += roleBytes(write.role) - roleBytes(this.#roles.get(write.role.name));
         this.#roles.set(write.role.name, write.role);
         return;
       case 'deleteRole':
+        this.#heapBytes -= roleBytes(this.#roles.get(write.name));
         this.#roles.delete(write.name);
         return;
     }

@@ -9,6 +9,7 @@
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { Heap } from '../../lib/heap.js';
+import { grantBytes } from '../heap-bytes.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { GrantClock, StateWrite } from '../model/result.js';
 import { checkAcquire } from './check-acquire.js';
@@ -66,7 +67,11 @@ export class GrantTable {
   /** The names of the locks that the command being applied has changed so far. */
   readonly #dirty = new Set<ByteString>();
   readonly #changed = new Map<number, GrantEntry | undefined>();
+  #heapBytes = 0;
 
+  get heapBytes(): number {
+    return this.#heapBytes;
+  }
   get clock(): GrantClock {
     return this.#clock;
   }
@@ -305,6 +310,7 @@ export class GrantTable {
       this.#leases.set(entry.lease, onLease.set(entry.place, entry));
     }
     this.#changed.set(entry.place, entry);
+    this.#heapBytes += grantBytes(entry);
   }
 
   #delete(entry: GrantEntry): void {
@@ -323,6 +329,7 @@ export class GrantTable {
       if (onLease?.size === 0) this.#leases.delete(entry.lease);
     }
     this.#changed.set(entry.place, undefined);
+    this.#heapBytes -= grantBytes(entry);
   }
 }
 

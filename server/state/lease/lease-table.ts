@@ -6,6 +6,7 @@
  */
 import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
+import { LEASE_BYTES, LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES } from '../heap-bytes.js';
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../model/write-limits.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { LeaseInfo } from '../model/result.js';
@@ -31,9 +32,14 @@ export class LeaseTable {
   readonly #leases = new Map<bigint, LeaseInfo>();
   /** The attached keys by lease ID. Leases without keys are omitted to save memory. */
   readonly #attached = new Map<bigint, Attached>();
+  #attachedKeys = 0;
 
   get size(): number {
     return this.#leases.size;
+  }
+
+  get heapBytes(): number {
+    return this.size * LEASE_BYTES + this.#attached.size * LEASE_KEY_SET_BYTES + this.#attachedKeys * LEASED_KEY_BYTES;
   }
 
   get(id: bigint): LeaseInfo | undefined {
@@ -85,6 +91,7 @@ export class LeaseTable {
     if (from === to) return;
     if (from !== 0n) this.#detach(key, from);
     if (to !== 0n) this.#attach(key, to);
+    this.#attachedKeys += Number(to !== 0n) - Number(from !== 0n);
   }
 
   /** Asserts at the end of a rebuild that every attached key has a lease. Keys may be loaded before their leases. */

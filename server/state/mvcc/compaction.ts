@@ -54,7 +54,10 @@ export class Compaction {
   /** Visits up to `max` keys and removes up to `max` versions. A long history takes several steps. */
   step(max: number): CompactionSlice {
     assert(max >= 1, 'max must be at least 1', { max });
-    if (this.#pass === undefined && this.hasWork) this.#pass = { bound: this.#store.removableTo, nextKey: '' };
+    if (this.#pass === undefined && this.hasWork) {
+      this.#pass = { bound: this.#store.removableTo, nextKey: '' };
+      this.#store.recentDeletions.dropBefore(this.#pass.bound);
+    }
     const writes = this.#pass === undefined ? [] : this.#resume(this.#pass, max);
     return { writes, done: this.#pass === undefined && this.#removedTo >= this.#store.compactedRevision };
   }
@@ -67,7 +70,7 @@ export class Compaction {
       const removable = history.removableVersions(bound);
       if (removable === 0) return true;
       const room = max - writes.length;
-      this.#recordRemovals(history.compact(bound, room), writes);
+      this.#recordRemovals(key, history.versions, history.compact(bound, room), writes);
       if (removable > room) unfinished = key;
       else if (history.isGone(bound)) dead.push(key);
       return unfinished === undefined;
@@ -79,12 +82,12 @@ export class Compaction {
     return writes;
   }
 
-  /** Counts the versions that `KeyHistory.compact` returned, and adds their deletions to `writes`. */
-  #recordRemovals(gone: readonly number[], writes: StateWrite[]): void {
+  /** Counts the versions that `KeyHistory.compact` removed from a key that had `versions`, and adds their deletions to `writes`. */
+  #recordRemovals(key: ByteString, versions: number, gone: readonly number[], writes: StateWrite[]): void {
     for (let at = 0; at < gone.length; at += STRIDE) {
       const [main = 0, sub = 0, , bytes = 0] = gone.slice(at, at + STRIDE);
       writes.push({ kind: 'deleteRevision', revision: { main, sub } });
-      this.#store.countRemoved(bytes);
+      this.#store.size.remove(key, bytes, versions - 1 - at / STRIDE);
     }
   }
 }

@@ -35,6 +35,8 @@ export const STRIDE = 4;
  * V8's array limit at 7 billion versions of one key, which need more than 200 GiB of heap.
  */
 const HISTORY_CHUNK_VERSIONS = 64;
+/** Up to this many older versions are stored in an array without spare capacity. */
+const EXACT_VERSIONS = 8;
 
 export class KeyHistory {
   #latest: KeyValue;
@@ -57,6 +59,11 @@ export class KeyHistory {
     return this.#latest.version === 0 ? undefined : this.#latest;
   }
 
+  /** The number of versions, including the newest. */
+  get versions(): number {
+    return this.#olderCount + 1;
+  }
+
   /** Adds the newest version, whose revision must be the highest so far. `kv.version` is 0 for a tombstone. */
   append(kv: KeyValue, sub: number, chunkVersions = HISTORY_CHUNK_VERSIONS): void {
     const { modRevision, version, createRevision } = this.#latest;
@@ -65,7 +72,9 @@ export class KeyHistory {
       this.#older = [modRevision, this.#sub, version, bytes];
       this.#firstCreated = createRevision;
     } else if (Array.isArray(this.#older) && this.#older.length < chunkVersions * STRIDE) {
-      this.#older.push(modRevision, this.#sub, version, bytes);
+      // A `push` would reserve room for four more versions, which most keys with a short history never get.
+      if (this.#olderCount < EXACT_VERSIONS) this.#older = this.#older.concat(modRevision, this.#sub, version, bytes);
+      else this.#older.push(modRevision, this.#sub, version, bytes);
     } else {
       if (Array.isArray(this.#older)) this.#older = new ChunkedNumbers(this.#older);
       this.#older.push(modRevision);

@@ -20,7 +20,7 @@ export function chunkEnd(store: Store, query: RangeQuery): ByteString | undefine
   let keysLeft = query.limit > 0 ? query.limit : Infinity;
   let bytes = 0;
   let endBySize: ByteString | undefined;
-  const endByCount = store.keys.scan(query.key, endOf(query), CHUNK_KEYS_MAX, (history, key) => {
+  const endByCount = store.scanAt(at, query.key, endOf(query), CHUNK_KEYS_MAX, (history, key) => {
     if (bytes >= CHUNK_BYTES) {
       endBySize = key;
       return false;

@@ -153,7 +153,7 @@ export class RangeCursor {
       return 1;
     }
     let visited = 0;
-    const next = this.#store.keys.scan(this.#nextKey, endOf(this.#query), max, (history) => {
+    const next = this.#store.scanAt(this.#at, this.#nextKey, endOf(this.#query), max, (history) => {
       visited += 1;
       this.#select(history);
       return true;

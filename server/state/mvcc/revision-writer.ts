@@ -6,7 +6,7 @@ import { assert } from '../../lib/assert.js';
 import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import type { DeleteRangeCommand, PutCommand } from '../model/command.js';
 import type { DeleteCause, Event, KeyValue, Revision, StateWrite } from '../model/result.js';
-import { KeyHistory } from './key-history.js';
+import type { KeyHistory } from './key-history.js';
 import { endOf, type KeyRange } from '../model/key-range.js';
 import { afterAllOf } from './revision.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
@@ -92,9 +92,10 @@ export class RevisionWriter {
 
   /** Writes a key and returns its previous version, if it existed. */
   put(command: PutCommand): KeyValue | undefined {
-    const { key } = command;
-    let history = this.#store.keys.get(key);
-    const prevKv = history?.live;
+    const known = this.#store.keys.get(command.key);
+    // All versions of a key share one string, which the indexes hold too.
+    const key = known?.key ?? command.key;
+    const prevKv = known?.live;
     const revision = { main: this.#begin + 1, sub: this.#nextSub() };
     const kv: KeyValue = {
       key,
@@ -104,10 +105,7 @@ export class RevisionWriter {
       version: prevKv === undefined ? 1 : prevKv.version + 1,
       lease: command.ignoreLease && prevKv !== undefined ? prevKv.lease : command.lease,
     };
-    if (history === undefined) history = new KeyHistory(kv, revision.sub);
-    else history.append(kv, revision.sub);
-    // A deleted key is set again too, because `everyLive` may be skipping its part of the index.
-    if (prevKv === undefined) this.#store.keys.set(key, history);
+    const history = this.#store.write(kv, revision.sub, known);
     if (this.#prepared !== undefined && prevKv === undefined) (this.#created ??= new SortedKeys()).set(key, history);
     this.#record({ type: 'put', kv, revision, prevKv }, { kind: 'putRevision', revision, tombstone: false, kv });
     return prevKv;
@@ -175,7 +173,7 @@ export class RevisionWriter {
     revision.sub = this.#nextSub();
     kv.modRevision = revision.main;
     event.prevKv = prevKv;
-    history.append(kv, revision.sub);
+    this.#store.write(kv, revision.sub, history);
     this.#record(event, write);
     return prevKv;
   }
@@ -187,9 +185,6 @@ export class RevisionWriter {
   }
 
   #record(event: Event, write: StateWrite): void {
-    const { kv, prevKv } = event;
-    this.#store.leases.move(kv.key, prevKv?.lease ?? 0n, kv.lease);
-    this.#store.countWrite(kv, prevKv);
     if (this.#events.length === 0) {
       // Most requests write one key. A push into an empty array would make V8 allocate room for 17 elements.
       this.#events = [event];

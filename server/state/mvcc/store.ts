@@ -3,15 +3,17 @@
  * during apply, Compaction removes old versions, and RangeCursor and HashCursor read it.
  */
 import { assert } from '../../lib/assert.js';
-import type { ByteString } from '../../lib/bytes.js';
+import { type ByteString, compareByteStrings } from '../../lib/bytes.js';
 import { GrantTable } from '../grant/grant-table.js';
 import { LeaseTable } from '../lease/lease-table.js';
 import { type Refusal, refuse } from '../model/refusal.js';
-import type { KeyValue } from '../model/result.js';
-import type { KeyHistory } from './key-history.js';
+import type { KeyValue, Revision } from '../model/result.js';
+import { KeyHistory } from './key-history.js';
 import { endOf, isSingleKey, type KeyRange } from '../model/key-range.js';
 import { Pins } from './pins.js';
-import { FIRST_REVISION, NEVER_COMPACTED, storedBytes } from './revision.js';
+import { RecentDeletions } from './recent-deletions.js';
+import { FIRST_REVISION, NEVER_COMPACTED } from './revision.js';
+import { StoreSize } from './store-size.js';
 import { SortedKeys } from '../../lib/sorted-keys.js';
 
 export interface StorePoint {
@@ -20,20 +22,17 @@ export interface StorePoint {
   readonly compactedRevision: number;
 }
 
-const liveOf = (history: KeyHistory): KeyValue | undefined => history.live;
-
 export class Store {
   /** The history of every key. Deleted keys remain until compaction removes their tombstones. */
   readonly keys = new SortedKeys<KeyHistory>();
+  readonly size = new StoreSize();
+  readonly recentDeletions: RecentDeletions;
   readonly pins = new Pins();
   readonly leases = new LeaseTable();
   readonly grants = new GrantTable();
+  #liveKeys = new SortedKeys<KeyHistory>();
   #revision: number;
   #compactedRevision: number;
-  #bytes = 0;
-  #liveBytes = 0;
-  #liveKeyCount = 0;
-  #versions = 0;
 
   constructor(point: StorePoint = { revision: FIRST_REVISION, compactedRevision: NEVER_COMPACTED }) {
     const { revision, compactedRevision } = point;
@@ -41,6 +40,7 @@ export class Store {
     assert(compactedRevision <= revision, 'compacted beyond the store revision', { compactedRevision, revision });
     this.#revision = revision;
     this.#compactedRevision = compactedRevision;
+    this.recentDeletions = new RecentDeletions(revision);
   }
 
   get revision(): number {
@@ -51,40 +51,40 @@ export class Store {
     return this.#compactedRevision;
   }
 
-  /** The estimated disk size of all keys and values, including old versions that are not removed yet. */
-  get bytes(): number {
-    return this.#bytes;
+  /** The estimated heap that the keys, their history, the leases and the locks take. */
+  get heapBytes(): number {
+    return this.size.liveHeapBytes + this.size.historyHeapBytes + this.leases.heapBytes + this.grants.heapBytes;
   }
 
-  /** The estimated disk size of the current versions of existing keys: `bytes` without old versions and tombstones. */
-  get liveBytes(): number {
-    return this.#liveBytes;
+  /** The keys that exist now. They have their own index, so that deleted keys cost a range operation no time. */
+  get liveKeys(): Pick<SortedKeys<KeyHistory>, 'size' | 'scan' | 'count'> {
+    return this.#liveKeys;
   }
 
-  /** The number of keys that exist now. */
-  get liveKeyCount(): number {
-    return this.#liveKeyCount;
+  /** Adds the newest version of a key, and returns the key's history. Pass `known` if the key has one already. */
+  write(kv: KeyValue, sub: number, known: KeyHistory | undefined): KeyHistory {
+    const existed = known?.live !== undefined;
+    const history = this.load(kv, sub, known);
+    if (kv.version === 0) {
+      this.#liveKeys.delete(kv.key);
+      this.recentDeletions.add(history, kv.modRevision);
+    } else if (!existed) this.#liveKeys.set(kv.key, history);
+    return history;
   }
 
-  /** The number of versions that a later put or delete has replaced, and that compaction has not removed yet. */
-  get oldVersions(): number {
-    return this.#versions - this.keys.size;
+  /** Like `write`, for a version that is loaded from disk. Call `finishLoading` after the last one. */
+  load(kv: KeyValue, sub: number, known: KeyHistory | undefined): KeyHistory {
+    const before = known?.live;
+    const history = known ?? new KeyHistory(kv, sub);
+    if (known === undefined) this.keys.set(kv.key, history);
+    else known.append(kv, sub);
+    this.leases.move(kv.key, before?.lease ?? 0n, kv.lease);
+    this.size.add(kv, before, history.versions);
+    return history;
   }
 
-  /** Adds a new version to the size counters. `before` is the version that it replaces, if the key existed. */
-  countWrite(kv: KeyValue, before: KeyValue | undefined): void {
-    const bytes = storedBytes(kv);
-    this.#bytes += bytes;
-    this.#versions += 1;
-    if (kv.version > 0) this.#liveBytes += bytes;
-    if (before !== undefined) this.#liveBytes -= storedBytes(before);
-    this.#liveKeyCount += Number(kv.version > 0) - Number(before !== undefined);
-  }
-
-  /** Records that compaction has removed one version, which took `bytes` on disk. */
-  countRemoved(bytes: number): void {
-    this.#bytes -= bytes;
-    this.#versions -= 1;
+  finishLoading(): void {
+    this.#liveKeys = this.keys.filter((history) => history.live !== undefined);
   }
 
   /** Sets the store revision, which must increase by exactly one for each request that writes. */
@@ -94,24 +94,50 @@ export class Store {
   }
 
   live(key: ByteString): KeyValue | undefined {
-    return this.keys.get(key)?.live;
+    return this.#liveKeys.get(key)?.live;
   }
 
   /** Visits the keys of the range that exist now, in order, until `visit` returns false. */
   everyLive(range: KeyRange, visit: (kv: KeyValue, history: KeyHistory) => boolean): void {
     if (isSingleKey(range)) {
-      const history = this.keys.get(range.key);
+      const history = this.#liveKeys.get(range.key);
       if (history?.live !== undefined) visit(history.live, history);
       return;
     }
-    this.keys.scanLive(range.key, endOf(range), liveOf, visit);
+    this.#liveKeys.scan(range.key, endOf(range), Infinity, (history) => visit(history.live as KeyValue, history));
   }
 
-  /** Counts the keys of the range that exist now, and stops at `max`. */
-  countLive(range: KeyRange, max: number): number {
-    let count = 0;
-    this.everyLive(range, () => (count += 1) < max);
-    return count;
+  /** Counts the keys of the range that exist now. */
+  countLive(range: KeyRange): number {
+    return isSingleKey(range)
+      ? Number(this.live(range.key) !== undefined)
+      : this.#liveKeys.count(range.key, endOf(range));
+  }
+
+  /**
+   * Like `keys.scan`, but may skip the keys that do not exist at the position `at`. If `at` is recent, it visits only
+   * live keys, up to `max`, and the keys between them that were deleted after `at`.
+   */
+  scanAt(
+    at: Revision,
+    from: ByteString,
+    end: ByteString | undefined,
+    max: number,
+    visit: (history: KeyHistory, key: ByteString) => boolean,
+  ): ByteString | undefined {
+    const deleted = this.recentDeletions.after(at);
+    if (deleted?.length === 0) return this.#liveKeys.scan(from, end, max, visit);
+    if (deleted === undefined || this.keys.count(from, end) - this.#liveKeys.count(from, end) <= deleted.length)
+      return this.keys.scan(from, end, max, visit);
+    const histories = new Set<KeyHistory>();
+    const next = this.#liveKeys.scan(from, end, max, (history) => histories.add(history).size > 0);
+    const stop = next ?? end;
+    for (const history of deleted)
+      if (history.key >= from && (stop === undefined || history.key < stop)) histories.add(history);
+    const sorted = [...histories].sort((a, b) => compareByteStrings(a.key, b.key));
+    return sorted.slice(0, max).every((history) => visit(history, history.key))
+      ? (sorted[max]?.key ?? next)
+      : undefined;
   }
 
   /** Rejects a read above the current or below the compacted revision. 0 or less means the current revision. */

@@ -4,6 +4,7 @@
  * modify the table.
  */
 import { assert } from '../../lib/assert.js';
+import { SESSION_BYTES } from '../heap-bytes.js';
 import type { ClusterTimeCommand, SessionOpenCommand, Stamp } from '../model/command.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import type { Outcome, Revision, SessionInfo, SessionOutcome, StateWrite, TxnOpResult } from '../model/result.js';
@@ -57,6 +58,9 @@ export class SessionTable {
   /** The estimated size of all stored replies. */
   get bytes(): number {
     return this.#bytes;
+  }
+  get heapBytes(): number {
+    return this.size * SESSION_BYTES + this.#bytes;
   }
   /** Cluster time, the replicated clock. It never goes back. */
   get timeMs(): number {

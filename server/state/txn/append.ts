@@ -34,7 +34,7 @@ export const APPEND: OpKind<AppendOp> = {
 
 /** Rejects a write under `prefix` whose key may exist: copied from a cluster with a higher revision, or written by hand. */
 export function checkPositionFree(store: Store, prefix: ByteString): Refusal | undefined {
-  return store.countLive(prefixOf(prefix + stemOf(store.revision + 1)), 1) > 0 ? taken(store) : undefined;
+  return store.countLive(prefixOf(prefix + stemOf(store.revision + 1))) > 0 ? taken(store) : undefined;
 }
 
 /** Rejects a transaction with an append if one of `keys`, which its other operations write, could be an appended key. */

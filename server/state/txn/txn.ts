@@ -6,7 +6,7 @@
 import { assertNever } from '../../lib/assert.js';
 import { type ByteString, compareBigints, compareByteStrings } from '../../lib/bytes.js';
 import type { Compare, CompareResult, PlainOp, TxnCommand } from '../model/command.js';
-import { endOf, FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
+import { FROM_KEY_ON, isSingleKey } from '../model/key-range.js';
 import type { Refusal } from '../model/refusal.js';
 import type { KeyValue, TxnOpResult } from '../model/result.js';
 import type { PreparedKeys, RevisionWriter } from '../mvcc/revision-writer.js';
@@ -33,15 +33,22 @@ export function decidePath(store: Store, txn: TxnCommand): TakenPath {
   return { succeeded, ops };
 }
 
+/** Comparing this many bytes of a value takes about as long as visiting a key. */
+const COMPARED_BYTES_PER_KEY = 256;
+
 /**
- * Estimates how many keys a transaction's comparisons over key ranges visit. Every member scans them without yielding.
+ * Returns how many keys the comparisons of a transaction and its nested transactions visit, which every member does
+ * without yielding. A comparison with a long value counts each key several times. Counting stops above `max`.
  */
-export function comparedKeys(store: Store, { compares, success, failure }: TxnCommand): number {
+export function comparedKeys(store: Store, { compares, success, failure }: TxnCommand, max: number): number {
   let keys = 0;
-  for (const compare of compares)
-    if (!isSingleKey(compare)) keys += store.keys.estimateCount(compare.key, endOf(compare));
+  for (const compare of compares) {
+    if (isSingleKey(compare) || keys > max) continue;
+    const weight = compare.target === 'value' ? Math.floor(compare.operand.length / COMPARED_BYTES_PER_KEY) : 0;
+    keys += store.countLive(compare) * (1 + weight);
+  }
   for (const branch of [success, failure])
-    for (const op of branch) if (op.kind === 'txn') keys += comparedKeys(store, op);
+    for (const op of branch) if (op.kind === 'txn') keys += comparedKeys(store, op, max - keys);
   return keys;
 }
 
@@ -50,8 +57,7 @@ function compareHolds(store: Store, compare: Compare): boolean {
     return isSatisfied(compare.result, store.grants.isCurrent(compare.key, compare.operand) ? 0 : 1);
   }
   if (compare.target === 'count') {
-    // One key more than the operand decides every comparison. `comparedKeys` bounds the deleted keys in between.
-    return isSatisfied(compare.result, store.countLive(compare, compare.operand + 1) - compare.operand);
+    return isSatisfied(compare.result, store.countLive(compare) - compare.operand);
   }
   let isMissing = true;
   let holds = true;

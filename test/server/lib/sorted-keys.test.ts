@@ -107,12 +107,23 @@ describe('sorted keys', () => {
   });
 });
 
-it('says about how many keys a range has, without a look at them', () => {
+it('counts the keys of a range exactly', () => {
   const keys = new SortedKeys<number>();
-  expect(keys.estimateCount('', undefined)).toBe(0);
+  expect([keys.count('', undefined), keys.count('a', 'b')]).toEqual([0, 0]);
   for (let number = 0; number < 100_000; number += 1) keys.set(String(number).padStart(6, '0'), number);
-  expect(keys.estimateCount('050000', undefined) / 50_000).toBeCloseTo(1, 1);
-  expect(keys.estimateCount('010000', '030000') / 20_000).toBeCloseTo(1, 1);
-  expect(keys.estimateCount('010000', '010010')).toBe(0);
-  expect(keys.estimateCount('030000', '010000')).toBe(0);
+  expect(keys.count('050000', undefined)).toBe(50_000);
+  expect(keys.count('010000', '030000')).toBe(20_000);
+  expect(keys.count('010000', '010010')).toBe(10);
+  expect(keys.count('030000', '010000')).toBe(0);
+  expect(keys.count('', 'z')).toBe(100_000);
+});
+
+it('filters into an independent map', () => {
+  const keys = new SortedKeys<number>();
+  for (let number = 0; number < 3_000; number += 1) keys.set(String(number).padStart(4, '0'), number);
+  const odd = keys.filter((number) => number % 2 === 1);
+  odd.set('1000', 1_000);
+  odd.delete('2999');
+  expect([odd.size, odd.count('', '1001'), odd.get('2001'), odd.get('2002')]).toEqual([1_500, 501, 2_001, undefined]);
+  expect(keys.size).toBe(3_000);
 });

@@ -13,13 +13,3 @@ it(`grants no more than ${LEASES_MAX} leases`, () => {
   leases.size += 1;
   expect(() => member.grantCommand({ id: 7n, ttl: 60n })).toThrow('TOO_MANY_LEASES: there are 1000000 already');
 });
-
-it('grants none when the memory is full', () => {
-  const heap = { usedBytes: 900 * 2 ** 20, limitBytes: 1_000 * 2 ** 20 };
-  const node = { machine: { leases: { size: 5 } } } as unknown as RaftNode;
-  const parts = { node, clock: systemClock, random: seededRandom(1), clusterId: 1n, electionMs: 1_000 };
-  const member = new NodeLeaseMember({ ...parts, heap: () => heap });
-  expect(member.grantCommand({ id: 7n, ttl: 60n })).toMatchObject({ id: 7n });
-  heap.usedBytes = 960 * 2 ** 20;
-  expect(() => member.grantCommand({ id: 7n, ttl: 60n })).toThrow('memory of this member is full');
-});

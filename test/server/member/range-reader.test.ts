@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { systemClock } from '../../../server/lib/clock.js';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { RANGE_KEYS_MAX, RangeReader } from '../../../server/member/range-reader.js';
 import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
 
@@ -23,14 +24,19 @@ function cursorOf(keys: number): RangeCursor {
 }
 
 it('refuses a read before its selection outgrows one array', async () => {
-  const reader = new RangeReader({ machine: {} } as never, {} as never, systemClock);
+  const reader = new RangeReader(
+    { machine: {}, isServing: true } as never,
+    {} as never,
+    systemClock,
+    new HeapAccount(),
+  );
   expect(await reader.read(cursorOf(RANGE_KEYS_MAX))).toBe(RANGE_KEYS_MAX);
   await expect(reader.read(cursorOf(2 * RANGE_KEYS_MAX))).rejects.toMatchObject({ code: 'RESPONSE_TOO_LARGE' });
 });
 
 it('refuses reads that would have too many keys together, and never one alone', async () => {
-  const heap = { usedBytes: 0, limitBytes: KEYS * 128 };
-  const reader = new RangeReader({ machine: {} } as never, {} as never, systemClock, () => heap);
+  const heap = new HeapAccount(KEYS * 128);
+  const reader = new RangeReader({ machine: {}, isServing: true } as never, {} as never, systemClock, heap);
   expect(await reader.read(cursorOf(2 * KEYS))).toBe(2 * KEYS);
   const answers = await Promise.allSettled(
     [0.5, 0.4].map((share) => Promise.resolve(reader.read(cursorOf(share * KEYS)))),

@@ -1,15 +1,17 @@
-import { expect, it } from 'vitest';
-import { GcStats } from '../../../server/metrics/gc-stats.js';
+import { expect, it, vi } from 'vitest';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
+import { GcStats, occupiedHeapBytes } from '../../../server/metrics/gc-stats.js';
 
-it('measures what a full garbage collection leaves', async () => {
-  const collections = new GcStats();
+it('reports to the heap account what each full garbage collection leaves', async () => {
+  const heap = new HeapAccount();
+  const measured = vi.spyOn(heap, 'measured');
+  const collections = new GcStats(heap);
   collections.start();
   collections.collect();
-  await expect.poll(() => collections.heap).toBeDefined();
-  const first = collections.heap;
-  expect(first?.usedBytes).toBeGreaterThan(1_000_000);
-  expect(first?.usedBytes).toBeLessThan(first?.limitBytes ?? 0);
-  collections.collect();
-  await expect.poll(() => collections.heap).not.toBe(first);
+  expect(measured).toHaveBeenLastCalledWith(collections.keptBytes);
+  expect(collections.keptBytes).toBeGreaterThan(1_000_000);
+  expect(collections.keptBytes).toBeLessThan(occupiedHeapBytes());
+  // The observer reports the same collection again.
+  await expect.poll(() => measured.mock.calls.length).toBeGreaterThan(1);
   collections.stop();
 });

@@ -3,6 +3,7 @@
  * simulated network. Tests can drop, duplicate and delay messages, cut links, fail disks, and pause or crash members.
  */
 import { createDeferred, type Deferred } from '../../../server/lib/deferred.js';
+import type { HeapAccount } from '../../../server/lib/heap-account.js';
 import { silentLogger } from '../../../server/lib/logger.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { Stats } from '../../../server/stats/stats.js';
@@ -112,6 +113,8 @@ export class NodeCluster {
   diskCallMsOf: (id: bigint) => number = () => 0;
   /** Returns the features of the release that a member runs after its next start. */
   releaseOf: (id: bigint) => Features = () => FEATURES;
+  /** Returns the heap of a member after its next start. By default, no heap is limited. */
+  heapOf: (id: bigint) => HeapAccount | undefined = () => undefined;
   readonly #nodeOptions: NodeOptions;
   readonly #engineOn: (disk: MemoryDisk, id: bigint) => Engine;
   readonly #diskOf: (hooks: MemoryDiskHooks) => MemoryDisk;
@@ -153,7 +156,9 @@ export class NodeCluster {
     const loaded = await store.load();
     const stats = new Stats(process);
     const transport = new TransportTap(this.#transport(id, process, features.known, stats));
+    const heap = this.heapOf(id);
     const node = new RaftNode({
+      heap,
       store,
       loaded,
       machine: await rebuildState(store),
@@ -167,6 +172,7 @@ export class NodeCluster {
       logger: silentLogger,
       options: { ...this.#nodeOptions, features },
     });
+    heap?.track(() => node.machine);
     const random = seededRandom(this.#seed * 1_000_000 + Number(id) * 1000 + loaded.boot + 500);
     const { electionMs } = this.#nodeOptions;
     const leases = new NodeLeaseMember({ node, clock: process, random, clusterId: CLUSTER_ID, electionMs });

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { createDeferred } from '../../../server/lib/deferred.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { USUAL_BUDGET } from '../../../server/lib/memory-budget.js';
 import { LIMITS } from '../../../server/node/limits.js';
 import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
 import { type ClusterOptions, NodeCluster, type RunningMember } from './node-cluster.js';
@@ -167,7 +168,7 @@ describe('a cluster of members', () => {
     const held = createDeferred<void>();
     cluster.probe(1n).beforeWrite = () => held.promise;
     const ops = 128;
-    const count = Math.ceil(LIMITS.pendingWritesMax / ops) + 50;
+    const count = Math.ceil(USUAL_BUDGET.pendingWritesMax / ops) + 50;
     const first = leader.kv.put(put('first', 'v'));
     await cluster.clock.settle();
     const writes = Array.from({ length: count }, (_, i) => {

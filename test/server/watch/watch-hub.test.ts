@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { WatchHub } from '../../../server/watch/watch-hub.js';
-import { watchLimitsWithin } from '../../../server/watch/watch-limits.js';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
 import type { WatchOutput } from '../../../server/watch/watch-output.js';
 import type { WatchStream } from '../../../server/watch/watch-stream.js';
 import { compact, del, put, txn } from '../state/commands.js';
@@ -319,16 +319,20 @@ describe('memory', () => {
 
 describe('a small memory', () => {
   it('has room for fewer watchers', () => {
-    expect(watchLimitsWithin(256 * 2 ** 20)).toEqual({ watchersMax: 131_072, watchedKeyBytesMax: 16 * 2 ** 20 });
-    expect(watchLimitsWithin(8 * 2 ** 30)).toEqual({ watchersMax: 1_000_000, watchedKeyBytesMax: 256 * 2 ** 20 });
+    const limitsOf = (bytes: number) =>
+      new WatchHub({ revision: 1, wake: () => undefined, heap: new HeapAccount(bytes) }).limits;
+    expect(limitsOf(256 * 2 ** 20)).toMatchObject({ watchersMax: 131_072, watchedKeyBytesMax: 16 * 2 ** 20 });
+    expect(limitsOf(8 * 2 ** 30)).toMatchObject({ watchersMax: 1_000_000, watchedKeyBytesMax: 256 * 2 ** 20 });
   });
 
   it('takes no watcher when it is full, and takes them again', () => {
-    const heap = { usedBytes: 960 * 2 ** 20, limitBytes: 1_000 * 2 ** 20 };
-    const hub = new WatchHub({ revision: 1, wake: () => undefined, heap: () => heap });
+    const state = { heapBytes: 900 * 2 ** 20, deletableKeys: 0 };
+    const heap = new HeapAccount(1_000 * 2 ** 20);
+    heap.track(() => state);
+    const hub = new WatchHub({ revision: 1, wake: () => undefined, heap });
     const stream = hub.open(silentReader);
     stream.create(spec('a'));
-    heap.usedBytes = 900 * 2 ** 20;
+    state.heapBytes = 800 * 2 ** 20;
     stream.create(spec('a'));
     expect(brief(read(stream))).toEqual(['refused tooManyWatchers', 'created 1 @1']);
   });

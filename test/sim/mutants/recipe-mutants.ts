@@ -81,7 +81,13 @@ export const RECIPE_MUTANTS: readonly Mutant[] = [
   {
     name: 'count comparison stops one key early',
     hazard: 'A full prefix seems to have room.',
-    replacements: [{ file: 'state/txn/txn.ts', find: 'compare.operand + 1', replace: 'compare.operand - 1' }],
+    replacements: [
+      {
+        file: 'state/txn/txn.ts',
+        find: 'store.countLive(compare) - ',
+        replace: 'Math.min(store.countLive(compare), compare.operand - 1) - ',
+      },
+    ],
   },
   {
     name: 'appended key not padded',

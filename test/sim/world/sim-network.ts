@@ -142,7 +142,14 @@ export class SimNetwork extends VirtualNetwork {
     const { trace } = this.#ports;
     const text = (): string => `m${from} ${arrow} m${to} ${describePeerMessage(message)}`;
     if (message.kind !== 'raft') {
-      trace.event(text, Number(from), Number(to), codeOf(message), 'term' in message ? message.term : 0, message.boot);
+      trace.event(
+        text,
+        Number(from),
+        Number(to),
+        codeOf(message),
+        'term' in message ? message.term : 0,
+        'boot' in message ? message.boot : 0,
+      );
       return;
     }
     trace.event(text, Number(from), Number(to), codeOf(message), message.message.term);
@@ -168,6 +175,8 @@ function describePeerMessage(message: PeerMessage): string {
       return `leaseQuestions of ${message.asks.length}`;
     case 'leaseAnswers':
       return `leaseAnswers answered=${message.answers.length} refused=${message.refused.length}`;
+    case 'heapReport':
+      return `heapReport limit=${message.limitBytes} other=${message.otherBytes}`;
     case 'stateCheck':
       return `stateCheck ${message.purpose} index=${message.index} origin=${message.sum.origin} sum=${message.sum.sum}`;
     default:
@@ -190,6 +199,7 @@ const CODES: Readonly<Record<Message['type'] | Exclude<TracedMessage['kind'], 'r
   forwardResult: 12,
   leaseQuestions: 13,
   leaseAnswers: 14,
+  heapReport: 15,
 };
 
 function codeOf(message: TracedMessage): number {

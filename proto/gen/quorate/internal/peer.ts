@@ -46,7 +46,7 @@ export const ForwardRefusal = {
   TOO_MANY_REQUESTS: 2,
   /** OLD_MEMBERS - Some member does not support the required feature level, or is disconnected. Only for a LeveledForward. */
   OLD_MEMBERS: 3,
-  /** REFUSED - The proposal failed a safety check, such as a membership change that would lose quorum. Only for a LeveledForward. */
+  /** REFUSED - The proposal failed a safety check, such as a membership change that would lose quorum, or does not fit into a heap. */
   REFUSED: 4,
   UNRECOGNIZED: -1,
 } as const;
@@ -141,7 +141,18 @@ export interface PeerFrame {
     | //
     /** A message with which members compare hashes of their replicated state, to detect divergence. */
     { $case: "stateCheck"; value: StateCheck }
+    | //
+    /** A follower's heap, so that the leader appends no command that would exhaust it. */
+    { $case: "heapReport"; value: HeapReport }
     | undefined;
+}
+
+/** The size of a follower's heap, and the part of it that the replicated state cannot use. */
+export interface HeapReport {
+  /** The heap limit in bytes. */
+  limitBytes: bigint;
+  /** The bytes that the follower retains beside the state, such as for code and watchers. */
+  otherBytes: bigint;
 }
 
 /** A batch of Raft messages. */
@@ -629,6 +640,9 @@ export const PeerFrame: MessageFns<PeerFrame> = {
       case "stateCheck":
         StateCheck.encode(message.frame.value, writer.uint32(66).fork()).join();
         break;
+      case "heapReport":
+        HeapReport.encode(message.frame.value, writer.uint32(74).fork()).join();
+        break;
     }
     return writer;
   },
@@ -710,6 +724,14 @@ export const PeerFrame: MessageFns<PeerFrame> = {
             message.frame = { $case: "stateCheck", value: StateCheck.decode(reader, reader.uint32()) };
             continue;
           }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.frame = { $case: "heapReport", value: HeapReport.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -776,7 +798,90 @@ export const PeerFrame: MessageFns<PeerFrame> = {
         }
         break;
       }
+      case "heapReport": {
+        if (object.frame?.value !== undefined && object.frame?.value !== null) {
+          message.frame = { $case: "heapReport", value: HeapReport.fromPartial(object.frame.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseHeapReport(): HeapReport {
+  return { limitBytes: 0n, otherBytes: 0n };
+}
+
+export const HeapReport: MessageFns<HeapReport> = {
+  encode(message: HeapReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.limitBytes !== 0n) {
+      if (BigInt.asUintN(64, message.limitBytes) !== message.limitBytes) {
+        throw new globalThis.Error("value provided for field message.limitBytes of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.limitBytes);
+    }
+    if (message.otherBytes !== 0n) {
+      if (BigInt.asUintN(64, message.otherBytes) !== message.otherBytes) {
+        throw new globalThis.Error("value provided for field message.otherBytes of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.otherBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): HeapReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseHeapReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.limitBytes = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.otherBytes = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<HeapReport>): HeapReport {
+    return HeapReport.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<HeapReport>): HeapReport {
+    const message = createBaseHeapReport();
+    message.limitBytes = (object.limitBytes !== undefined && object.limitBytes !== null)
+      ? BigInt(object.limitBytes)
+      : 0n;
+    message.otherBytes = (object.otherBytes !== undefined && object.otherBytes !== null)
+      ? BigInt(object.otherBytes)
+      : 0n;
     return message;
   },
 };

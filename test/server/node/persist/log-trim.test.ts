@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { LIMITS } from '../../../../server/node/limits.js';
+import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.js';
 import {
   type LogView,
   type NeededLog,
@@ -68,12 +68,12 @@ const CASES: readonly Case[] = [
   { name: 'keeps a snapshot on its way of older state than the log', log: { neededIndex: 1000 }, target: undefined },
   {
     name: 'full by bytes: drops the older half although a follower needs it',
-    log: { logBytes: LIMITS.logBytesMax + 1, peers: [peer(1010)] },
+    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, peers: [peer(1010)] },
     target: 1100,
   },
   {
     name: 'at the limit of bytes it is not full',
-    log: { logBytes: LIMITS.logBytesMax, peers: [peer(1010)] },
+    log: { logBytes: USUAL_BUDGET.logBytesMax, peers: [peer(1010)] },
     target: 1010,
   },
   {
@@ -84,27 +84,27 @@ const CASES: readonly Case[] = [
   },
   {
     name: 'full by entries: drops the older half',
-    log: { lastIndex: 1001 + LIMITS.logEntriesMax, peers: [peer(1010)] },
+    log: { lastIndex: 1001 + USUAL_BUDGET.logEntriesMax, peers: [peer(1010)] },
     target: 1100,
   },
   {
     name: 'full: a follower in the newer half still needs no snapshot',
-    log: { logBytes: LIMITS.logBytesMax + 1, peers: [peer(1120)] },
+    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, peers: [peer(1120)] },
     target: 1120,
   },
   {
     name: 'full before the count is reached: trims all the same',
-    log: { logBytes: LIMITS.logBytesMax + 1, durableIndex: 1020 },
+    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, durableIndex: 1020 },
     target: 1010,
   },
   {
     name: 'full: a snapshot on its way is not made useless',
-    log: { logBytes: LIMITS.logBytesMax + 1, neededIndex: 1015 },
+    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, neededIndex: 1015 },
     target: 1015,
   },
   {
     name: 'full of entries that are not durable: nothing can go',
-    log: { logBytes: LIMITS.logBytesMax + 1, durableIndex: 1000 },
+    log: { logBytes: USUAL_BUDGET.logBytesMax + 1, durableIndex: 1000 },
     target: undefined,
   },
 ];
@@ -118,7 +118,7 @@ describe('the trim of the log', () => {
 
   it('never goes beyond the durable state', () => {
     for (let durableIndex = 1000; durableIndex < 1400; durableIndex += 7) {
-      for (const logBytes of [0, LIMITS.logBytesMax + 1]) {
+      for (const logBytes of [0, USUAL_BUDGET.logBytesMax + 1]) {
         for (const catchUp of [0, 50]) {
           const log = { ...SMALL, lastIndex: 1500, durableIndex, logBytes };
           const target = trimTarget(log, log, { ...OPTIONS, snapshotCatchUpEntries: catchUp });

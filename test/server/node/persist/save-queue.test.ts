@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { InvariantError } from '../../../../server/lib/assert.js';
 import { createDeferred, type Deferred } from '../../../../server/lib/deferred.js';
+import { USUAL_BUDGET } from '../../../../server/lib/memory-budget.js';
 import { LIMITS } from '../../../../server/node/limits.js';
 import { type SavedBatch, SaveQueue } from '../../../../server/node/persist/save-queue.js';
 import type { Ready } from '../../../../server/raft/ready.js';
@@ -293,8 +294,8 @@ describe('the save lane', () => {
       return { kind: 'putRevision', revision: { main: 1, sub: 0 }, tombstone: false, kv };
     };
     for (const [one, max] of [
-      [write(1), LIMITS.pendingWritesMax],
-      [put(1024 * 1024 - 1), LIMITS.pendingWriteBytesMax / (1024 * 1024)],
+      [write(1), USUAL_BUDGET.pendingWritesMax],
+      [put(1024 * 1024 - 1), USUAL_BUDGET.pendingWriteBytesMax / (1024 * 1024)],
     ] as const) {
       const { saveQueue, store } = build();
       saveQueue.addWrites(Array.from({ length: max - 1 }, () => one));

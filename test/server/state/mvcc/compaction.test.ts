@@ -74,10 +74,12 @@ describe('compaction', () => {
     const store = storeAfter(...Array.from({ length: 299 }, () => put('hot')), del('hot'), put('z'), put('z'));
     const compaction = new Compaction(store);
     store.compact(store.revision);
-    const states = [[store.oldVersions, store.keys.size]];
+    const oldVersions = (): number =>
+      ['hot', 'z'].reduce((sum, key) => sum + (store.keys.get(key)?.versions ?? 1) - 1, 0);
+    const states = [[oldVersions(), store.keys.size]];
     for (let done = false; !done; ) {
       done = compaction.step(100).done;
-      states.push([store.oldVersions, store.keys.size]);
+      states.push([oldVersions(), store.keys.size]);
     }
     expect(states).toEqual([
       [300, 2],
@@ -86,7 +88,7 @@ describe('compaction', () => {
       [1, 1],
       [0, 1],
     ]);
-    expect(store.bytes).toBe(store.liveBytes);
+    expect([store.size.bytes, store.size.historyHeapBytes]).toEqual([store.size.liveBytes, 0]);
   });
 
   it('has no work before the first compaction, and again none after', () => {

@@ -1,0 +1,53 @@
+/** Finds the limit of V8's old generation, which holds a member's data. V8 reports only its sum with the young one. */
+import { totalmem } from 'node:os';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { resourceLimits } from 'node:worker_threads';
+
+const MIB = 1024 * 1024;
+/** The young generation takes three times the size of a semi-space. */
+const SEMI_SPACES = 3;
+
+export interface HeapSettings {
+  /** V8's limit for both generations. */
+  readonly totalBytes: number;
+  /** NODE_OPTIONS, followed by the options of the `node` command. */
+  readonly options: string;
+  /** The memory of the machine, or of the container if that is less. */
+  readonly memoryBytes: number;
+  readonly nodeMajor: number;
+}
+
+export function heapLimitBytes(): number {
+  const { maxOldGenerationSizeMb } = resourceLimits;
+  const workerOption =
+    maxOldGenerationSizeMb === undefined ? '' : `--max-old-space-size=${Math.floor(maxOldGenerationSizeMb)}`;
+  return heapLimitOf({
+    totalBytes: getHeapStatistics().heap_size_limit,
+    options: [workerOption, process.env['NODE_OPTIONS'], ...process.execArgv].join(' '),
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+    nodeMajor: Number.parseInt(process.versions.node, 10),
+  });
+}
+
+export function heapLimitOf({ totalBytes, options, memoryBytes, nodeMajor }: HeapSettings): number {
+  const last = (name: string): number =>
+    Number([...options.replaceAll('_', '-').matchAll(new RegExp(`--${name}[= ]([\\d.]+)`, 'g'))].at(-1)?.[1] ?? 0);
+  // By default, a semi-space is a fixed fraction of the old generation, up to a maximum. Node.js 24 raised both.
+  const [semiBytesMax, oldPerSemi] = nodeMajor < 24 ? [16 * MIB, 128] : [64 * MIB, 32];
+  const semiBytes = last('max-semi-space-size') * MIB;
+  const givenBytes = (last('max-old-space-size-percentage') / 100) * memoryBytes || last('max-old-space-size') * MIB;
+  // A program may change NODE_OPTIONS for its child processes, so an option counts only if V8's total agrees with it.
+  const youngBytes = totalBytes - givenBytes;
+  if (givenBytes > 0 && youngBytes > 0 && youngBytes <= 2 * SEMI_SPACES * (semiBytes || semiBytesMax))
+    return Math.floor(givenBytes);
+  const usualSemiBytes = Math.min(semiBytesMax, totalBytes / (oldPerSemi + SEMI_SPACES));
+  return Math.floor(totalBytes - SEMI_SPACES * (semiBytes || usualSemiBytes));
+}
+
+/**
+ * Keeps V8 from aborting the process when garbage collections are frequent above 80 % of the heap limit. A full member
+ * runs there by design, and its memory budget keeps it below the limit.
+ */
+export function tolerateFullHeap(): void {
+  setFlagsFromString('--no-detect-ineffective-gcs-near-heap-limit');
+}

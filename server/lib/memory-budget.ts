@@ -1,0 +1,74 @@
+/**
+ * The memory budget: every limit that depends on the size of the V8 heap. Node.js aborts a process that exceeds its heap
+ * limit, on all members at once, and again at each restart. `HeapAccount` tracks the use of this budget.
+ *
+ *    0 % ............ 80 % ..... 82 % ..... 84 % ....... 85 % ............ 98 %
+ *    retained data    NOSPACE    data       locks and    sessions, users,  requests in
+ *                     alarm      refused    leases       connections and   progress
+ *                                           refused      watchers refused  refused
+ */
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** The share of the heap that retained data may take before the member raises the NOSPACE alarm. */
+export const HEAP_FULL = 0.8;
+/** The alarm is raised earlier if deleting all keys in one request would need more than this share. */
+const HEAP_FULL_DELETING = 0.9;
+/** What deleting one key needs until the deletion is on disk: its watch event, its write and its encoded record. */
+export const DELETING_KEY_BYTES = 440;
+/** Retained data, the largest deletion and the requests in progress may take this share together. */
+export const HEAP_USABLE = 0.98;
+/** A member does not load a state that needs more than this share. Every accepted state needs less. */
+export const HEAP_LOADABLE = 0.92;
+
+/** Why the heap grows. A full heap refuses `data` first and `access` last, so that an operator can still connect. */
+export type HeapUse = 'data' | 'coordination' | 'access';
+
+/** The share of the heap that each use may take beyond the level of the alarm. */
+const RESERVES: Readonly<Record<HeapUse, number>> = { data: 0.02, coordination: 0.04, access: 0.05 };
+
+/** What a member's heap holds for a long time. */
+export interface HeapLoad {
+  readonly limitBytes: number;
+  readonly retainedBytes: number;
+  /** What the largest possible delete request would need in addition. */
+  readonly deletingBytes: number;
+}
+
+/** Returns how full a heap is. At 1, its member raises the NOSPACE alarm. */
+export function shareOf({ limitBytes, retainedBytes, deletingBytes }: HeapLoad): number {
+  return Math.max(retainedBytes / HEAP_FULL, (retainedBytes + deletingBytes) / HEAP_FULL_DELETING) / limitBytes;
+}
+
+/** Returns the bytes by which `use` may still grow the heap. The result is negative beyond the limit. */
+export function roomFor(use: HeapUse, { limitBytes, retainedBytes, deletingBytes }: HeapLoad): number {
+  const fullBytes = Math.min(limitBytes * HEAP_FULL, limitBytes * HEAP_FULL_DELETING - deletingBytes);
+  return fullBytes + limitBytes * RESERVES[use] - retainedBytes;
+}
+
+export type MemoryBudget = ReturnType<typeof memoryBudget>;
+
+/** Returns the limits of a member whose old generation may take `heapBytes`. */
+export function memoryBudget(heapBytes: number) {
+  const part = (divisor: number, max: number): number => Math.min(max, Math.floor(heapBytes / divisor));
+  return {
+    heapBytes,
+    /** What a member without data takes: its code, and buffers of a fixed size. */
+    baseBytes: part(4, 16 * MIB),
+    /** The Raft log in memory. Its data is outside the heap, and each entry takes about 200 bytes on it. */
+    logBytesMax: part(8, 256 * MIB),
+    logEntriesMax: part(4 * KIB, 500_000),
+    /** State writes that are applied but not on disk yet. They keep replaced values in memory. */
+    pendingWritesMax: part(32 * KIB, 50_000),
+    pendingWriteBytesMax: part(64, 64 * MIB),
+    /** A watcher takes about 500 bytes, so watchers can use a quarter of the heap, and their keys a sixteenth. */
+    watchersMax: part(2 * KIB, 1_000_000),
+    watchedKeyBytesMax: part(16, 256 * MIB),
+    /** The heap that all requests in progress may reserve together, if retained data leaves that much. */
+    reservedBytesMax: Math.floor(heapBytes / 2),
+  } as const;
+}
+
+/** The budget of a member whose heap is not measured, such as a simulated one. Node.js has this limit on a large machine. */
+export const USUAL_BUDGET = memoryBudget(4096 * MIB);

@@ -1,0 +1,117 @@
+/**
+ * Keeps the leader from appending a command that would exhaust the heap of any member. Every member must apply a
+ * committed command, also after a restart, so the NOSPACE alarm alone comes too late for the commands that are already in
+ * the log. A refused command is never appended, so members with different heaps and releases still apply the same log.
+ */
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { memberName } from '../../lib/member-name.js';
+import { type HeapLoad, type HeapUse, roomFor } from '../../lib/memory-budget.js';
+import type { Raft } from '../../raft/raft.js';
+import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
+import { GROWTH_PER_BYTE_MAX, growthOf, sumOf } from '../../state/command-growth.js';
+import type { StateMachine } from '../../state/state-machine.js';
+import { decodeCommand } from '../codec/command-codec.js';
+import { commandsIn } from '../codec/entry-batch.js';
+import type { HeapReport, PeerTransport } from '../ports.js';
+import type { Appended, Refusal } from './conf-changes.js';
+
+export interface WriteAdmissionParts {
+  readonly raft: Pick<Raft, 'id' | 'leader' | 'term' | 'status'>;
+  readonly transport: Pick<PeerTransport, 'send'>;
+  readonly heap: HeapAccount;
+  readonly state: () => { readonly machine: StateMachine; readonly applied: EntryId };
+}
+
+/** How often a follower reports its heap to the leader. */
+const REPORT_MS = 1_000;
+/** The leader ignores an older report, so that a member that is down does not limit the cluster. */
+const REPORT_VALID_MS = 10_000;
+
+interface Room {
+  readonly member: NodeId;
+  readonly limitBytes: number;
+  readonly bytes: number;
+}
+
+export class WriteAdmission {
+  readonly #parts: WriteAdmissionParts;
+  readonly #reports = new Map<NodeId, HeapReport & { readonly at: number }>();
+  #reported = { to: 0n, at: 0 };
+  /** The growth of the entries that this member has appended in `#term` and not applied yet, oldest first. */
+  #unapplied: { readonly index: LogIndex; readonly bytes: number }[] = [];
+  #unappliedBytes = 0;
+  #term: Term = 0;
+
+  constructor(parts: WriteAdmissionParts) {
+    this.#parts = parts;
+  }
+
+  tick(now: number): void {
+    const { raft, transport, heap, state } = this.#parts;
+    for (const [member, { at }] of this.#reports) if (now - at > REPORT_VALID_MS) this.#reports.delete(member);
+    const { leader } = raft;
+    if (leader === 0n || leader === raft.id) return;
+    if (leader === this.#reported.to && now - this.#reported.at < REPORT_MS) return;
+    this.#reported = { to: leader, at: now };
+    const otherBytes = Math.round(heap.retainedBytes - state().machine.heapBytes);
+    transport.send(leader, { kind: 'heapReport', limitBytes: heap.limitBytes, otherBytes });
+  }
+
+  receive(from: NodeId, report: HeapReport, now: number): void {
+    this.#reports.set(from, { ...report, at: now });
+  }
+
+  /** Calls `append` if every member has room for the log entry `data`. Otherwise returns the refusal. */
+  admit(data: Uint8Array, append: () => Appended): Appended {
+    const growth = this.#growthOf(data);
+    if (typeof growth !== 'number') return { ok: false, reason: 'refused', refusal: growth };
+    const appended = append();
+    if (appended.ok && growth > 0) {
+      this.#unapplied.push({ index: appended.id.index, bytes: growth });
+      this.#unappliedBytes += growth;
+    }
+    return appended;
+  }
+
+  #growthOf(data: Uint8Array): number | Refusal {
+    const { heap, state } = this.#parts;
+    const pendingBytes = this.#pendingBytes();
+    // Most entries fit even in the worst case, and need not be decoded.
+    const worstBytes = data.length * GROWTH_PER_BYTE_MAX;
+    if (pendingBytes + worstBytes <= Math.min(this.#leastRoom('data').bytes, heap.freeBytes) / 2) return worstBytes;
+    const growth = sumOf(commandsIn(data).map((one) => growthOf(decodeCommand(one).command, state().machine)));
+    if (growth === undefined) return 0;
+    const { member, limitBytes, bytes } = this.#leastRoom(growth.use);
+    if (pendingBytes + growth.bytes <= Math.min(bytes, heap.freeBytes)) return growth.bytes;
+    const room = `the heap of ${memberName(member)} has room for ${Math.max(0, Math.floor(bytes))} of its ${limitBytes} bytes`;
+    return growth.bytes > bytes
+      ? { code: 'NO_SPACE', detail: `the request needs ${growth.bytes} bytes, and ${room}` }
+      : {
+          code: 'TOO_MANY_REQUESTS',
+          detail: `requests in progress need ${pendingBytes + heap.reservedBytes} bytes, and ${room}`,
+        };
+  }
+
+  /** Returns the growth of the entries that are in the log but not applied. */
+  #pendingBytes(): number {
+    const { raft, state } = this.#parts;
+    const { applied } = state();
+    if (this.#term !== raft.term) [this.#term, this.#unapplied, this.#unappliedBytes] = [raft.term, [], 0];
+    while ((this.#unapplied[0]?.index ?? Infinity) <= applied.index)
+      this.#unappliedBytes -= this.#unapplied.shift()?.bytes ?? 0;
+    // A new leader has not counted the entries of earlier leaders. The size of its log stands in for them.
+    return this.#unappliedBytes + (applied.term === raft.term ? 0 : raft.status().logBytes);
+  }
+
+  #leastRoom(use: HeapUse): Room {
+    const { raft, heap, state } = this.#parts;
+    let least: Room = { member: raft.id, limitBytes: heap.limitBytes, bytes: roomFor(use, heap) };
+    for (const [member, { limitBytes, otherBytes }] of this.#reports) {
+      const retainedBytes = state().machine.heapBytes + otherBytes;
+      const load: HeapLoad = { limitBytes, retainedBytes, deletingBytes: heap.deletingBytes };
+      const bytes = roomFor(use, load);
+      if (bytes < least.bytes) least = { member, limitBytes, bytes };
+    }
+    return least;
+  }
+}

@@ -1,0 +1,30 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { describe, expect, it } from 'vitest';
+import { heapLimitOf } from '../../../server/host/heap-limit.js';
+
+const MIB = 1024 * 1024;
+
+describe('heapLimitOf', () => {
+  it.each([
+    ['an option on Node.js 20', 20, '--max-old-space-size=128', 176, 128],
+    ['an option on Node.js 24, whose young generation is larger', 24, '--max-old-space-size=128', 320, 128],
+    ['the last option, in any spelling', 24, '--max-old-space-size=512 --max_old_space_size 128', 320, 128],
+    ['a percentage of the container', 24, '--max-old-space-size=64 --max-old-space-size-percentage=50', 560, 512],
+    ['a larger semi-space', 20, '--max-semi-space-size=128', 4_096 + 384, 4_096],
+    ['the default of a large machine', 24, '', 4_096 + 192, 4_096],
+    ['the default of a small container', 20, '', 524, 512],
+    ['an option that was set only for child processes', 20, '--max-old-space-size=128', 4_096 + 48, 4_096],
+  ])('finds the old generation for %s', (_, nodeMajor, options, totalMib, oldMib) => {
+    expect(heapLimitOf({ nodeMajor, options, totalBytes: totalMib * MIB, memoryBytes: 1_024 * MIB })).toBe(
+      oldMib * MIB,
+    );
+  });
+});
+
+it('heapLimitBytes returns the limit of a real process', async () => {
+  const program = "import { heapLimitBytes } from './server/host/heap-limit.ts'; console.log(heapLimitBytes())";
+  const env = { ...process.env, NODE_OPTIONS: '--max-old-space-size=96' };
+  const args = ['--import', 'tsx', '--input-type=module', '--eval', program];
+  expect(Number.parseInt((await promisify(execFile)(process.execPath, args, { env })).stdout, 10)).toBe(96 * MIB);
+});

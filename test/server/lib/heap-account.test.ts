@@ -1,0 +1,76 @@
+import { describe, expect, it } from 'vitest';
+import { HeapAccount, HeapError } from '../../../server/lib/heap-account.js';
+import { roomFor, shareOf } from '../../../server/lib/memory-budget.js';
+
+const MIB = 1024 * 1024;
+
+function accountWith(stateMib: number, deletableKeys = 0) {
+  const state = { heapBytes: stateMib * MIB, deletableKeys };
+  const heap = new HeapAccount(1_000 * MIB);
+  heap.track(() => state);
+  return { heap, state };
+}
+
+describe('HeapAccount', () => {
+  it('follows the state between two measurements', () => {
+    const { heap, state } = accountWith(100);
+    heap.measured(500 * MIB);
+    expect(shareOf(heap)).toBeCloseTo(0.625);
+    state.heapBytes += 300 * MIB;
+    expect(shareOf(heap)).toBe(1);
+  });
+
+  it('ignores garbage that only some measurements include', () => {
+    const { heap } = accountWith(400);
+    for (const mib of [700, 480, 790]) heap.measured(mib * MIB);
+    expect(heap.retainedBytes).toBe(480 * MIB);
+    for (const mib of [600, 620]) heap.measured(mib * MIB);
+    expect(heap.retainedBytes).toBe(600 * MIB);
+  });
+
+  it('counts the unused rest of heap pages, which a measurement misses', () => {
+    const { heap } = accountWith(800);
+    heap.measured(420 * MIB);
+    expect(shareOf(heap)).toBeGreaterThan(1);
+  });
+
+  it('is full earlier if one request could delete many keys', () => {
+    expect(shareOf(accountWith(700).heap)).toBeLessThan(1);
+    expect(shareOf(accountWith(700, 500_000).heap)).toBeGreaterThan(1);
+  });
+
+  it('ignores the memory of a program that embeds a small member', () => {
+    const { heap } = accountWith(1);
+    heap.measured(950 * MIB);
+    expect(shareOf(heap)).toBeLessThan(0.1);
+  });
+
+  it('refuses data before locks, and locks before sessions', () => {
+    const { heap } = accountWith(800 - 16);
+    expect((['data', 'coordination', 'access'] as const).map((use) => roomFor(use, heap) / MIB)).toEqual([20, 40, 50]);
+  });
+
+  it('lets requests reserve what the retained data leaves, and at most half of the heap', () => {
+    expect(accountWith(0).heap.reservableBytes).toBe(500 * MIB);
+    const { heap } = accountWith(800 - 16);
+    heap.reserve(150 * MIB);
+    expect(() => heap.reserve(40 * MIB)).toThrow(expect.objectContaining({ code: 'TOO_MANY_REQUESTS' }));
+    heap.release(150 * MIB);
+    expect([heap.tryReserve(181 * MIB), heap.tryReserve(180 * MIB)]).toEqual([false, true]);
+  });
+
+  it('counts what clients retain toward the alarm', () => {
+    const { heap } = accountWith(700 - 16);
+    expect([heap.tryRetain(151 * MIB), heap.tryRetain(100 * MIB), shareOf(heap)]).toEqual([false, true, 1]);
+    heap.dismiss(100 * MIB);
+    expect(heap.retainedBytes).toBe(700 * MIB);
+  });
+
+  it('loads every state that it would accept, and a larger one only if its values are outside the heap', () => {
+    const heap = new HeapAccount(64 * MIB);
+    const accepted = roomFor('access', heap);
+    expect(() => heap.assertLoadable(accepted, () => 64 * MIB)).not.toThrow();
+    expect(() => heap.assertLoadable(100 * MIB, () => 20 * MIB)).not.toThrow();
+    expect(() => heap.assertLoadable(45 * MIB, () => 60 * MIB)).toThrow(HeapError);
+  });
+});
