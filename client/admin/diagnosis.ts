@@ -47,9 +47,22 @@ export interface MemberReport {
   /** The storage quota, or 0 if there is none. */
   readonly quotaBytes: number;
   readonly quotaUsedBytes: number;
+  /**
+   * How full the member's `quota`, `disk` and `memory` are. At a `usedRatio` of 1, it raises the NOSPACE alarm.
+   * `reclaimableRatio` is the part of that which is history that it would compact first. Empty up to release 0.2.0.
+   */
+  readonly space: readonly Readonly<{ resource: string } & Record<'usedRatio' | 'reclaimableRatio', number>>[];
+  /** The age of the oldest revision that can be read, which is the effective retention. It is a lower bound. */
+  readonly historyMs: number;
+  /** The configured retention by age, or 0 if there is none. */
+  readonly retentionMs: number;
+  /** The number of compactions that the member's process has proposed to avoid a NOSPACE alarm. */
+  readonly pressureCompactions: number;
   /** The earliest expiry among the member's certificates, in milliseconds since the Unix epoch. 0 without TLS. */
   readonly certificateEndsMs: number;
   readonly sessions: number;
+  /** The used fraction of the limit on sessions. Closed sessions count until the cluster has freed them. */
+  readonly sessionsUsedRatio: number;
   /** Number of watchers that have not yet received all events. */
   readonly watchersBehind: number;
   readonly warnings: readonly string[];

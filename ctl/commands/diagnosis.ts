@@ -121,6 +121,10 @@ const timingColumns: readonly Column<MemberView>[] = [
   { title: 'SYNC P99', of: ({ report }) => p99Text(report?.syncs) },
   { title: 'BUSY P99', of: ({ report }) => p99Text(report?.loopDelays) },
   { title: 'SESSIONS', of: ({ report }) => report?.sessions },
+  {
+    title: 'HISTORY',
+    of: ({ report }) => (report === undefined || report.space.length === 0 ? '' : formatDuration(report.historyMs)),
+  },
 ];
 
 function p99Text(timings: { readonly count: number; readonly p99Ms: number } | undefined): string {

@@ -1,10 +1,10 @@
-/** Checks space, alarms, certificates, clocks, versions, voters and the members' own warnings. */
+/** Checks certificates, clocks, versions, voters and the members' own warnings. */
 import { formatDuration } from '../core/duration.js';
-import { pluralize, formatSize } from '../output/text.js';
+import { pluralize } from '../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
 import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
+import { SPACE_WARNINGS, spaceFindings } from './space.js';
 
-const FULL_SHARE = 0.75;
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
 const CERTIFICATE_DAYS = 30;
@@ -14,11 +14,8 @@ const CLOCKS_MS = 500;
 const REMOVED_MS = 3_600_000;
 
 export function resourceFindings({ members, collectedAt }: ClusterView): readonly Finding[] {
-  const found = alarms(members);
   return [
-    ...found.map(({ finding }) => finding),
-    // Members with a NOSPACE alarm are skipped, because the alarm's finding includes their space details.
-    ...members.filter(({ id }) => !found.some((alarm) => alarm.isSpace && alarm.id === id)).flatMap(space),
+    ...spaceFindings(members),
     ...members.map((member) => certificate(member, collectedAt)),
     clocks(members),
     versions(members),
@@ -26,91 +23,6 @@ export function resourceFindings({ members, collectedAt }: ClusterView): readonl
     ...removals(members, collectedAt),
     ...ownWarnings(members),
   ].filter((finding) => finding !== undefined);
-}
-
-interface Alarm {
-  readonly finding: Finding;
-  readonly isSpace: boolean;
-  /** The ID of the member that raised the alarm. */
-  readonly id: string | undefined;
-}
-
-/** Extracts the alarms from `status.errors`, where every member lists all of them as `memberID:123 alarm:NOSPACE`. */
-function alarms(members: readonly MemberView[]): readonly Alarm[] {
-  const errors = members.flatMap(({ status }) => status?.errors ?? []);
-  return [...new Set(errors)]
-    .filter((error) => !/no leader/.test(error))
-    .map((error): Alarm => {
-      const id = /memberID:(\d+)/.exec(error)?.[1] ?? '0';
-      const member = members.find((one) => BigInt(`0x${one.id}`) === BigInt(id));
-      const isSpace = /nospace/i.test(error);
-      const noSpace = `${member?.name ?? 'a member'} has no space left`;
-      const details = member === undefined ? [] : space(member).map(({ what }) => what);
-      const finding: Finding = {
-        level: 'critical',
-        code: isSpace ? 'no-space' : 'alarm',
-        ...(isSpace && { headline: noSpace }),
-        what: isSpace ? [noSpace, ...details].join('; ') : `there is an alarm: ${error.trim()}`,
-        effect: isSpace
-          ? 'the cluster refuses puts; reads, deletes, leases and locks still work'
-          : 'the cluster may refuse writes',
-        advice: isSpace
-          ? 'delete keys and compact, or add space; the alarm clears automatically'
-          : 'check the log of the member that raised the alarm',
-      };
-      return { finding, isSpace, id: member?.id };
-    });
-}
-
-/** Match a member's warnings about memory and disk limits, which only it knows. The server must keep this wording. */
-const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
-const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
-
-function space({ name, report }: MemberView): readonly Finding[] {
-  if (report === undefined) return [];
-  const { diskBytes, diskFreeBytes, quotaBytes, quotaUsedBytes } = report;
-  const disk = share(diskBytes - diskFreeBytes, diskBytes);
-  const quota = share(quotaUsedBytes, quotaBytes);
-  const hasDiskWarning = report.warnings.some((words) => DISK_WARNING.test(words));
-  const found = report.warnings.map((words) => memoryWarning(name, words) ?? diskWarning(name, words));
-  if (disk > FULL_SHARE && !hasDiskWarning)
-    found.push(full(`the disk of ${name}`, disk, `${formatSize(diskFreeBytes)} are free`));
-  if (quota > FULL_SHARE)
-    found.push(full(`the quota of ${name}`, quota, `${formatSize(quotaUsedBytes)} of ${formatSize(quotaBytes)}`));
-  return found.filter((finding) => finding !== undefined);
-}
-
-function memoryWarning(name: string, words: string): Finding | undefined {
-  const [, taken, limit] = MEMORY_WARNING.exec(words) ?? [];
-  if (taken === undefined || limit === undefined) return undefined;
-  const detail = `${formatSize(Number(taken))} of ${formatSize(Number(limit))}, the limit set by the Node.js flag --max-old-space-size. At 80 % the cluster refuses puts`;
-  return full(`the memory of ${name}`, share(Number(taken), Number(limit)), detail);
-}
-
-function diskWarning(name: string, words: string): Finding | undefined {
-  const [, free, needed, files] = DISK_WARNING.exec(words) ?? [];
-  if (files !== undefined) return lowSpace(`the disk of ${name} has only ${files} free inodes`);
-  if (free === undefined || needed === undefined) return undefined;
-  const [left, least] = [free, needed].map((bytes) => formatSize(Number(bytes)));
-  return lowSpace(`the disk of ${name} has ${left} left, and at ${least} the cluster refuses puts`);
-}
-
-function share(part: number, whole: number): number {
-  return whole === 0 ? 0 : part / whole;
-}
-
-function full(what: string, used: number, detail: string): Finding {
-  return lowSpace(`${what} is ${Math.floor(used * 100)} % full: ${detail}`);
-}
-
-function lowSpace(what: string): Finding {
-  return {
-    level: 'warning',
-    code: 'little-space',
-    what,
-    effect: 'when it is full, the cluster refuses puts',
-    advice: 'delete keys and compact, or add space',
-  };
 }
 
 function certificate({ name, report }: MemberView, collectedAt: number): Finding | undefined {
@@ -196,7 +108,7 @@ function agoText(ms: number): string {
 }
 
 /** Member warnings that are not repeated, because other checks report the same problem in more detail. */
-const COVERED = [/^there has been no leader|certificate|^keys and history take/, MEMORY_WARNING, DISK_WARNING];
+const COVERED = [/^there has been no leader|certificate/, ...SPACE_WARNINGS];
 
 function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
   return [...namesBy(members, ({ report, status }) => report?.warnings ?? status?.warnings ?? [])]

@@ -93,8 +93,10 @@ groups:
           summary: The cluster rejects puts because a member is out of space. Delete keys and compact.
           description: "`quoratectl doctor` shows the member and the exhausted resource. Puts resume as soon as there is space."
       - alert: QuorateSpaceRunsOut
-        # QuorateMemoryFull covers memory.
-        expr: quorate_space_used_ratio{kind!="memory"} > 0.75
+        # QuorateMemoryFull covers memory. History that the member compacts by itself does not count.
+        expr: |
+          (quorate_space_used_ratio{kind!="memory"} - quorate_space_reclaimable_ratio
+            or quorate_space_used_ratio{kind!="memory"}) > 0.75
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -103,11 +105,13 @@ groups:
             cluster rejects puts.
           description: Delete keys and compact, or give all members more space. `quoratectl doctor` shows how much is left.
       - alert: QuorateMemoryFull
-        expr: quorate_heap_kept_bytes / quorate_heap_limit_bytes > 0.65
+        expr: |
+          (quorate_space_used_ratio{kind="memory"} - quorate_space_reclaimable_ratio
+            or quorate_space_used_ratio{kind="memory"}) > 0.8
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Member {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its heap limit. At 80%, the cluster rejects puts.
+          summary: The memory of member {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit. At 100%, the cluster rejects puts.
           description: "Delete keys and compact, or restart the members one at a time with a larger heap: `NODE_OPTIONS=--max-old-space-size=MEBIBYTES`."
       - alert: QuorateCertificateEnds
         # Keep the threshold below the lifetime that your certificates have left at renewal.

@@ -7,23 +7,21 @@ import { systemRandom } from '../lib/system-random.js';
 import { TransportTap } from '../member/diagnosis/transport-tap.js';
 import type { InitialRoot } from '../member/auth/initial-root.js';
 import { KvMember } from '../member/kv-member.js';
-import { AutoCompaction } from '../member/maintenance/auto-compaction.js';
-import { AutoDefrag } from '../member/maintenance/auto-defrag.js';
-import { SpaceAlarm, type SpaceAlarmParts } from '../member/maintenance/space-alarm.js';
 import { FirstElection } from '../membership/first-election.js';
 import { LearnerPromotion } from '../membership/learner-promotion.js';
 import { MissingMembers } from '../membership/missing-members.js';
 import { Peers } from '../membership/peers.js';
 import { ScaleDown } from '../membership/scale-down.js';
-import type { MetricsPage } from '../metrics/metrics-page.js';
 import type { NodeParts } from '../node/node-parts.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
+import { RevisionTimesFile } from '../storage/data-dir/revision-times-file.js';
 import { consoleUrlOf, openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
 import { diagnosisOf } from '../wiring/diagnosis.js';
 import { initialRootOf } from '../wiring/initial-root.js';
+import { maintenanceOf } from '../wiring/maintenance.js';
 import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
 import type { StartContext } from './start-context.js';
@@ -36,6 +34,8 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
   readonly removed: Promise<void>;
   /** The background tasks, which a shutdown stops first. */
   readonly tasks: readonly { stop(): void }[];
+  /** Resolves when the stopped tasks no longer write to the data directory. */
+  readonly tasksEnded: () => Promise<void>;
   readonly scaleDown: ScaleDown;
   readonly missing: MissingMembers;
   /** Keeps clients out of a new cluster until authentication is enabled. Set by `--initial-root-password-file`. */
@@ -52,7 +52,9 @@ export async function startServices(
   const random = systemRandom();
   const { store } = opened;
   const { clusterId } = loaded;
-  const hints = config.dataDir === ':memory:' ? undefined : await PeerAddresses.load(config.dataDir, logger);
+  const dataDir = config.dataDir === ':memory:' ? undefined : config.dataDir;
+  const hints = dataDir === undefined ? undefined : await PeerAddresses.load(dataDir, logger);
+  const savedTimes = dataDir === undefined ? undefined : await RevisionTimesFile.open(dataDir, clusterId, logger);
   const links = { certificates: certificates.peer, hints, stats: stats.peers };
   const peers = new Peers({ identity: loaded, founders, machine, store, config, clock, logger, ...links });
   const { transport } = peers;
@@ -64,12 +66,28 @@ export async function startServices(
   const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, heap });
   peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
-  const space = spaceAlarmOf({ node, store, member: member.admin, heap, clock, logger }, config, page);
+  const gauges = {
+    heap,
+    measureHeap: () => page.measureHeap(),
+    disk: dataDir === undefined ? undefined : () => spaceAt(dataDir),
+  };
+  const maintenance = maintenanceOf({ ...gauges, node, store, member, savedTimes, clock, random, logger }, config);
+  const { space, times } = maintenance;
   const diskCallMs = (): number => context.diskCalls.longestMs;
-  const sources = { config, node, member, space, links: transport, transport: transportTap, clusterId, diskCallMs };
+  const sources = {
+    config,
+    node,
+    member,
+    space,
+    times,
+    links: transport,
+    transport: transportTap,
+    clusterId,
+    diskCallMs,
+  };
   const diagnosis = diagnosisOf({ ...opened, ...context, ...sources });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
-  page.attach({ node, member, space, store, transport, heartbeatMs, quotaBytes, build });
+  page.attach({ node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
   let gate: InitialRoot | undefined;
   try {
@@ -89,11 +107,8 @@ export async function startServices(
   firstElection.start();
   const promotions = new LearnerPromotion(node, member.admin, clock);
   promotions.start();
-  space.start();
+  for (const task of maintenance.tasks) task.start();
   diagnosis.start();
-  const { keptHistory } = config;
-  const compaction = new AutoCompaction({ node, member, clock, logger }, keptHistory);
-  if (keptHistory.ms + keptHistory.revisions > 0) compaction.start();
   const scaleDown = new ScaleDown({ config, node, member: member.admin, readScale, clock, logger });
   scaleDown.begin();
   const missing = new MissingMembers({ config, node, transport, member: member.admin, readScale, clock, logger });
@@ -104,10 +119,9 @@ export async function startServices(
   // Published URLs mark a cluster as no longer new, so they must wait for the gate.
   publishClientUrls(config, { ...publishing, after: gate?.opened });
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls, consoleUrl: consoleUrlOf(config, clients) });
-  const autoDefrag = new AutoDefrag({ node, store, member: member.admin, clock, random, logger });
-  autoDefrag.start();
-  const tasks = [firstElection, promotions, missing, space, diagnosis, compaction, autoDefrag, stats.loopDelays];
-  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, scaleDown, gate, missing };
+  const tasks = [firstElection, promotions, missing, ...maintenance.tasks, diagnosis, stats.loopDelays];
+  const tasksEnded = async (): Promise<void> => savedTimes?.saved();
+  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, tasksEnded, scaleDown, gate, missing };
 }
 
 function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, heap: HeapAccount): RaftNode {
@@ -126,13 +140,4 @@ function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerCon
       checkInvariants: config.checkInvariants,
     },
   });
-}
-
-function spaceAlarmOf(
-  parts: Omit<SpaceAlarmParts, 'quotaBytes'>,
-  { dataDir, quotaBackendBytes: quotaBytes }: ServerConfig,
-  page: MetricsPage,
-): SpaceAlarm {
-  const disk = dataDir === ':memory:' ? undefined : () => spaceAt(dataDir);
-  return new SpaceAlarm({ ...parts, quotaBytes, disk, measureHeap: () => page.measureHeap() });
 }

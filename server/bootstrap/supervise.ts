@@ -15,7 +15,7 @@ import type { Services } from './start-services.js';
 const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
-  { node, clients, clientUrls, peerUrls, removed, tasks, scaleDown, gate, missing }: Services,
+  { node, clients, clientUrls, peerUrls, removed, tasks, tasksEnded, scaleDown, gate, missing }: Services,
   { store, corruption }: OpenedStore,
   { certificates, probes, page, diskCalls, clock, logger }: StartContext,
 ): RunningServer {
@@ -30,7 +30,7 @@ export function supervise(
     health.stop();
     gate?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
-    await Promise.all([node.handOver(), clients.stop(graceMs)]);
+    await Promise.all([node.handOver(), clients.stop(graceMs), tasksEnded()]);
     try {
       await node.stop();
     } finally {

@@ -108,7 +108,12 @@ const storageOptions = {
     .describe('Unit of --auto-compaction-retention: periodic (time) or revision'),
   'auto-compaction-retention': retention()
     .prefault('0')
-    .describe('History to keep: hours or a duration such as 30m, or a number of revisions. 0 keeps all history'),
+    .describe(
+      'History to keep: hours or a duration such as 30m, or a number of revisions. 0 keeps all history that fits',
+    ),
+  'pressure-compaction': flag(true).describe(
+    'Compact the oldest history before it fills the heap, the disk, or the quota if a retention is set',
+  ),
 };
 
 const apiOptions = {
@@ -331,9 +336,9 @@ function tokenKind() {
   });
 }
 
-function flag() {
+function flag(byDefault = false) {
   const words = z.enum(['true', 't', '1', 'false', 'f', '0']).transform((text) => ['true', 't', '1'].includes(text));
-  return z.preprocess(lowerCase, z.union([z.boolean(), words], 'must be true or false')).prefault(false);
+  return z.preprocess(lowerCase, z.union([z.boolean(), words], 'must be true or false')).prefault(byDefault);
 }
 
 /** One of `choices`, case-insensitive. `synonyms` maps further accepted words to a choice. */

@@ -105,6 +105,8 @@ export interface ServerConfig {
   /** Time after which an unused auth token of the `simple` (non-JWT) kind expires. */
   readonly authTokenTtlMs: number;
   readonly keptHistory: Retention;
+  /** Whether the oldest history is compacted before it would raise the NOSPACE alarm. Absent means true. */
+  readonly pressureCompaction?: boolean;
   /** 0 means no quota. */
   readonly quotaBackendBytes: number;
   /** `auto` uses RocksDB if its native binding loads, and classic-level otherwise. */
@@ -268,6 +270,7 @@ function configFrom(
     authToken: values['auth-token'],
     authTokenTtlMs: values['auth-token-ttl'] * 1_000,
     keptHistory: keptHistory(values),
+    pressureCompaction: values['pressure-compaction'],
     quotaBackendBytes: Math.max(values['quota-backend-bytes'], 0),
     storageEngine: values['storage-engine'],
     grpcServer: values['grpc-server'],

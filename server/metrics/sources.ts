@@ -2,6 +2,7 @@
 import type { HeapAccount } from '../lib/heap-account.js';
 import type { Clock } from '../lib/clock.js';
 import type { KvMember } from '../member/kv-member.js';
+import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { PeerTransport } from '../node/ports.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -15,6 +16,7 @@ export interface MemberSources {
   readonly node: RaftNode;
   readonly member: KvMember;
   readonly space: SpaceAlarm;
+  readonly times: Pick<RevisionTimes, 'historyMs'>;
   readonly store: MemberStore;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
   readonly heartbeatMs: number;

@@ -48,11 +48,26 @@ export function addStoreMetrics(metrics: MetricSet, sources: Sources): void {
   addLeases(metrics, sources);
 }
 
-function addSpace(metrics: MetricSet, { node, space }: Sources): void {
+function addSpace(metrics: MetricSet, { node, space, times }: Sources): void {
   metrics.gauges(
     'quorate_space_used_ratio',
     'Used fraction of the quota, the disk and the heap. At 1 the cluster rejects puts.',
-    () => byLabel('kind', space.shares),
+    () => space.uses().map(({ resource, usedRatio }) => [{ kind: resource }, usedRatio]),
+  );
+  metrics.gauges(
+    'quorate_space_reclaimable_ratio',
+    'The part of quorate_space_used_ratio that is history which the member compacts under pressure.',
+    () => space.uses().map(({ resource, reclaimableRatio }) => [{ kind: resource }, reclaimableRatio]),
+  );
+  metrics.counters(
+    'quorate_pressure_compactions_total',
+    'Compactions that this member proposed to avoid a NOSPACE alarm.',
+    () => byLabel('resource', space.compaction?.counts ?? {}),
+  );
+  metrics.gauge(
+    'quorate_history_seconds',
+    'Age of the oldest revision that can be read.',
+    () => times.historyMs / 1_000,
   );
   metrics.gauge('quorate_members_without_space', 'Members with a NOSPACE alarm, which blocks all puts.', () => {
     return node.machine.alarms.all().filter(({ type }) => type === 'noSpace').length;

@@ -34,6 +34,7 @@ import type { LeaseView } from './lease/lease-table.js';
 import { MemberTable } from './members.js';
 import { Compaction, type CompactionSlice } from './mvcc/compaction.js';
 import { HashCursor } from './mvcc/hash-cursor.js';
+import { HistoryProfile } from './mvcc/history-profile.js';
 import type { Pin } from './mvcc/pins.js';
 import { WriteSize } from './mvcc/write-size.js';
 import { PreparedDeletion } from './prepared-deletion.js';
@@ -146,6 +147,16 @@ export class StateMachine {
   get history(): Size {
     const { bytes, liveBytes, historyHeapBytes } = this.#store.size;
     return { bytes: bytes - liveBytes, heapBytes: historyHeapBytes };
+  }
+
+  /** The part of `history` that only another write makes removable: the keys that a compacted last revision deleted. */
+  get stuckHistory(): Size {
+    return this.#store.size.deletedAt(this.compactedRevision === this.revision ? this.revision : -1);
+  }
+
+  /** Starts to find out how much a compaction at each revision would free. */
+  openHistoryProfile(): HistoryProfile {
+    return new HistoryProfile(this.#store);
   }
 
   /** Counts the keys that a transaction's comparisons over key ranges visit. Counting stops above `max`. */

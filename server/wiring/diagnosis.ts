@@ -4,6 +4,7 @@ import { isLoopback, isSecure } from '../lib/endpoint-url.js';
 import { ROOT_PASSWORD_UNUSED } from '../member/auth/initial-root.js';
 import { NodeDiagnosis, type NodeDiagnosisParts } from '../member/diagnosis/node-diagnosis.js';
 import type { KvMember } from '../member/kv-member.js';
+import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { PortCertificates } from './certificates.js';
 import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
@@ -16,17 +17,24 @@ export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
   readonly engine: string;
   readonly member: KvMember;
   readonly space: SpaceAlarm;
+  readonly times: RevisionTimes;
   readonly links: GrpcPeerTransport;
   readonly certificates: PortCertificates;
 }
 
 export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
-  const { config, node, engine, member, space, links, certificates } = sources;
-  return new NodeDiagnosis({
+  const { config, node, engine, member, space, times, links, certificates } = sources;
+  const diagnosis = new NodeDiagnosis({
     ...sources,
     electionMs: config.electionTimeoutMs,
     facts: { name: config.name, version: ownVersion(), runtime: process.version, engine },
     quotaBytes: config.quotaBackendBytes,
+    spaceReport: () => ({
+      space: space.uses(),
+      historyMs: times.historyMs,
+      retentionMs: config.keptHistory.ms,
+      pressureCompactions: Object.values(space.compaction?.counts ?? {}).reduce((sum, count) => sum + count, 0),
+    }),
     disk: () => space.disk,
     certificateEndsMs: () => firstEndOf(certificates),
     watchersBehind: () => member.watchersBehind,
@@ -38,6 +46,8 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
       return [...securityWarnings(config, isEnabled), ...unused, ...space.warnings()];
     },
   });
+  if (space.compaction !== undefined) space.compaction.onCompacted = (event) => diagnosis.historyCompacted(event);
+  return diagnosis;
 }
 
 /** Returns the earliest expiry time of this member's certificates, or 0 if it has none. */

@@ -16,6 +16,7 @@ export function plainDiagnosis({ kv, ...parts }: PlainDiagnosisParts): NodeDiagn
     facts: { name: 'm', version: '1.2.3', runtime: 'v20', engine: 'memory' },
     quotaBytes: 0,
     logger: silentLogger,
+    spaceReport: () => ({ space: [], historyMs: 0, retentionMs: 0, pressureCompactions: 0 }),
     disk: () => undefined,
     diskCallMs: () => 0,
     certificateEndsMs: () => 0,

@@ -18,6 +18,7 @@ export type EventKind =
   | 'snapshot-installed'
   | 'grant-forced'
   | 'leases-expired'
+  | 'history-compacted'
   | 'alarm-raised'
   | 'alarm-cleared'
   | 'users-changed'

@@ -4,6 +4,7 @@ import type { PrefixLoad } from '../../stats/hot-prefixes.js';
 import type { LastMinute } from '../../stats/timings.js';
 import type { Role } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
+import type { SpaceUse } from '../maintenance/space-warnings.js';
 import type { Header } from '../member.js';
 import type { ClusterEvent } from './cluster-events.js';
 import type { SlowRequest } from './slow-requests.js';
@@ -36,7 +37,17 @@ export interface PeerView {
   readonly problem: string;
 }
 
-export interface MemberReport extends MemberIdentity {
+/** A member's use of its space, and how much history that leaves. */
+export interface SpaceReport {
+  readonly space: readonly SpaceUse[];
+  /** The age of the oldest revision that can be read. */
+  readonly historyMs: number;
+  /** The configured retention by age, or 0. */
+  readonly retentionMs: number;
+  readonly pressureCompactions: number;
+}
+
+export interface MemberReport extends MemberIdentity, SpaceReport {
   readonly header: Header;
   readonly upMs: number;
   readonly wallTimeMs: number;
@@ -63,6 +74,8 @@ export interface MemberReport extends MemberIdentity {
   /** The earliest expiry of this member's TLS certificates, in Unix milliseconds, or 0 if it has none. */
   readonly certificateEndsMs: number;
   readonly sessions: number;
+  /** The used fraction of the limit on sessions, including closed sessions that are not freed yet. */
+  readonly sessionsUsedRatio: number;
   readonly watchersBehind: number;
   readonly warnings: readonly string[];
   /** -1 if the history was never compacted. */

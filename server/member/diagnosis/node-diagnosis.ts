@@ -6,7 +6,9 @@ import type { LastMinute } from '../../stats/timings.js';
 import { isLearner } from '../../raft/membership.js';
 import type { NodeId } from '../../raft/types.js';
 import type { Caller } from '../../state/model/caller.js';
+import { SESSIONS_MAX } from '../../state/session/session-limits.js';
 import type { MemberStore } from '../../storage/member-store.js';
+import type { PressureEvent } from '../maintenance/pressure-compaction.js';
 import type { Header } from '../member.js';
 import { type MemberParts, Requests } from '../requests.js';
 import { type ClusterEvent, ClusterEvents } from './cluster-events.js';
@@ -19,6 +21,7 @@ import {
   type PeerView,
   type Renewal,
   RENEWALS_MAX,
+  type SpaceReport,
 } from './diagnosis.js';
 import { Elections } from './elections.js';
 import { LeaderlessLog } from './leaderless-log.js';
@@ -36,6 +39,7 @@ export interface NodeDiagnosisParts extends MemberParts {
   readonly electionMs: number;
   readonly facts: MemberIdentity;
   readonly quotaBytes: number;
+  readonly spaceReport: () => SpaceReport;
   /** Returns the cached disk usage, so that a hung disk cannot block the report. */
   readonly disk: () => MemberReport['disk'];
   /** Returns how long the current disk operation has been pending, or 0 if the disk is idle. */
@@ -122,6 +126,11 @@ export class NodeDiagnosis implements Diagnosis {
     this.#slowLog.stop();
   }
 
+  historyCompacted({ resource, share, revision }: PressureEvent): void {
+    const reason = `the ${resource} of this member was ${Math.floor(share * 100)} % full`;
+    this.#events.add('history-compacted', `the history before revision ${revision} was compacted, because ${reason}`);
+  }
+
   async report(caller: Caller): Promise<MemberReport> {
     const { node, clock, stats, facts, quotaBytes } = this.#parts;
     const dataBytes = await this.#stored();
@@ -130,6 +139,7 @@ export class NodeDiagnosis implements Diagnosis {
     const isRoot = this.isRoot(caller);
     return {
       ...facts,
+      ...this.#parts.spaceReport(),
       header: this.header(),
       upMs: clock.now() - this.#startedAt,
       wallTimeMs: clock.wallTime(),
@@ -151,6 +161,7 @@ export class NodeDiagnosis implements Diagnosis {
       usedBytes: machine.bytes,
       certificateEndsMs: this.#parts.certificateEndsMs(),
       sessions: machine.sessions.openCount,
+      sessionsUsedRatio: machine.sessions.size / SESSIONS_MAX,
       watchersBehind: this.#parts.watchersBehind(),
       warnings: this.warnings(),
       compactRevision: machine.compactedRevision,

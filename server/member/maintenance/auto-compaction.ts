@@ -1,6 +1,6 @@
 /**
- * Compacts history automatically, by age or by number of revisions, if retention is configured. Every member samples
- * its revision over time, so that whichever member is the leader can compact. The cursor of a change feed holds the
+ * Compacts history automatically, by age or by number of revisions, if retention is configured. Only the leader
+ * compacts. The cursor of a change feed holds the
  * compaction back, until the history is HOLD_FACTOR times as long as configured.
  */
 import type { Clock } from '../../lib/clock.js';
@@ -10,6 +10,7 @@ import type { RaftNode } from '../../node/raft-node.js';
 import { type Member, AS_MEMBER } from '../member.js';
 import { PeriodicTask } from '../periodic-task.js';
 import { FeedCursors } from './feed-cursors.js';
+import type { RevisionTimes } from './revision-times.js';
 
 /** How much history to keep: by age in `ms`, or as a number of `revisions`. If both are 0, all history is kept. */
 export interface Retention {
@@ -17,22 +18,21 @@ export interface Retention {
   readonly revisions: number;
 }
 
-/** Compaction checks per retention period, so history is kept up to a tenth longer than configured. */
-const CHECKS_PER_PERIOD = 10;
-const INTERVAL_MS_MIN = 1_000;
-/** How often to check whether to compact, when auto-compaction retains a fixed number of revisions. */
+/** Compactions per retention period. With the gaps between RevisionTimes, history is kept up to a tenth longer. */
+const COMPACTIONS_PER_PERIOD = 16;
+/** The time between compactions that retain a fixed number of revisions. */
 const INTERVAL_MS = 60_000;
+/** Checks are frequent, so that a member that restarts more often than it compacts still gets to the first one. */
+const CHECK_MS = 1_000;
 
 const HOLD_FACTOR = 4;
-
-interface Sample {
-  readonly at: number;
-  readonly revision: number;
-}
 
 export interface AutoCompactionParts {
   readonly node: Pick<RaftNode, 'id' | 'leader' | 'machine'>;
   readonly member: Pick<Member, 'compact'>;
+  readonly times: Pick<RevisionTimes, 'revisionBefore'>;
+  /** Whether history is also compacted under pressure, which passes the cursors of feeds when it must. */
+  readonly hasPressureCompaction: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -41,23 +41,20 @@ export class AutoCompaction extends PeriodicTask {
   readonly #parts: AutoCompactionParts;
   readonly #retention: Retention;
   readonly #cursors = new FeedCursors();
-  /** Revision samples, oldest first. Only the first can be older than the longest hold. */
-  #samples: Sample[] = [];
+  #nextAt = -Infinity;
 
   constructor(parts: AutoCompactionParts, retention: Retention) {
-    const intervalMs = retention.ms > 0 ? Math.max(retention.ms / CHECKS_PER_PERIOD, INTERVAL_MS_MIN) : INTERVAL_MS;
-    super(parts.clock, () => intervalMs);
+    super(parts.clock, () => CHECK_MS);
     this.#parts = parts;
     this.#retention = retention;
   }
 
   protected check(): Promise<void> | undefined {
-    const { node, clock } = this.#parts;
-    if (this.#retention.revisions === 0) {
-      this.#samples.push({ at: clock.now(), revision: node.machine.revision });
-      this.#samples = this.#samples.slice(Math.max(0, this.#lastSampleBefore(HOLD_FACTOR)));
-    }
-    return this.#isDue(this.#target(1)) ? this.#compact() : undefined;
+    const now = this.#parts.clock.now();
+    if (now < this.#nextAt || !this.#isDue(this.#target(1))) return undefined;
+    const { ms } = this.#retention;
+    this.#nextAt = now + (ms > 0 ? ms / COMPACTIONS_PER_PERIOD : INTERVAL_MS);
+    return this.#compact();
   }
 
   #isDue(revision: number): boolean {
@@ -68,8 +65,9 @@ export class AutoCompaction extends PeriodicTask {
   async #compact(): Promise<void> {
     const { node, member, clock, logger } = this.#parts;
     const [wanted, forced] = [this.#target(1), this.#target(HOLD_FACTOR)];
-    // A feed cannot move its cursor during a NOSPACE alarm, which only a compaction may be able to end.
-    const isFull = node.machine.alarms.all().some(({ type }) => type === 'noSpace');
+    // Without compaction under pressure, nothing else would end an alarm that a feed's cursor causes.
+    const isFull =
+      !this.#parts.hasPressureCompaction && node.machine.alarms.all().some(({ type }) => type === 'noSpace');
     const held = isFull ? Infinity : await this.#cursors.lowest(node, clock, forced);
     const revision = Math.min(wanted, held);
     if (!this.#isDue(revision)) return;
@@ -85,13 +83,8 @@ export class AutoCompaction extends PeriodicTask {
 
   /** Returns the revision that keeps `factor` times the configured history, or 0 or less if all must be kept. */
   #target(factor: number): number {
-    const { revisions } = this.#retention;
-    if (revisions > 0) return this.#parts.node.machine.revision - factor * revisions;
-    return this.#samples[this.#lastSampleBefore(factor)]?.revision ?? 0;
-  }
-
-  #lastSampleBefore(factor: number): number {
-    const before = this.#parts.clock.now() - factor * this.#retention.ms;
-    return this.#samples.findLastIndex((sample) => sample.at <= before);
+    const { node, times } = this.#parts;
+    const { ms, revisions } = this.#retention;
+    return revisions > 0 ? node.machine.revision - factor * revisions : times.revisionBefore(factor * ms);
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Finds the cursors of change feeds. A cursor is an ordinary key behind any namespace, so that a feed needs no permission
- * outside its own prefix. The search therefore visits all keys, as the compaction after it does.
+ * outside its own prefix. The search therefore visits all existing keys.
  */
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';

@@ -8,14 +8,13 @@ import { memberName } from '../../lib/member-name.js';
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { type AlarmChange, type Admin, AS_MEMBER } from '../member.js';
-import { type DiskUsage, Space, type SpaceParts } from './space.js';
+import { GAIN_MIN, PressureCompaction, type PressureOptions } from './pressure-compaction.js';
+import { type DiskUsage, RESOURCES, Space, type SpaceParts } from './space.js';
+import { lastingShare, type SpaceUse, SpaceWarnings } from './space-warnings.js';
 
 const CHECK_INTERVAL_MS = 200;
-const WARNED_SHARES = [0.9, 0.75];
-/** Warn when history exceeds both this size and the live data: the operator may not know that history is retained. */
-const HISTORY_BYTES_MIN = 64 * 1024 * 1024;
-/** A low-space warning is repeated only after usage has dropped below this fraction of the level that triggered it. */
-const FORGOTTEN_SHARE = 0.6;
+/** How long the alarm waits for a compaction that would free enough space. */
+const COMPACTION_GRACE_MS = 5_000;
 const FAILURE_LOG_MS = 60_000;
 /** After this long without contact with a member, the leader clears the NOSPACE alarm that the member raised. */
 const MISSING_MS = 60_000;
@@ -26,29 +25,36 @@ export interface SpaceAlarmParts extends SpaceParts {
     'id' | 'isServing' | 'leader' | 'machine' | 'onEvents' | 'status' | 'trimTail' | 'written'
   >;
   readonly member: Pick<Admin, 'changeAlarm'>;
+  /** Undefined if history is not compacted under pressure. */
+  readonly pressure?: PressureOptions | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 export class SpaceAlarm {
+  readonly compaction: PressureCompaction | undefined;
   readonly #parts: SpaceAlarmParts;
+  readonly #warnings: SpaceWarnings;
   readonly #space: Space;
   readonly #failures: LogThrottle;
   #timer: Timer | undefined;
   #isChecking = false;
   /** Whether the storage quota or the heap is known to be full, so that further writes trigger no extra space check. */
   #isReached = false;
-  #hasWarnedOfHistory = false;
-  /** The fraction of space in use (one of WARNED_SHARES) for which the last low-space warning was logged, or 0. */
-  #warnedShare = 0;
+  /** Since when a resource has been full, or undefined if none is. */
+  #fullSince: number | undefined;
   /** When the leader last had contact with each member that has an alarm. */
   readonly #lastContactAt = new Map<bigint, number>();
 
   constructor(parts: SpaceAlarmParts) {
     this.#parts = parts;
-    this.#space = new Space(parts);
-    this.#failures = new LogThrottle(parts.clock, FAILURE_LOG_MS);
-    parts.node.onEvents(() => this.#grown());
+    const { node, pressure, clock, logger } = parts;
+    const space = new Space(parts);
+    this.#space = space;
+    this.compaction = pressure && new PressureCompaction({ ...pressure, node, space, clock, logger });
+    this.#warnings = new SpaceWarnings({ node, space, uses: () => this.uses(), logger });
+    this.#failures = new LogThrottle(clock, FAILURE_LOG_MS);
+    node.onEvents(() => this.#grown());
   }
 
   start(): void {
@@ -65,39 +71,17 @@ export class SpaceAlarm {
     return this.#space.disk;
   }
 
-  /** The used fraction of each resource. This member raises the alarm when one of them reaches 1. */
-  get shares(): Readonly<Record<'quota' | 'disk' | 'memory', number>> {
-    const { quotaShare: quota, diskShare: disk, heapShare: memory } = this.#space;
-    return { quota, disk, memory };
+  uses(): readonly SpaceUse[] {
+    return RESOURCES.map((resource) => ({
+      resource,
+      usedRatio: this.#space.share(resource),
+      reclaimableRatio: this.compaction?.reclaimable(resource) ?? 0,
+    }));
   }
 
   /** Returns the space warnings for this member's status and diagnosis. */
   warnings(): readonly string[] {
-    const { quotaShare, heapShare, diskShare } = this.#space;
-    const { quotaBytes, heapBytes, heapLimitBytes, freeBytes, neededBytes, freeFiles } = this.#space.describe();
-    const diskText =
-      freeFiles === undefined
-        ? `the disk has ${freeBytes} bytes left, and at ${neededBytes} puts are refused`
-        : `the disk takes only ${freeFiles} more files, and puts are refused`;
-    const least = Math.min(...WARNED_SHARES);
-    const { bytes, liveBytes } = this.#parts.node.machine;
-    return [
-      ...(this.#hasMuchHistory
-        ? [`old revisions take ${bytes - liveBytes} bytes, and the keys ${liveBytes}: see --auto-compaction-retention`]
-        : []),
-      ...(quotaShare < least ? [] : [`keys and history take ${Math.floor(quotaShare * 100)} % of ${quotaBytes} bytes`]),
-      ...(heapShare < least
-        ? []
-        : [
-            `${heapBytes} bytes of memory are taken, the limit is ${heapLimitBytes}: see --max-old-space-size of Node.js`,
-          ]),
-      ...(diskShare < least ? [] : [diskText]),
-    ];
-  }
-
-  get #hasMuchHistory(): boolean {
-    const { bytes, liveBytes } = this.#parts.node.machine;
-    return bytes - liveBytes >= Math.max(liveBytes, HISTORY_BYTES_MIN);
+    return this.#warnings.list();
   }
 
   /** Triggers a check right after the write that fills the quota or the heap, without waiting for the timer. */
@@ -115,7 +99,8 @@ export class SpaceAlarm {
     this.#isChecking = true;
     void this.#space.check();
     this.#isReached = this.#space.grownShare >= 1;
-    this.#warn();
+    this.#warnings.log();
+    this.compaction?.check();
     // While a snapshot is installed, the size of the state is unknown.
     const change = this.#parts.node.isServing ? (this.#ownChange() ?? this.#missingChange()) : undefined;
     if (change !== undefined) await this.#propose(change);
@@ -123,15 +108,21 @@ export class SpaceAlarm {
     if (this.#timer !== undefined) this.start();
   }
 
-  get #usedShare(): number {
-    return Math.max(this.#space.grownShare, this.#space.diskShare);
+  /** Whether a resource is full, and a compaction either cannot free it or has had its time. */
+  #isFull(): boolean {
+    const now = this.#parts.clock.now();
+    const full = this.uses().filter(({ usedRatio }) => usedRatio >= 1);
+    this.#fullSince = full.length === 0 ? undefined : (this.#fullSince ?? now);
+    const isLate = now - (this.#fullSince ?? now) >= COMPACTION_GRACE_MS;
+    return isLate || full.some((use) => lastingShare(use) >= 1 - GAIN_MIN);
   }
 
   #ownChange(): AlarmChange | undefined {
     const { id: member, machine } = this.#parts.node;
     const alarm = { member, type: 'noSpace', isOwn: true } as const;
     const raised = machine.alarms.find(member, 'noSpace');
-    if (raised === undefined) return this.#usedShare >= 1 ? { change: 'raise', alarm } : undefined;
+    const isFull = this.#isFull();
+    if (raised === undefined) return isFull ? { change: 'raise', alarm } : undefined;
     return raised.isOwn && this.#space.hasEnough ? { change: 'clear', alarm } : undefined;
   }
 
@@ -167,23 +158,5 @@ export class SpaceAlarm {
       // A failed alarm change is only logged, because the next check retries it.
       if (this.#failures.isDue(change)) logger.warn(`cannot ${change} the NOSPACE alarm`, { ...fields, error });
     }
-  }
-
-  #warn(): void {
-    if (this.#hasMuchHistory && !this.#hasWarnedOfHistory) {
-      this.#parts.logger.warn(
-        'old revisions take more space than the keys: compact them, or set --auto-compaction-retention',
-        {
-          ...this.#space.describe(),
-          keyBytes: this.#parts.node.machine.liveBytes,
-        },
-      );
-    }
-    this.#hasWarnedOfHistory = this.#hasMuchHistory;
-    const share = WARNED_SHARES.find((one) => this.#usedShare >= one) ?? 0;
-    if (share > this.#warnedShare) {
-      this.#parts.logger.warn('running out of space: delete keys and compact', this.#space.describe());
-    }
-    if (share > this.#warnedShare || this.#usedShare < this.#warnedShare * FORGOTTEN_SHARE) this.#warnedShare = share;
   }
 }

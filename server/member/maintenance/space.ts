@@ -5,7 +5,11 @@
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { shareOf } from '../../lib/memory-budget.js';
 import type { RaftNode } from '../../node/raft-node.js';
+import { NO_SIZE, type Size } from '../../state/mvcc/store-size.js';
 import type { MemberStore } from '../../storage/member-store.js';
+
+export const RESOURCES = ['quota', 'disk', 'memory'] as const;
+export type Resource = (typeof RESOURCES)[number];
 
 /** A full heap or quota counts as full until usage drops below this fraction, so that the alarm does not flap. */
 const RECOVERED_SHARE = 0.9;
@@ -27,7 +31,7 @@ const REWRITTEN_BYTES_MAX = 1024 * 1024 * 1024;
  * A full disk counts as full until the member needs less than this fraction of the free space. The margin keeps
  * fluctuating disk usage from toggling the NOSPACE alarm.
  */
-const DISK_ENOUGH = 0.5;
+export const DISK_ENOUGH = 0.5;
 /** Disk space is reclaimed once the member needs this fraction of the free space. */
 const DISK_TIGHT = 0.7;
 /**
@@ -69,6 +73,9 @@ export class Space {
   #isReclaiming = false;
   /** The bytes of state plus Raft log at the time when disk space was last reclaimed. */
   #reclaimedAt = -Infinity;
+  #hasReclaimed = false;
+  /** The disk space that compactions have freed, and that the storage engine has not returned yet. */
+  #unreclaimedBytes = 0;
 
   constructor(parts: SpaceParts) {
     this.#parts = parts;
@@ -78,23 +85,49 @@ export class Space {
     return this.#disk;
   }
 
-  get quotaShare(): number {
-    const { node, quotaBytes } = this.#parts;
-    return quotaBytes > 0 ? node.machine.bytes / quotaBytes : 0;
+  /**
+   * Returns the used fraction of a resource. With `removed`, returns what it will be once that much history is gone and the
+   * storage engine has returned its space.
+   */
+  share(resource: Resource, removed?: Size): number {
+    const freed = removed ?? NO_SIZE;
+    const { node, quotaBytes, heap } = this.#parts;
+    // Only a further write lets a compaction remove these deleted keys, so they must not keep the alarm raised.
+    const stuck = node.machine.stuckHistory;
+    switch (resource) {
+      case 'quota':
+        return quotaBytes > 0 ? (node.machine.bytes - stuck.bytes - freed.bytes) / quotaBytes : 0;
+      case 'memory': {
+        if (heap === undefined) return 0;
+        const { limitBytes, retainedBytes, deletingBytes } = heap;
+        return shareOf({ limitBytes, retainedBytes: retainedBytes - stuck.heapBytes - freed.heapBytes, deletingBytes });
+      }
+      case 'disk': {
+        const disk = this.#disk;
+        if (disk === undefined) return 0;
+        const gainedBytes = removed === undefined ? 0 : freed.bytes + this.#unreclaimedBytes;
+        return this.#neededBytes(disk, freed.bytes) / Math.max(disk.free + gainedBytes, 1);
+      }
+    }
   }
 
-  get diskShare(): number {
-    return this.#disk === undefined ? 0 : this.#neededBytes(this.#disk) / Math.max(this.#disk.free, 1);
+  /** Whether the disk lacks bytes rather than inodes, and the storage engine has returned its unused space at least once. */
+  get isDiskUseKnown(): boolean {
+    return this.#hasReclaimed && this.#disk?.freeFiles === undefined;
   }
 
-  get heapShare(): number {
-    const { heap } = this.#parts;
-    return heap === undefined ? 0 : shareOf(heap);
+  get isDiskFull(): boolean {
+    return this.#isDiskFull;
+  }
+
+  /** Has the storage engine return the space of `bytes` of compacted history, as soon as that is removed. */
+  reclaimSoon(bytes: number): void {
+    this.#unreclaimedBytes += bytes;
   }
 
   /** The higher of the quota share and the heap share. Unlike the disk share, it is current after each write. */
   get grownShare(): number {
-    return Math.max(this.quotaShare, this.heapShare);
+    return Math.max(this.share('quota'), this.share('memory'));
   }
 
   get hasEnough(): boolean {
@@ -105,23 +138,24 @@ export class Space {
   /** Measures heap and disk usage. If free disk space is low, starts reclaiming space without awaiting it. */
   async check(): Promise<void> {
     const { disk } = this.#parts;
-    this.#fullChecks = this.heapShare >= (this.#fullChecks > 0 ? RECOVERED_SHARE : 1) ? this.#fullChecks + 1 : 0;
+    this.#fullChecks = this.share('memory') >= (this.#fullChecks > 0 ? RECOVERED_SHARE : 1) ? this.#fullChecks + 1 : 0;
     if (this.#fullChecks === FULL_CHECKS_MAX) this.#parts.measureHeap?.();
-    this.#isDiskFull = this.diskShare >= (this.#isDiskFull ? DISK_ENOUGH : 1);
+    this.#isDiskFull = this.share('disk') >= (this.#isDiskFull ? DISK_ENOUGH : 1);
     if (disk === undefined || this.#isChecking) return;
     this.#isChecking = true;
     // If the query fails, disk usage is unknown.
     this.#disk = await disk().catch(() => undefined);
     this.#hasChecked = true;
     this.#isChecking = false;
-    const isTight = this.diskShare >= (this.#isDiskFull ? DISK_ENOUGH : DISK_TIGHT);
-    if (this.#disk !== undefined && isTight) void this.#reclaim(this.#disk);
+    const isTight = this.share('disk') >= (this.#isDiskFull ? DISK_ENOUGH : DISK_TIGHT);
+    if (this.#disk !== undefined && (isTight || this.#unreclaimedBytes > 0)) void this.#reclaim(this.#disk);
   }
 
   async #reclaim(disk: DiskUsage): Promise<void> {
     const { node, store } = this.#parts;
     const isNew = Math.abs(this.#keptBytes - this.#reclaimedAt) >= this.#neededBytes(disk) * RECLAIM_SHARE;
-    if (this.#isReclaiming || !isNew || node.machine.hasCompactionWork) return;
+    const freedBytes = this.#unreclaimedBytes;
+    if (this.#isReclaiming || !(isNew || freedBytes > 0) || node.machine.hasCompactionWork) return;
     this.#isReclaiming = true;
     node.trimTail();
     // Record the data size before reclaiming, not after. The engine may not free data that is deleted while it
@@ -132,6 +166,9 @@ export class Space {
       .written()
       .then(() => store.reclaim())
       .catch(() => undefined);
+    this.#disk = await this.#parts.disk?.().catch(() => undefined);
+    this.#unreclaimedBytes -= freedBytes;
+    this.#hasReclaimed = true;
     this.#isReclaiming = false;
   }
 
@@ -148,9 +185,9 @@ export class Space {
   }
 
   /** Returns the free disk space that this member needs. */
-  #neededBytes({ size }: DiskUsage): number {
+  #neededBytes({ size }: DiskUsage, freedBytes = 0): number {
     const least = Math.min(FREE_BYTES_MIN, size * FREE_SHARE_MIN);
-    return Math.round(Math.min(Math.max(this.#keptBytes, least), REWRITTEN_BYTES_MAX));
+    return Math.round(Math.min(Math.max(this.#keptBytes - freedBytes, least), REWRITTEN_BYTES_MAX));
   }
 
   get #keptBytes(): number {

@@ -143,6 +143,17 @@ export class KeyHistory {
     return gone;
   }
 
+  /**
+   * Returns the lowest revision at which a compaction removes a version, and the version's stored size. Versions are
+   * indexed oldest first. Returns undefined for the current version of an existing key.
+   */
+  removalOf(entry: number): { readonly revision: number; readonly bytes: number } | undefined {
+    const after = this.#mainOf(entry) + 1;
+    if (entry >= this.#olderCount) return this.live ? undefined : { revision: after, bytes: storedBytes(this.#latest) };
+    const isTombstone = this.#number(entry, 2) === 0;
+    return { revision: isTombstone ? after : Math.max(after, this.#mainOf(entry + 1)), bytes: this.#number(entry, 3) };
+  }
+
   /** Whether a compaction at `bound` removes the key entirely, because it was deleted before `bound`. */
   isGone(bound: number): boolean {
     return this.#latest.version === 0 && this.#latest.modRevision < bound;

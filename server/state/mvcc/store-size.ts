@@ -9,8 +9,10 @@ export interface Size {
   readonly heapBytes: number;
 }
 
+export const NO_SIZE: Size = { bytes: 0, heapBytes: 0 };
+
 /** The heap that a key takes without its value and old versions, which is all that remains of a deleted key. */
-export function keyHeapBytes(key: string): number {
+function keyHeapBytes(key: string): number {
   return KEY_BYTES + stringBytes(key.length);
 }
 
@@ -27,7 +29,7 @@ export class StoreSize {
 
   /** Returns what remains of the keys that `revision` deleted, if no later revision has deleted any. */
   deletedAt(revision: number): Size {
-    return revision === this.#lastDeletedAt ? this.#lastDeleted : { bytes: 0, heapBytes: 0 };
+    return revision === this.#lastDeletedAt ? this.#lastDeleted : NO_SIZE;
   }
 
   /**

@@ -33,6 +33,7 @@ export class Store {
   #liveKeys = new SortedKeys<KeyHistory>();
   #revision: number;
   #compactedRevision: number;
+  #firstRevision = Infinity;
 
   constructor(point: StorePoint = { revision: FIRST_REVISION, compactedRevision: NEVER_COMPACTED }) {
     const { revision, compactedRevision } = point;
@@ -49,6 +50,11 @@ export class Store {
 
   get compactedRevision(): number {
     return this.#compactedRevision;
+  }
+
+  /** The revision of the oldest write that this store has loaded or applied. A cluster can start at any revision. */
+  get firstRevision(): number {
+    return Math.min(this.#firstRevision, this.#revision);
   }
 
   /** The estimated heap that the keys, their history, the leases and the locks take. */
@@ -74,6 +80,7 @@ export class Store {
 
   /** Like `write`, for a version that is loaded from disk. Call `finishLoading` after the last one. */
   load(kv: KeyValue, sub: number, known: KeyHistory | undefined): KeyHistory {
+    this.#firstRevision = Math.min(this.#firstRevision, kv.modRevision);
     const before = known?.live;
     const history = known ?? new KeyHistory(kv, sub);
     if (known === undefined) this.keys.set(kv.key, history);

@@ -131,6 +131,26 @@ export interface LookResponse {
    * index.
    */
   lastTerm: bigint;
+  /** How full the quota, the disk and the memory are. Empty from releases up to 0.2.0, which also lack the fields below. */
+  space: SpaceUse[];
+  /** The age of the oldest revision that can be read, which is the effective retention. It is a lower bound. */
+  historyMs: bigint;
+  /** The configured retention by age, or 0 if there is none. */
+  retentionMs: bigint;
+  /** The number of compactions that the member's process has proposed to avoid a NOSPACE alarm. */
+  pressureCompactions: bigint;
+  /** The used fraction of the limit on client sessions. Closed sessions count until the cluster has freed them. */
+  sessionsUsedRatio: number;
+}
+
+/** How full one resource of a member is. */
+export interface SpaceUse {
+  /** `quota`, `disk` or `memory`. */
+  resource: string;
+  /** The used fraction. At 1, the member raises the NOSPACE alarm. */
+  usedRatio: number;
+  /** The part of `used_ratio` that is history which the member would compact to avoid the alarm. */
+  reclaimableRatio: number;
 }
 
 /** The responding member's view of another member (a peer). */
@@ -250,6 +270,7 @@ export interface ClusterEvent {
    *   snapshot-installed  this member installed a snapshot from a peer
    *   grant-forced        an operator forcibly released a lock, permit or leadership
    *   leases-expired      many leases expired within seconds
+   *   history-compacted   this member had the oldest history compacted, to avoid a NOSPACE alarm
    *   alarm-raised        a member ran out of space or has corrupt data
    *   alarm-cleared       an alarm was cleared
    *   users-changed       users, roles or permissions changed
@@ -398,6 +419,11 @@ function createBaseLookResponse(): LookResponse {
     requests: [],
     folders: [],
     lastTerm: 0n,
+    space: [],
+    historyMs: 0n,
+    retentionMs: 0n,
+    pressureCompactions: 0n,
+    sessionsUsedRatio: 0,
   };
 }
 
@@ -543,6 +569,30 @@ export const LookResponse: MessageFns<LookResponse> = {
         throw new globalThis.Error("value provided for field message.lastTerm of type uint64 too large");
       }
       writer.uint32(248).uint64(message.lastTerm);
+    }
+    for (const v of message.space) {
+      SpaceUse.encode(v!, writer.uint32(258).fork()).join();
+    }
+    if (message.historyMs !== 0n) {
+      if (BigInt.asUintN(64, message.historyMs) !== message.historyMs) {
+        throw new globalThis.Error("value provided for field message.historyMs of type uint64 too large");
+      }
+      writer.uint32(264).uint64(message.historyMs);
+    }
+    if (message.retentionMs !== 0n) {
+      if (BigInt.asUintN(64, message.retentionMs) !== message.retentionMs) {
+        throw new globalThis.Error("value provided for field message.retentionMs of type uint64 too large");
+      }
+      writer.uint32(272).uint64(message.retentionMs);
+    }
+    if (message.pressureCompactions !== 0n) {
+      if (BigInt.asUintN(64, message.pressureCompactions) !== message.pressureCompactions) {
+        throw new globalThis.Error("value provided for field message.pressureCompactions of type uint64 too large");
+      }
+      writer.uint32(280).uint64(message.pressureCompactions);
+    }
+    if (message.sessionsUsedRatio !== 0) {
+      writer.uint32(289).double(message.sessionsUsedRatio);
     }
     return writer;
   },
@@ -808,6 +858,46 @@ export const LookResponse: MessageFns<LookResponse> = {
             message.lastTerm = reader.uint64() as bigint;
             continue;
           }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.space.push(SpaceUse.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 33: {
+            if (tag !== 264) {
+              break;
+            }
+
+            message.historyMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 34: {
+            if (tag !== 272) {
+              break;
+            }
+
+            message.retentionMs = reader.uint64() as bigint;
+            continue;
+          }
+          case 35: {
+            if (tag !== 280) {
+              break;
+            }
+
+            message.pressureCompactions = reader.uint64() as bigint;
+            continue;
+          }
+          case 36: {
+            if (tag !== 289) {
+              break;
+            }
+
+            message.sessionsUsedRatio = reader.double();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -880,6 +970,94 @@ export const LookResponse: MessageFns<LookResponse> = {
     message.requests = object.requests?.map((e) => RequestTotals.fromPartial(e)) || [];
     message.folders = object.folders?.map((e) => FolderLoad.fromPartial(e)) || [];
     message.lastTerm = (object.lastTerm !== undefined && object.lastTerm !== null) ? BigInt(object.lastTerm) : 0n;
+    message.space = object.space?.map((e) => SpaceUse.fromPartial(e)) || [];
+    message.historyMs = (object.historyMs !== undefined && object.historyMs !== null) ? BigInt(object.historyMs) : 0n;
+    message.retentionMs = (object.retentionMs !== undefined && object.retentionMs !== null)
+      ? BigInt(object.retentionMs)
+      : 0n;
+    message.pressureCompactions = (object.pressureCompactions !== undefined && object.pressureCompactions !== null)
+      ? BigInt(object.pressureCompactions)
+      : 0n;
+    message.sessionsUsedRatio = object.sessionsUsedRatio ?? 0;
+    return message;
+  },
+};
+
+function createBaseSpaceUse(): SpaceUse {
+  return { resource: "", usedRatio: 0, reclaimableRatio: 0 };
+}
+
+export const SpaceUse: MessageFns<SpaceUse> = {
+  encode(message: SpaceUse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.resource !== "") {
+      writer.uint32(10).string(message.resource);
+    }
+    if (message.usedRatio !== 0) {
+      writer.uint32(17).double(message.usedRatio);
+    }
+    if (message.reclaimableRatio !== 0) {
+      writer.uint32(25).double(message.reclaimableRatio);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SpaceUse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSpaceUse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.resource = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.usedRatio = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 25) {
+              break;
+            }
+
+            message.reclaimableRatio = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<SpaceUse>): SpaceUse {
+    return SpaceUse.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<SpaceUse>): SpaceUse {
+    const message = createBaseSpaceUse();
+    message.resource = object.resource ?? "";
+    message.usedRatio = object.usedRatio ?? 0;
+    message.reclaimableRatio = object.reclaimableRatio ?? 0;
     return message;
   },
 };

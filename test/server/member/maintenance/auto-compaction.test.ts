@@ -6,6 +6,7 @@ import { createConfig, startServer } from '../../../../server/index.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
 import { AutoCompaction, type Retention } from '../../../../server/member/maintenance/auto-compaction.js';
+import { type RevisionTime, RevisionTimes } from '../../../../server/member/maintenance/revision-times.js';
 import { VirtualClock } from '../../node/virtual-clock.js';
 import { callOn } from '../../rpc/call-on.js';
 
@@ -21,12 +22,16 @@ async function compactions(
     keys = {},
     alarms = [],
     onVisit = () => undefined,
+    hasPressureCompaction = false,
+    restartMinutes = minutes,
   }: {
     leads?: (minute: number) => boolean;
     fails?: (minute: number) => boolean;
     keys?: Record<string, string>;
     alarms?: readonly object[];
     onVisit?: (key: string, minute: number) => void;
+    hasPressureCompaction?: boolean;
+    restartMinutes?: number;
   } = {},
 ): Promise<readonly (readonly [second: number, revision: number])[]> {
   const clock = new VirtualClock();
@@ -48,30 +53,32 @@ async function compactions(
       return next?.[0];
     },
   };
-  const compaction = new AutoCompaction(
-    {
-      node: {
-        id: 1n,
-        machine: machine as never,
-        get leader() {
-          return leads(seconds() / 60) ? 1n : 2n;
-        },
-      },
-      member: {
-        async compact({ revision }) {
-          if (fails(seconds() / 60)) throw new QuorateError('NO_LEADER');
-          done.push([seconds(), revision]);
-          return { header: undefined as never };
-        },
-      },
-      clock,
-      logger: silentLogger,
+  const node = {
+    id: 1n,
+    machine: machine as never,
+    get leader() {
+      return leads(seconds() / 60) ? 1n : 2n;
     },
-    { ms: 0, revisions: 0, ...kept },
-  );
-  compaction.start();
-  await clock.advance(minutes * MINUTE);
-  compaction.stop();
+  };
+  const member = {
+    async compact({ revision }: { revision: number }) {
+      if (fails(seconds() / 60)) throw new QuorateError('NO_LEADER');
+      done.push([seconds(), revision]);
+      return { header: undefined as never };
+    },
+  };
+  const saved = {
+    loaded: [] as readonly RevisionTime[],
+    save: (samples: readonly RevisionTime[]) => void (saved.loaded = samples),
+  };
+  for (let minute = 0; minute < minutes; minute += restartMinutes) {
+    const times = new RevisionTimes({ node, clock, saved });
+    const parts = { node, member, times, hasPressureCompaction, clock, logger: silentLogger };
+    const tasks = [times, new AutoCompaction(parts, { ms: 0, revisions: 0, ...kept })];
+    for (const task of tasks) task.start();
+    await clock.advance(restartMinutes * MINUTE);
+    for (const task of tasks) task.stop();
+  }
   await clock.advance(minutes * MINUTE);
   return done;
 }
@@ -83,11 +90,13 @@ it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])("stops at a feed's cursor for
     'feed/g/cursor': 'x',
   };
   const done = await compactions(kept, 47, { keys });
-  expect(done.filter(([second]) => second >= 840).slice(0, 3)).toEqual([
-    [840, 241],
-    [900, 300],
-    [2_700, 2_101],
-  ]);
+  const held = done.findIndex(([, revision]) => revision === 300);
+  const [second = 0, revision = 0] = done[held + 1] ?? [];
+  expect(held).toBeGreaterThan(0);
+  // The cursor is 40 minutes old at second 2,700.
+  expect(second).toBeGreaterThanOrEqual(2_700);
+  expect(second).toBeLessThan(2_820);
+  expect(revision).toBeGreaterThan(2_000);
 });
 
 it('reads no other key while a cursor prevents any compaction, and continues when the cursor moves', async () => {
@@ -102,20 +111,35 @@ it('reads no other key while a cursor prevents any compaction, and continues whe
   expect(searches).toEqual([10, 11, 12, 21]);
 });
 
-it("ignores a feed's cursor during a NOSPACE alarm", async () => {
-  const keys = { 'feed/f/cursor': '{"revision":5,"synced":true}' };
-  expect(await compactions({ revisions: 30 }, 1, { keys, alarms: [{ type: 'noSpace' }] })).toEqual([[60, 31]]);
-});
+it.each([
+  [false, 61],
+  [true, 5],
+])(
+  "passes a feed's cursor during a NOSPACE alarm unless compaction under pressure is on: %s",
+  async (hasPressureCompaction, revision) => {
+    const keys = { 'feed/f/cursor': '{"revision":5,"synced":true}' };
+    const done = await compactions({ revisions: 30 }, 2, {
+      keys,
+      alarms: [{ type: 'noSpace' }],
+      hasPressureCompaction,
+    });
+    expect(done.at(-1)?.[1]).toBe(revision);
+  },
+);
 
-it('keeps history for the time that was asked for, and at most a tenth more', async () => {
-  const done = await compactions({ ms: 10 * MINUTE }, 60);
-  expect(done[0]).toEqual([660, 61]);
-  expect(done.length).toBe(50);
-  for (const [second, revision] of done) {
-    expect(second - revision).toBeGreaterThanOrEqual(599);
-    expect(second - revision).toBeLessThan(660);
-  }
-});
+it.each([60, 3, 0.25])(
+  'keeps the retention period and at most a tenth more, with a restart every %d minutes',
+  async (restartMinutes) => {
+    const done = await compactions({ ms: 10 * MINUTE }, 60, { restartMinutes });
+    expect(done[0]?.[0]).toBeLessThan(660);
+    expect(done.at(-1)?.[0]).toBeGreaterThan(3_540);
+    for (const [place, [second, revision]] of done.entries()) {
+      expect(second - revision).toBeGreaterThanOrEqual(599);
+      // The history is longest just before the next compaction. A restart loses up to a minute of samples.
+      expect((done[place + 1]?.[0] ?? second) - revision).toBeLessThan(restartMinutes === 60 ? 660 : 720);
+    }
+  },
+);
 
 it('works in a member whose clients have to log in', async () => {
   const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
@@ -140,20 +164,20 @@ it('works in a member whose clients have to log in', async () => {
 
 it('keeps a number of revisions', async () => {
   expect(await compactions({ revisions: 100 }, 3)).toEqual([
-    [120, 21],
-    [180, 81],
+    [100, 1],
+    [160, 61],
   ]);
 });
 
-it('leaves it to the leader, and goes on where that one stopped', async () => {
-  const done = await compactions({ ms: 10 * MINUTE }, 31, { leads: (minute) => minute > 29 });
-  expect(done).toEqual([
-    [1_800, 1_201],
-    [1_860, 1_261],
-  ]);
+it('compacts only on the leader, and at once on a new one', async () => {
+  const [[second = 0, revision = 0] = []] = await compactions({ ms: 10 * MINUTE }, 31, {
+    leads: (minute) => minute > 29,
+  });
+  expect(second).toBe(1_741);
+  expect(revision).toBeGreaterThan(1_741 - 620);
 });
 
-it('tries again what has failed', async () => {
-  const done = await compactions({ revisions: 10 }, 6, { fails: (minute) => minute < 5 });
-  expect(done.map(([second]) => second)).toEqual([300, 360]);
+it('retries a failed compaction', async () => {
+  const done = await compactions({ revisions: 10 }, 7, { fails: (minute) => minute < 5 });
+  expect(done.map(([second]) => second)).toEqual([310, 370]);
 });

@@ -1,13 +1,14 @@
 import { expect, it } from 'vitest';
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import { Space } from '../../../../server/member/maintenance/space.js';
+import { NO_SIZE } from '../../../../server/state/mvcc/store-size.js';
 
 const MIB = 1024 * 1024;
 
 /** Simulates `bytes` of data on a 10,000 MiB disk. The engine frees deleted data only on `reclaim`. */
 function spaceWith(bytes: number, quotaBytes = 0) {
   const disk = { free: 10_000 * MIB - bytes, size: 10_000 * MIB };
-  const machine = { bytes, hasCompactionWork: false };
+  const machine = { bytes, hasCompactionWork: false, stuckHistory: NO_SIZE };
   const node = { machine, status: () => ({ logBytes: 0 }), trimTail: () => undefined, written: async () => undefined };
   const store = {
     async reclaim() {
@@ -42,7 +43,7 @@ it('is enough below the quota on a disk that was never full', async () => {
 });
 
 it('forces one measurement if the heap stays full, because no garbage collection may follow by itself', async () => {
-  const machine = { bytes: 0, heapBytes: 200 * MIB, deletableKeys: 0 };
+  const machine = { bytes: 0, heapBytes: 200 * MIB, deletableKeys: 0, stuckHistory: NO_SIZE };
   const heap = new HeapAccount(1_000 * MIB);
   heap.track(() => machine);
   heap.measured(900 * MIB);

@@ -1,0 +1,132 @@
+/** Checks alarms, the members' quota, disk and memory, the retention of history, and the number of sessions. */
+import { formatDuration } from '../core/duration.js';
+import { formatSize } from '../output/text.js';
+import type { MemberView } from './cluster-view.js';
+import type { Finding } from './finding.js';
+
+type Report = NonNullable<MemberView['report']>;
+
+/** The used fraction from which `doctor` warns. At 1, the member raises the NOSPACE alarm or refuses new sessions. */
+const FULL_SHARE = 0.75;
+/** Releases up to 0.2.0 raise the alarm at this fraction of the heap limit, or earlier. */
+const HEAP_FULL = 0.8;
+
+/** Match a member's warnings about its space. The server must keep this wording. */
+const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
+const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
+export const SPACE_WARNINGS = [/^keys and history take/, MEMORY_WARNING, DISK_WARNING];
+
+export function spaceFindings(members: readonly MemberView[]): readonly Finding[] {
+  const found = alarms(members);
+  return [
+    ...found.map(({ finding }) => finding),
+    // Members with a NOSPACE alarm are skipped, because the alarm's finding includes their space details.
+    ...members.filter(({ id }) => !found.some((alarm) => alarm.isSpace && alarm.id === id)).flatMap(space),
+    shortHistory(members),
+    manySessions(members),
+  ].filter((finding) => finding !== undefined);
+}
+
+interface Alarm {
+  readonly finding: Finding;
+  readonly isSpace: boolean;
+  /** The ID of the member that raised the alarm. */
+  readonly id: string | undefined;
+}
+
+/** Extracts the alarms from `status.errors`, where every member lists all of them as `memberID:123 alarm:NOSPACE`. */
+function alarms(members: readonly MemberView[]): readonly Alarm[] {
+  const errors = members.flatMap(({ status }) => status?.errors ?? []);
+  return [...new Set(errors)]
+    .filter((error) => !/no leader/.test(error))
+    .map((error): Alarm => {
+      const id = /memberID:(\d+)/.exec(error)?.[1] ?? '0';
+      const member = members.find((one) => BigInt(`0x${one.id}`) === BigInt(id));
+      const isSpace = /nospace/i.test(error);
+      const noSpace = `${member?.name ?? 'a member'} has no space left`;
+      const details = member === undefined ? [] : space(member).map(({ what }) => what);
+      const finding: Finding = {
+        level: 'critical',
+        code: isSpace ? 'no-space' : 'alarm',
+        ...(isSpace && { headline: noSpace }),
+        what: isSpace ? [noSpace, ...details].join('; ') : `there is an alarm: ${error.trim()}`,
+        effect: isSpace
+          ? 'the cluster refuses puts; reads, deletes, leases, locks and consumers still work'
+          : 'the cluster may refuse writes',
+        advice: isSpace
+          ? 'delete keys and compact, or add space; the alarm clears automatically'
+          : 'check the log of the member that raised the alarm',
+      };
+      return { finding, isSpace, id: member?.id };
+    });
+}
+
+function space({ name, report }: MemberView): readonly Finding[] {
+  if (report === undefined) return [];
+  const uses = report.space.length > 0 ? report.space : usesOfOldRelease(report);
+  return uses
+    .filter(({ usedRatio, reclaimableRatio }) => usedRatio - reclaimableRatio >= FULL_SHARE || usedRatio >= 1)
+    .map(({ resource, usedRatio }) => ({
+      level: 'warning',
+      code: 'little-space',
+      what: `the ${resource} of ${name} ${useText(resource, usedRatio, report)}`,
+      effect: 'at 100 %, the cluster refuses puts',
+      advice: 'delete keys and compact, or add space',
+    }));
+}
+
+/** Releases up to 0.2.0 report their memory and disk only in warnings. */
+function usesOfOldRelease(report: Report): Report['space'] {
+  const [taken = 0, limit = 1] = numbersOf(MEMORY_WARNING, report);
+  const [free = 1, needed = 0, files] = numbersOf(DISK_WARNING, report);
+  return Object.entries({
+    quota: report.quotaBytes === 0 ? 0 : report.quotaUsedBytes / report.quotaBytes,
+    disk: files === undefined ? needed / Math.max(free, 1) : 1,
+    memory: taken / limit / HEAP_FULL,
+  }).map(([resource, usedRatio]) => ({ resource, usedRatio, reclaimableRatio: 0 }));
+}
+
+function useText(resource: string, usedRatio: number, report: Report): string {
+  const full = `is ${Math.floor(usedRatio * 100)} % full`;
+  if (resource === 'quota') return `${full}: ${formatSize(report.quotaUsedBytes)} of ${formatSize(report.quotaBytes)}`;
+  const [first, second = 0, files] = numbersOf(resource === 'disk' ? DISK_WARNING : MEMORY_WARNING, report);
+  if (files !== undefined) return `has only ${files} free inodes`;
+  if (first === undefined) return full;
+  return resource === 'disk'
+    ? `${full}: ${formatSize(first)} are free, and the member needs ${formatSize(second)}`
+    : `${full}: it holds ${formatSize(first)}, and the Node.js flag --max-old-space-size allows ${formatSize(second)} including reserves`;
+}
+
+/** Returns the numbers in the member's warning that matches `pattern`. */
+function numbersOf(pattern: RegExp, { warnings }: Report): readonly (number | undefined)[] {
+  const match = warnings.map((warning) => pattern.exec(warning)).find((found) => found !== null) ?? [];
+  return match.slice(1).map((digits: string | undefined) => (digits === undefined ? undefined : Number(digits)));
+}
+
+function shortHistory(members: readonly MemberView[]): Finding | undefined {
+  const reports = members.flatMap(({ report }) => report ?? []);
+  if (!reports.some(({ pressureCompactions }) => pressureCompactions > 0)) return undefined;
+  const historyMs = Math.max(...reports.map((report) => report.historyMs));
+  const retentionMs = Math.max(...reports.map((report) => report.retentionMs));
+  if (retentionMs > 0 && historyMs >= retentionMs) return undefined;
+  const configured = retentionMs > 0 ? `, instead of the configured ${formatDuration(retentionMs)}` : '';
+  return {
+    level: retentionMs > 0 ? 'warning' : 'hint',
+    code: 'short-history',
+    what: `history is compacted to free space, and reaches back ${formatDuration(historyMs)}${configured}`,
+    effect: 'a watch or feed that is further behind must load its keys again',
+    advice: 'to keep more history, add the space that the `history-compacted` events name',
+  };
+}
+
+function manySessions(members: readonly MemberView[]): Finding | undefined {
+  const used = Math.max(...members.map(({ report }) => report?.sessionsUsedRatio ?? 0));
+  if (used < FULL_SHARE) return undefined;
+  return {
+    level: 'warning',
+    code: 'many-sessions',
+    what: `${Math.floor(used * 100)} % of the possible client sessions are in use`,
+    effect: 'at 100 %, new clients cannot connect',
+    advice: 'close or reuse clients, and upgrade all members: older releases keep a closed session for 5 minutes',
+  };
+}

@@ -1,0 +1,104 @@
+/**
+ * Records when the store had which revision, for compaction by age and to report how far the history reaches. The
+ * samples are saved, so that a member that restarts more often than the retention period still knows their age.
+ */
+import { type Clock, wallTimeOf } from '../../lib/clock.js';
+import type { RaftNode } from '../../node/raft-node.js';
+import { PeriodicTask } from '../periodic-task.js';
+
+/** The store had reached `revision` at the Unix time `wallTimeMs`. */
+export interface RevisionTime {
+  readonly wallTimeMs: number;
+  readonly revision: number;
+}
+
+/** Keeps the samples across restarts. `save` must not throw. */
+export interface SavedRevisionTimes {
+  readonly loaded: readonly RevisionTime[];
+  save(samples: readonly RevisionTime[]): void;
+}
+
+export interface RevisionTimesParts {
+  readonly node: { readonly machine: Pick<RaftNode['machine'], 'revision' | 'compactedRevision'> };
+  readonly clock: Clock;
+  /** Undefined for a member without a disk. */
+  readonly saved?: SavedRevisionTimes | undefined;
+}
+
+const SAMPLE_MS = 1_000;
+/** The gap between two samples is at most this fraction of their age, so a year takes fewer than 1,000 samples. */
+const GAP_PER_AGE = 1 / 32;
+/** The samples are thinned each time this many were added. */
+const THINNED_EVERY = 64;
+/** The interval between saves doubles from SAMPLE_MS up to this, so that a short-lived process saves its samples too. */
+const SAVE_MS_MAX = 60_000;
+
+interface Sample {
+  /** The monotonic time, so that a step of the wall clock does not age the history of a running member. */
+  readonly at: number;
+  readonly revision: number;
+}
+
+export class RevisionTimes extends PeriodicTask {
+  readonly #parts: RevisionTimesParts;
+  /** Oldest first, with rising revisions. */
+  #samples: Sample[];
+  #added = 0;
+  #isSaved = true;
+  #saveAt = -Infinity;
+  #saveMs = SAMPLE_MS;
+
+  constructor(parts: RevisionTimesParts) {
+    super(parts.clock, () => SAMPLE_MS);
+    const { node, clock, saved } = parts;
+    const [now, wallTime] = [clock.now(), clock.wallTime()];
+    this.#parts = parts;
+    this.#samples = (saved?.loaded ?? [])
+      .filter(({ revision }) => revision <= node.machine.revision)
+      .map(({ wallTimeMs, revision }) => ({ at: now - Math.max(0, wallTime - wallTimeMs), revision }));
+    this.check();
+  }
+
+  /** Returns the newest revision that is known to be at least `ms` old, or 0 if there is none. */
+  revisionBefore(ms: number): number {
+    const before = this.#parts.clock.now() - ms;
+    return this.#samples.findLast(({ at }) => at <= before)?.revision ?? 0;
+  }
+
+  /** The age of the oldest revision that can be read. It is a lower bound if the history is older than the samples. */
+  get historyMs(): number {
+    const { node, clock } = this.#parts;
+    const oldest = this.#samples.find(({ revision }) => revision >= node.machine.compactedRevision);
+    return clock.now() - (oldest?.at ?? clock.now());
+  }
+
+  protected check(): void {
+    const { node, clock, saved } = this.#parts;
+    const { revision } = node.machine;
+    const now = clock.now();
+    if (revision > (this.#samples.at(-1)?.revision ?? 0)) {
+      this.#samples.push({ at: now, revision });
+      this.#isSaved = false;
+      if (this.#added++ % THINNED_EVERY === 0) this.#thin(now);
+    }
+    if (this.#isSaved || now < this.#saveAt) return;
+    saved?.save(
+      this.#samples.map((sample) => ({ wallTimeMs: wallTimeOf(sample.at, clock), revision: sample.revision })),
+    );
+    this.#isSaved = true;
+    this.#saveAt = now + this.#saveMs;
+    this.#saveMs = Math.min(2 * this.#saveMs, SAVE_MS_MAX);
+  }
+
+  #thin(now: number): void {
+    const { compactedRevision } = this.#parts.node.machine;
+    const kept: Sample[] = [];
+    for (const [place, sample] of this.#samples.entries()) {
+      const [before, next] = [kept.at(-1), this.#samples[place + 1]];
+      const isDense =
+        before !== undefined && next !== undefined && next.at - before.at <= (now - next.at) * GAP_PER_AGE;
+      if (!isDense && sample.revision >= compactedRevision) kept.push(sample);
+    }
+    this.#samples = kept;
+  }
+}

@@ -1,0 +1,81 @@
+/** Warns in the log and in the member's status before space runs out. History that will be compacted in time is no reason. */
+import type { Logger } from '../../lib/logger.js';
+import type { RaftNode } from '../../node/raft-node.js';
+import type { Resource, Space } from './space.js';
+
+const WARNED_SHARES = [0.9, 0.75];
+/** Warn when history exceeds both this size and the live data: the operator may not know that history is retained. */
+const HISTORY_BYTES_MIN = 64 * 1024 * 1024;
+/** A low-space warning is repeated only after usage has dropped below this fraction of the level that triggered it. */
+const FORGOTTEN_SHARE = 0.6;
+
+/** How full a resource is. The member raises the NOSPACE alarm when `usedRatio` reaches 1. */
+export interface SpaceUse {
+  readonly resource: Resource;
+  readonly usedRatio: number;
+  /** The part of `usedRatio` that is history which the member would compact to avoid the alarm. */
+  readonly reclaimableRatio: number;
+}
+
+interface SpaceWarningsParts {
+  readonly node: Pick<RaftNode, 'machine'>;
+  readonly space: Space;
+  readonly uses: () => readonly SpaceUse[];
+  readonly logger: Logger;
+}
+
+export class SpaceWarnings {
+  readonly #parts: SpaceWarningsParts;
+  #hasWarnedOfHistory = false;
+  /** The fraction of space in use (one of WARNED_SHARES) for which the last low-space warning was logged, or 0. */
+  #warnedShare = 0;
+
+  constructor(parts: SpaceWarningsParts) {
+    this.#parts = parts;
+  }
+
+  /** Returns the warnings for the member's status. `quoratectl doctor` recognizes their wording. */
+  list(): readonly string[] {
+    const { node, space, uses } = this.#parts;
+    const { bytes, liveBytes } = node.machine;
+    const { quotaBytes, heapBytes, heapLimitBytes, freeBytes, neededBytes, freeFiles } = space.describe();
+    const textOf = ({ resource, usedRatio }: SpaceUse): string => {
+      if (resource === 'quota') return `keys and history take ${Math.floor(usedRatio * 100)} % of ${quotaBytes} bytes`;
+      if (resource === 'memory')
+        return `${heapBytes} bytes of memory are taken, the limit is ${heapLimitBytes}: see --max-old-space-size of Node.js`;
+      return freeFiles === undefined
+        ? `the disk has ${freeBytes} bytes left, and at ${neededBytes} puts are refused`
+        : `the disk takes only ${freeFiles} more files, and puts are refused`;
+    };
+    const history = `old revisions take ${bytes - liveBytes} bytes, and the keys ${liveBytes}: see --auto-compaction-retention`;
+    const tight = uses().filter((use) => lastingShare(use) >= Math.min(...WARNED_SHARES));
+    return [...(this.#hasMuchHistory ? [history] : []), ...tight.map(textOf)];
+  }
+
+  /** Logs each warning once. */
+  log(): void {
+    const { node, space, uses, logger } = this.#parts;
+    if (this.#hasMuchHistory && !this.#hasWarnedOfHistory) {
+      const fields = { ...space.describe(), keyBytes: node.machine.liveBytes };
+      logger.warn(
+        'old revisions take more space than the keys: compact them, or set --auto-compaction-retention',
+        fields,
+      );
+    }
+    this.#hasWarnedOfHistory = this.#hasMuchHistory;
+    const used = Math.max(...uses().map(lastingShare));
+    const share = WARNED_SHARES.find((one) => used >= one) ?? 0;
+    if (share > this.#warnedShare) logger.warn('running out of space: delete keys and compact', space.describe());
+    if (share > this.#warnedShare || used < this.#warnedShare * FORGOTTEN_SHARE) this.#warnedShare = share;
+  }
+
+  get #hasMuchHistory(): boolean {
+    const { bytes, liveBytes } = this.#parts.node.machine;
+    return bytes - liveBytes >= Math.max(liveBytes, HISTORY_BYTES_MIN);
+  }
+}
+
+/** Returns the used fraction that remains after a compaction under pressure. */
+export function lastingShare({ usedRatio, reclaimableRatio }: SpaceUse): number {
+  return usedRatio - reclaimableRatio;
+}
