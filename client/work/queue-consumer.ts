@@ -10,7 +10,7 @@ import type { KeyValue } from '../wire/key-value.js';
 import { Assignment } from './assignment.js';
 import { decodeJob, FRONT, type QueueStore, type StoredJob } from './queue-store.js';
 import { QueueUpkeep } from './queue-upkeep.js';
-import { BATCH_OPS, type FollowedRange, waitForAll, type Worker } from './worker.js';
+import { ALARM_PAUSE_MS, BATCH_OPS, type FollowedRange, waitForAll, type Worker } from './worker.js';
 
 /** One attempt to run a job. Its `signal` aborts when another consumer may get the job. */
 export interface Job<Value> extends Assignment {
@@ -118,12 +118,12 @@ export class QueueConsumer<Value> {
   async #attempt(attempt: Attempt): Promise<void> {
     const { job, assignment } = attempt;
     const { decode, run } = this.#settings;
-    if (job.error !== undefined) return this.#fail(attempt, job.error, false);
+    if (job.error !== undefined) return this.#fail(attempt, job.error, 'invalid');
     let value: Value;
     try {
       value = await decode(job);
     } catch (error) {
-      return this.#fail(attempt, messageOf(error), false);
+      return this.#fail(attempt, messageOf(error), 'invalid');
     }
     // The process may have been paused for so long that the job has gone to another consumer.
     assignment.assertHeld();
@@ -132,18 +132,19 @@ export class QueueConsumer<Value> {
     try {
       await run(Object.assign(assignment, { id: job.id, value, attempt: job.failures + job.losses + 1, ackOp }));
     } catch (error) {
-      if (!isAcknowledged) return this.#fail(attempt, messageOf(error), true);
+      if (!isAcknowledged) return this.#fail(attempt, messageOf(error), lacksSpace(error) ? 'noSpace' : 'error');
       this.#worker.warn(`job ${JSON.stringify(job.id)} failed after its acknowledgement: ${messageOf(error)}`);
     }
     if (isAcknowledged) assignment.end('the job is acknowledged');
     else await this.#end(attempt, this.#endOp(attempt, true));
   }
 
-  async #fail(attempt: Attempt, message: string, mayRetry: boolean): Promise<void> {
+  /** A lack of space makes no dead letter, because a NOSPACE alarm would otherwise turn a whole backlog into dead letters. */
+  async #fail(attempt: Attempt, message: string, cause: 'invalid' | 'error' | 'noSpace'): Promise<void> {
     const store = this.#store;
-    const { attempts, backoff } = this.#settings;
+    const backoff = Math.max(this.#settings.backoff, cause === 'noSpace' ? ALARM_PAUSE_MS : 0);
     const failures = attempt.job.failures + 1;
-    const isDead = !mayRetry || failures >= attempts;
+    const isDead = cause === 'invalid' || (cause === 'error' && failures >= this.#settings.attempts);
     const place = store.placeAfter(backoff && Math.min(backoff * 2 ** (failures - 1), BACKOFF_MS_MAX));
     const move = store.move({ ...attempt.job, failures, error: isDead ? message : undefined }, place);
     if (!(await this.#end(attempt, this.#endOp(attempt, false), move))) return;
@@ -191,4 +192,8 @@ export class QueueConsumer<Value> {
     const attempt = this.#begin(slot, arrived);
     await this.#end(attempt, this.#endOp(attempt, false), this.#store.move(attempt.job, FRONT));
   }
+}
+
+function lacksSpace(error: unknown): boolean {
+  return isQuorateError(error, 'NO_SPACE') || (error instanceof Error && isQuorateError(error.cause, 'NO_SPACE'));
 }

@@ -44,7 +44,7 @@ interface WorkerSpec extends WorkerOptions {
 const TTL_MS = 10_000;
 const NAME_BYTES_MAX = 128;
 /** The wait before a write that an alarm has blocked is sent again. */
-const ALARM_PAUSE_MS = 5_000;
+export const ALARM_PAUSE_MS = 5_000;
 /** The most operations in one transaction. It is well below the default of `--max-txn-ops`. */
 export const BATCH_OPS = 32;
 

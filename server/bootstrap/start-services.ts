@@ -16,26 +16,23 @@ import type { NodeParts } from '../node/node-parts.js';
 import { RaftNode } from '../node/raft-node.js';
 import type { ClientServer } from '../rpc/client-server.js';
 import { PeerAddresses } from '../membership/peer-addresses.js';
-import { RevisionTimesFile } from '../storage/data-dir/revision-times-file.js';
 import { consoleUrlOf, openClientPort } from '../wiring/client-server.js';
 import { publishClientUrls } from '../wiring/client-urls.js';
 import { diagnosisOf } from '../wiring/diagnosis.js';
 import { initialRootOf } from '../wiring/initial-root.js';
-import { maintenanceOf } from '../wiring/maintenance.js';
+import { type Maintenance, maintenanceOf } from '../wiring/maintenance.js';
 import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
 import type { StartContext } from './start-context.js';
 import { spaceAt } from './wait-for-disk.js';
 
-export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'> {
+export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>, Pick<Maintenance, 'tasksEnded'> {
   readonly node: RaftNode;
   readonly clients: ClientServer;
   /** Resolves when this member learns that it was removed from the cluster. */
   readonly removed: Promise<void>;
   /** The background tasks, which a shutdown stops first. */
   readonly tasks: readonly { stop(): void }[];
-  /** Resolves when the stopped tasks no longer write to the data directory. */
-  readonly tasksEnded: () => Promise<void>;
   readonly scaleDown: ScaleDown;
   readonly missing: MissingMembers;
   /** Keeps clients out of a new cluster until authentication is enabled. Set by `--initial-root-password-file`. */
@@ -52,9 +49,7 @@ export async function startServices(
   const random = systemRandom();
   const { store } = opened;
   const { clusterId } = loaded;
-  const dataDir = config.dataDir === ':memory:' ? undefined : config.dataDir;
-  const hints = dataDir === undefined ? undefined : await PeerAddresses.load(dataDir, logger);
-  const savedTimes = dataDir === undefined ? undefined : await RevisionTimesFile.open(dataDir, clusterId, logger);
+  const hints = config.dataDir === ':memory:' ? undefined : await PeerAddresses.load(config.dataDir, logger);
   const links = { certificates: certificates.peer, hints, stats: stats.peers };
   const peers = new Peers({ identity: loaded, founders, machine, store, config, clock, logger, ...links });
   const { transport } = peers;
@@ -66,13 +61,9 @@ export async function startServices(
   const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, heap });
   peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
-  const gauges = {
-    heap,
-    measureHeap: () => page.measureHeap(),
-    disk: dataDir === undefined ? undefined : () => spaceAt(dataDir),
-  };
-  const maintenance = maintenanceOf({ ...gauges, node, store, member, savedTimes, clock, random, logger }, config);
-  const { space, times } = maintenance;
+  const gauges = { heap, measureHeap: () => page.measureHeap(), spaceAt };
+  const maintenance = await maintenanceOf({ ...gauges, node, store, member, clusterId, clock, random, logger }, config);
+  const { space, times, tasksEnded } = maintenance;
   const diskCallMs = (): number => context.diskCalls.longestMs;
   const sources = {
     config,
@@ -120,7 +111,6 @@ export async function startServices(
   publishClientUrls(config, { ...publishing, after: gate?.opened });
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls, consoleUrl: consoleUrlOf(config, clients) });
   const tasks = [firstElection, promotions, missing, ...maintenance.tasks, diagnosis, stats.loopDelays];
-  const tasksEnded = async (): Promise<void> => savedTimes?.saved();
   return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, tasksEnded, scaleDown, gate, missing };
 }
 

@@ -8,8 +8,9 @@
  *   3   users and roles: ChangeAuthCommand, and the caller of every command; members with https peer URLs
  *   4   alarms: ChangeAlarmCommand
  *   5   the transaction operations `add`, `append`, `enqueue` and `claim`, and the comparison `count`
+ *   6   writes that use the reserve during a NOSPACE alarm; a closed session is freed at once
  */
-export const FEATURE_LEVEL = 5;
+export const FEATURE_LEVEL = 6;
 
 /** The earlier releases, oldest first, with the highest feature level of each. Two releases have the version 0.1.0. */
 export const EARLIER_RELEASES: readonly {

@@ -8,12 +8,13 @@
  */
 import {
   DELETING_KEY_BYTES,
+  guaranteedRoomFor,
+  HEAP_GUARANTEED,
   HEAP_LOADABLE,
   HEAP_USABLE,
   type HeapLoad,
   type MemoryBudget,
   memoryBudget,
-  roomFor,
   USUAL_BUDGET,
 } from './memory-budget.js';
 import { QuorateError } from './quorate-error.js';
@@ -97,7 +98,8 @@ export class HeapAccount implements HeapLoad {
 
   /** The most that one request could reserve if it were alone. A request that needs more cannot succeed by a retry. */
   get reservableBytes(): number {
-    return Math.max(0, Math.floor(Math.min(this.budget.reservedBytesMax, this.freeBytes + this.#reservedBytes)));
+    const bytes = Math.min(this.budget.reservedBytesMax, this.freeBytes + this.#reservedBytes);
+    return Math.floor(Math.max(bytes, this.limitBytes * HEAP_GUARANTEED));
   }
 
   /** Reserves heap for a request in progress, until `release`. Returns false if it does not fit. */
@@ -125,7 +127,8 @@ export class HeapAccount implements HeapLoad {
 
   /** Counts heap that a client keeps until `dismiss`. It counts toward the alarm. Returns false if the heap is full. */
   tryRetain(bytes: number): boolean {
-    if (bytes > Math.min(roomFor('access', this), this.freeBytes)) return false;
+    const freeBytes = Math.max(this.freeBytes, this.limitBytes * HEAP_GUARANTEED - this.#clientBytes);
+    if (bytes > Math.min(guaranteedRoomFor('access', this, this.#clientBytes), freeBytes)) return false;
     this.#clientBytes += bytes;
     return true;
   }

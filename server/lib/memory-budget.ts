@@ -28,6 +28,9 @@ export type HeapUse = 'data' | 'coordination' | 'access';
 /** The share of the heap that each use may take beyond the level of the alarm. */
 const RESERVES: Readonly<Record<HeapUse, number>> = { data: 0.02, coordination: 0.04, access: 0.05 };
 
+/** The share that each of these always gets: locks and leases, sessions, connections and watchers, and requests. */
+export const HEAP_GUARANTEED = 0.01;
+
 /** What a member's heap holds for a long time. */
 export interface HeapLoad {
   readonly limitBytes: number;
@@ -47,6 +50,15 @@ export function roomFor(use: HeapUse, { limitBytes, retainedBytes, deletingBytes
   return fullBytes + limitBytes * RESERVES[use] - retainedBytes;
 }
 
+/**
+ * Like `roomFor`, for a use that takes `ownBytes` so far. Locks, sessions and connections get a small share even if data
+ * has overfilled the heap, as after a restart with a smaller one. Otherwise no client could connect to free space.
+ */
+export function guaranteedRoomFor(use: HeapUse, load: HeapLoad, ownBytes: number): number {
+  const [room, guaranteedBytes] = [roomFor(use, load), load.limitBytes * HEAP_GUARANTEED];
+  return Math.max(room, Math.min(guaranteedBytes - ownBytes, room + 3 * guaranteedBytes));
+}
+
 export type MemoryBudget = ReturnType<typeof memoryBudget>;
 
 /** Returns the limits of a member whose old generation may take `heapBytes`. */
@@ -62,6 +74,8 @@ export function memoryBudget(heapBytes: number) {
     /** State writes that are applied but not on disk yet. They keep replaced values in memory. */
     pendingWritesMax: part(32 * KIB, 50_000),
     pendingWriteBytesMax: part(64, 64 * MIB),
+    /** With this many closed sessions, 2 % of the heap, the leader raises the feature level that frees them at once. */
+    closedSessionsMax: part(24 * KIB, 32_768),
     /** A watcher takes about 500 bytes, so watchers can use a quarter of the heap, and their keys a sixteenth. */
     watchersMax: part(2 * KIB, 1_000_000),
     watchedKeyBytesMax: part(16, 256 * MIB),

@@ -16,6 +16,7 @@ import type { Command, GrantAcquireCommand, TxnCommand } from '../state/model/co
 import type { Refusal } from '../state/model/refusal.js';
 import type { Applied, CommandResult, Outcome } from '../state/model/result.js';
 import type { Opened } from '../state/state-machine.js';
+import { markForReserve } from './maintenance/reserve-writes.js';
 import { type Consistency, type Header, LINEARIZABLE, type RequestOptions } from './member.js';
 import { LIMITS } from '../node/limits.js';
 import type { ProposalWaiter } from '../node/propose/proposals.js';
@@ -81,6 +82,13 @@ export class Requests {
    * cheaper than an AbortSignal.
    */
   submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
+    const command = this.#node.machine.alarms.hasNoSpace ? markForReserve(write.command) : write.command;
+    if (command === write.command) return this.#submit(write, answer);
+    const pending = this.#submit({ ...write, command }, answer);
+    return { ...pending, answer: pending.answer.catch(asOfReserve) };
+  }
+
+  #submit<T>(write: Write, answer: (applied: Applied) => Maybe<T>): PendingWrite<T> {
     const { command, options } = write;
     if (!this.#needsFreshState(command, options)) return this.#propose(write, answer);
     let isAbandoned = false;
@@ -261,6 +269,12 @@ function asOfWrite(error: unknown): never {
   throw isLate
     ? new QuorateError('DEADLINE_EXCEEDED', 'no leader confirmed the permissions of the caller in time')
     : error;
+}
+
+/** Rethrows the error of a write from the reserve. While a member runs an older release, there is no reserve. */
+function asOfReserve(error: unknown): never {
+  if (!(error instanceof QuorateError) || error.code !== 'UNIMPLEMENTED') throw error;
+  throw new QuorateError('NO_SPACE', `the reserve for a NOSPACE alarm is not available: ${error.detail}`);
 }
 
 /**

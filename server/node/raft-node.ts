@@ -4,6 +4,7 @@
  * handles all input since the previous iteration.
  */
 import { createDeferred } from '../lib/deferred.js';
+import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.js';
 import { QuorateError } from '../lib/quorate-error.js';
 import type { ConfChange } from '../raft/membership.js';
 import { type CoreView, type ProposeResult, Raft, type RaftStatus } from '../raft/raft.js';
@@ -15,6 +16,7 @@ import type { StateMachine } from '../state/state-machine.js';
 import { Applier } from './apply/applier.js';
 import { encodeCommand, type Origin, type ProposalId } from './codec/command-codec.js';
 import { canShareEntry } from './codec/entry-batch.js';
+import { freeClosedSessions } from './propose/closed-sessions.js';
 import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
@@ -44,6 +46,7 @@ import { type Leadership, StatusNotifier } from './status-notifier.js';
 export class RaftNode implements PeerReceiver {
   readonly #parts: NodeParts;
   readonly #raft: Raft;
+  readonly #budget: MemoryBudget;
   readonly #features: Features;
   readonly #saveQueue: SaveQueue;
   readonly #applier: Applier;
@@ -51,6 +54,7 @@ export class RaftNode implements PeerReceiver {
   readonly #reads: Reads;
   readonly #leases: Leases;
   readonly #clusterTime: ClusterTime;
+  readonly #level: ClusterLevel;
   readonly #router: ProposalRouter;
   readonly #admission: WriteAdmission | undefined;
   readonly #snapshots: Snapshots;
@@ -72,6 +76,7 @@ export class RaftNode implements PeerReceiver {
   constructor(parts: NodeParts) {
     const { loaded, options, store, transport, logger, heap } = parts;
     this.#parts = parts;
+    this.#budget = heap?.budget ?? USUAL_BUDGET;
     const { hardState, logStart: start, entries, applied } = loaded;
     const core = { hardState, start, entries, appliedIndex: applied.index };
     this.#raft = new Raft(raftConfig(options, loaded.memberId, loaded.boot), core, parts.random);
@@ -82,7 +87,7 @@ export class RaftNode implements PeerReceiver {
         saved: (batch) => this.#guard(() => this.#saved(batch)),
         failed: (error) => this.#stopFor(diskFailure(error)),
       },
-      heap?.budget,
+      this.#budget,
     );
     this.#scheduler = new Scheduler(parts.clock, this.#saveQueue, () => this.#guard(() => this.#iterate()));
     const encode = (command: Command): Buffer => encodeCommand(this.#proposalId(this.#proposals.takeSeq()), command);
@@ -110,6 +115,7 @@ export class RaftNode implements PeerReceiver {
     // Retry reads only after a full election timeout. A follower's read takes two round trips, so with a shorter
     // timeout, a distant leader's response would always arrive too late.
     this.#reads = new Reads(this.#raft, options.electionMs);
+    this.#level = new ClusterLevel({ raft: this.#raft, transport, features: this.#features, state, encode, logger });
     this.#admission = heap && new WriteAdmission({ raft: this.#raft, transport, heap, state });
     this.#router = new ProposalRouter({
       admission: this.#admission,
@@ -118,7 +124,7 @@ export class RaftNode implements PeerReceiver {
       transport,
       boot: loaded.boot,
       resendMs: options.electionMs / 2,
-      level: new ClusterLevel({ raft: this.#raft, transport, features: this.#features, state, encode, logger }),
+      level: this.#level,
       machine: () => this.machine,
       learnersMax: options.learnersMax,
     });
@@ -462,6 +468,7 @@ export class RaftNode implements PeerReceiver {
     this.#admission?.tick(now);
     this.#reads.tick(now);
     this.#leases.tick(now);
+    if (this.#raft.role === 'leader') freeClosedSessions(this.machine, this.#level, this.#budget.closedSessionsMax);
     this.#clusterTime.tick(now);
     this.#hashCheck.tick(now);
     this.#conditions.settle();

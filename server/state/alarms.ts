@@ -6,10 +6,11 @@ import { compareBigints } from '../lib/bytes.js';
 import { memberName } from '../lib/member-name.js';
 import type { Action } from './auth/authorize.js';
 import { factsOf } from './model/command-kinds.js';
-import type { Alarm, AlarmType, ChangeAlarmCommand, TxnOp } from './model/command.js';
+import type { Alarm, AlarmType, ChangeAlarmCommand, ReserveState, TxnOp } from './model/command.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import type { StateWrite } from './model/result.js';
+import { checkReserve, reserveUseOf } from './reserve.js';
 import { isPlainOp, kindOf } from './txn/op-kinds.js';
 
 /** Maximum number of raised alarms. As in etcd, an operator may raise alarms for member IDs that do not exist. */
@@ -37,14 +38,38 @@ export class AlarmTable {
     return this.#all.find((alarm) => alarm.member === member && alarm.type === type);
   }
 
-  /** Returns the error if a raised alarm forbids `action`, otherwise undefined. */
-  refusalOf(action: Action): Refusal | undefined {
+  get hasNoSpace(): boolean {
+    return this.#all.length > 0 && this.#first('noSpace') !== undefined;
+  }
+
+  /** What the writes during the present NOSPACE alarms have used of the reserve, or undefined if none has used it. */
+  get reserve(): ReserveState | undefined {
+    return this.#reserveHolder?.reserve;
+  }
+
+  /** Returns the error if a raised alarm forbids `action`. `liveBytes` is the size of the existing keys. */
+  refusalOf(action: Action, liveBytes: number): Refusal | undefined {
     // Fast path: this runs for every write, and alarms are rare.
     if (this.#all.length === 0) return undefined;
     const corrupt = changesData(action) ? this.#first('corrupt') : undefined;
     if (corrupt !== undefined) return refuse('CORRUPT', `the alarm of ${memberName(corrupt.member)}`);
     const full = needsSpace(action) ? this.#first('noSpace') : undefined;
-    return full && refuse('NO_SPACE', `${memberName(full.member)} has no space: delete keys and compact`);
+    if (full === undefined) return undefined;
+    const use = reserveUseOf(action);
+    if (use === undefined)
+      return refuse('NO_SPACE', `${memberName(full.member)} has no space: delete keys and compact`);
+    return this.reserve && checkReserve(use, this.reserve, liveBytes);
+  }
+
+  /** Counts a write that has used the reserve. `liveBytes` is the size of the existing keys before it. */
+  useReserve(bytes: number, liveBytes: number): readonly StateWrite[] {
+    const reserve = this.reserve ?? { liveBytes, writtenBytes: 0 };
+    return this.#setReserve({ ...reserve, writtenBytes: reserve.writtenBytes + bytes });
+  }
+
+  /** Records a compaction, which frees the history that the writes from the reserve have left. */
+  compacted(): readonly StateWrite[] {
+    return this.reserve === undefined ? [] : this.#setReserve({ ...this.reserve, writtenBytes: 0 });
   }
 
   change({ change, alarm }: ChangeAlarmCommand): ChangedAlarms | Refusal {
@@ -72,6 +97,18 @@ export class AlarmTable {
     return gone.map((alarm) => ({ kind: 'deleteAlarm', alarm }));
   }
 
+  get #reserveHolder(): Alarm | undefined {
+    return this.#all.find(({ reserve }) => reserve !== undefined) ?? this.#first('noSpace');
+  }
+
+  #setReserve(reserve: ReserveState): readonly StateWrite[] {
+    const holder = this.#reserveHolder;
+    if (holder === undefined) return [];
+    const alarm = { ...holder, reserve };
+    this.#all = this.#all.map((one) => (one === holder ? alarm : one));
+    return [{ kind: 'putAlarm', alarm }];
+  }
+
   #first(type: AlarmType): Alarm | undefined {
     return this.#all.find((alarm) => alarm.type === type);
   }
@@ -83,7 +120,7 @@ function inDiskOrder(a: Alarm, b: Alarm): number {
 }
 
 /** The read-only part of the table, for code outside apply. */
-export type AlarmView = Pick<AlarmTable, 'all' | 'find'>;
+export type AlarmView = Pick<AlarmTable, 'all' | 'find' | 'hasNoSpace' | 'reserve'>;
 
 /**
  * Whether NOSPACE blocks the action: only writes of values, also inside transactions. Deletes and compactions free

@@ -32,8 +32,10 @@ type StateView = Pick<StateMachine, 'grants' | 'hasKey'>;
 export function growthOf(command: Command, state: StateView): Growth | undefined {
   switch (command.kind) {
     case 'put':
-    case 'txn':
-      return growthOfOp(command, state);
+    case 'txn': {
+      const growth = growthOfOp(command, state);
+      return growth && command.reserve !== undefined ? { ...growth, use: 'coordination' } : growth;
+    }
     case 'leaseGrant':
       return { use: 'coordination', bytes: LEASE_BYTES + LEASE_KEY_SET_BYTES };
     case 'grantAcquire':

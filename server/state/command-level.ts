@@ -1,6 +1,7 @@
 /** Determines the feature level (like etcd's cluster version) that the cluster must reach before a command is logged. */
 import { factsOf } from './model/command-kinds.js';
 import type { Command, TxnOp } from './model/command.js';
+import { RESERVE_LEVEL, reserveUseOf } from './reserve.js';
 import { kindOf } from './txn/op-kinds.js';
 
 /** Members of older releases reject https peer URLs as invalid. */
@@ -8,6 +9,7 @@ const SECURE_PEERS_LEVEL = 3;
 const COUNT_COMPARE_LEVEL = 5;
 
 export function levelOf(command: Command): number {
+  if (reserveUseOf(command) !== undefined) return RESERVE_LEVEL;
   if (command.kind === 'txn') return levelOfOp(command);
   const isSecure = command.kind === 'changeMember' && command.peerUrls.some((url) => url.startsWith('https:'));
   return isSecure ? SECURE_PEERS_LEVEL : (factsOf(command)?.level ?? 0);

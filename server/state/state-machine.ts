@@ -60,6 +60,8 @@ import {
   type KeyValue,
 } from './model/result.js';
 import { REQUEST_WRITES_MAX } from './model/write-limits.js';
+import { writtenBytesOf } from './reserve.js';
+import { FREED_ON_CLOSE_LEVEL } from './session/session-limits.js';
 import { type Admission, checkAge, SessionTable, type SessionView } from './session/session-table.js';
 
 export interface StateParts {
@@ -138,6 +140,11 @@ export class StateMachine {
     return this.#store.heapBytes + this.#sessions.heapBytes + this.#auth.heapBytes + this.#discardedHeapBytes;
   }
 
+  /** The part of `heapBytes` that locks and leases take, or that sessions take. */
+  heapBytesOf(use: 'coordination' | 'access'): number {
+    return use === 'access' ? this.#sessions.heapBytes : this.#store.leases.heapBytes + this.#store.grants.heapBytes;
+  }
+
   /** The most keys that one request could delete now. */
   get deletableKeys(): number {
     return Math.min(this.liveKeyCount, REQUEST_WRITES_MAX);
@@ -192,7 +199,9 @@ export class StateMachine {
   /** Returns the error if the caller lacks permission or an alarm forbids the action, otherwise undefined. */
   authorize(caller: Caller, action: Action): Refusal | undefined {
     const { leases, grants } = this.#store;
-    return authorize({ auth: this.#auth, leases, grants }, caller, action) ?? this.#alarms.refusalOf(action);
+    return (
+      authorize({ auth: this.#auth, leases, grants }, caller, action) ?? this.#alarms.refusalOf(action, this.liveBytes)
+    );
   }
 
   /** Whether the caller may use a session. With authentication enabled, it must be the caller's or have no owner. */
@@ -235,11 +244,11 @@ export class StateMachine {
   #apply(command: Command, entryTerm: number, entryIndex: number, caller: Caller): Applied {
     switch (command.kind) {
       case 'put':
-        return this.#applyPut(command);
+        return command.reserve === undefined ? this.#applyPut(command) : this.#applyFromReserve(command);
       case 'deleteRange':
         return this.#applyDeleteRange(command);
       case 'txn':
-        return this.#applyTxn(command);
+        return command.reserve === undefined ? this.#applyTxn(command) : this.#applyFromReserve(command);
       case 'compact':
         return this.#applyCompact(command);
       case 'publishMember':
@@ -415,10 +424,21 @@ export class StateMachine {
     return this.#applied({ kind: 'txn', succeeded: path.succeeded, results }, writer);
   }
 
+  #applyFromReserve(command: PutCommand | TxnCommand): Applied {
+    const { liveBytes } = this;
+    const bytes = writtenBytesOf(command, (key) => this.#store.live(key)?.value.length ?? 0);
+    const applied = command.kind === 'put' ? this.#applyPut(command) : this.#applyTxn(command);
+    if (applied.events.length === 0) return applied;
+    return { ...applied, writes: [...applied.writes, ...this.#alarms.useReserve(bytes, liveBytes)] };
+  }
+
   #applyCompact(command: CompactCommand): Applied {
     const refusal = checkCompact(command) ?? this.#store.compact(command.revision);
     if (refusal !== undefined) return this.#refused(refusal);
-    const writes: readonly StateWrite[] = [{ kind: 'compacted', revision: command.revision }];
+    const writes: readonly StateWrite[] = [
+      { kind: 'compacted', revision: command.revision },
+      ...this.#alarms.compacted(),
+    ];
     return this.#applied({ kind: 'compact' }, { events: [], writes });
   }
 
@@ -458,7 +478,7 @@ export class StateMachine {
   }
 
   #applyClusterTime(command: ClusterTimeCommand, entryTerm: number): Applied {
-    const { expired, writes } = this.#sessions.advance(command, entryTerm);
+    const { expired, writes } = this.#sessions.advance(command, entryTerm, this.#level >= FREED_ON_CLOSE_LEVEL);
     const grants = this.#store.grants.advance(this.#sessions.timeMs);
     const changes = { events: [], writes: [...writes, ...grants.writes], grantNames: grants.names };
     return this.#applied({ kind: 'clusterTime', expired }, changes);
@@ -471,7 +491,7 @@ export class StateMachine {
       const unauthenticated = this.authorize(caller, { kind: 'anyUser' });
       return this.#refused(unauthenticated ?? refuse('SESSION_EXPIRED', `session ${stamp.session}`));
     }
-    const admission = this.#sessions.admit(stamp, this.#userIdOf(caller));
+    const admission = this.#sessions.admit(stamp, this.#userIdOf(caller), this.#level >= FREED_ON_CLOSE_LEVEL);
     if (admission.kind === 'refused') return { ...this.#refused(admission.refusal), writes: admission.writes };
     if (admission.kind === 'known') return this.#replay(admission);
     const { outcome, revision, events, writes, grantNames } = this.#applyOfSession(command, entryIndex, caller);

@@ -7,19 +7,21 @@ import type { Random } from '../lib/random.js';
 import type { KvMember } from '../member/kv-member.js';
 import { AutoCompaction } from '../member/maintenance/auto-compaction.js';
 import { AutoDefrag } from '../member/maintenance/auto-defrag.js';
-import { RevisionTimes, type SavedRevisionTimes } from '../member/maintenance/revision-times.js';
-import { RESOURCES, type SpaceParts } from '../member/maintenance/space.js';
+import { RevisionTimes } from '../member/maintenance/revision-times.js';
+import { RESOURCES, type DiskUsage } from '../member/maintenance/space.js';
 import { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { RaftNode } from '../node/raft-node.js';
+import { RevisionTimesFile } from '../storage/data-dir/revision-times-file.js';
 import type { MemberStore } from '../storage/member-store.js';
 
-export interface MaintenanceParts extends Pick<SpaceParts, 'disk'> {
+export interface MaintenanceParts {
   readonly node: RaftNode;
   readonly store: MemberStore;
   readonly member: KvMember;
   readonly heap: HeapAccount;
   readonly measureHeap: () => void;
-  readonly savedTimes: SavedRevisionTimes | undefined;
+  readonly spaceAt: (path: string) => Promise<DiskUsage>;
+  readonly clusterId: bigint;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -29,17 +31,23 @@ export interface Maintenance {
   readonly space: SpaceAlarm;
   readonly times: RevisionTimes;
   readonly tasks: readonly { start(): void; stop(): void }[];
+  /** Resolves when the stopped tasks no longer write to the data directory. */
+  readonly tasksEnded: () => Promise<void>;
 }
 
-export function maintenanceOf(parts: MaintenanceParts, config: ServerConfig): Maintenance {
-  const { member, savedTimes: saved } = parts;
+export async function maintenanceOf(parts: MaintenanceParts, config: ServerConfig): Promise<Maintenance> {
+  const { member, clusterId, logger } = parts;
+  const isOnDisk = config.dataDir !== ':memory:';
+  const disk = isOnDisk ? () => parts.spaceAt(config.dataDir) : undefined;
+  const saved = isOnDisk ? await RevisionTimesFile.open(config.dataDir, clusterId, logger) : undefined;
   const { keptHistory, quotaBackendBytes: quotaBytes, pressureCompaction: hasPressureCompaction = true } = config;
   const hasRetention = keptHistory.ms + keptHistory.revisions > 0;
   // An operator who sets a quota but no retention wants an alarm rather than a shorter history, as in etcd.
   const resources = RESOURCES.filter((resource) => resource !== 'quota' || hasRetention);
   const pressure = hasPressureCompaction ? { resources, member } : undefined;
-  const space = new SpaceAlarm({ ...parts, member: member.admin, quotaBytes, pressure });
+  const space = new SpaceAlarm({ ...parts, member: member.admin, quotaBytes, disk, pressure });
   const times = new RevisionTimes({ ...parts, saved });
   const byRetention = hasRetention ? [new AutoCompaction({ ...parts, times, hasPressureCompaction }, keptHistory)] : [];
-  return { space, times, tasks: [space, times, ...byRetention, new AutoDefrag({ ...parts, member: member.admin })] };
+  const tasks = [space, times, ...byRetention, new AutoDefrag({ ...parts, member: member.admin })];
+  return { space, times, tasks, tasksEnded: async () => saved?.saved() };
 }

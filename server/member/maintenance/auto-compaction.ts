@@ -66,8 +66,7 @@ export class AutoCompaction extends PeriodicTask {
     const { node, member, clock, logger } = this.#parts;
     const [wanted, forced] = [this.#target(1), this.#target(HOLD_FACTOR)];
     // Without compaction under pressure, nothing else would end an alarm that a feed's cursor causes.
-    const isFull =
-      !this.#parts.hasPressureCompaction && node.machine.alarms.all().some(({ type }) => type === 'noSpace');
+    const isFull = !this.#parts.hasPressureCompaction && node.machine.alarms.hasNoSpace;
     const held = isFull ? Infinity : await this.#cursors.lowest(node, clock, forced);
     const revision = Math.min(wanted, held);
     if (!this.#isDue(revision)) return;

@@ -10,6 +10,15 @@ const SLICE_KEYS = 4_096;
 const CURSOR_KEY = /feed\/[^/]{1,128}\/cursor$/;
 const CURSOR_VALUE = /^\{"revision":(\d{1,16}),/;
 
+interface KeyAndValue {
+  readonly key: ByteString;
+  readonly value: ByteString;
+}
+
+export function isFeedCursor({ key, value }: KeyAndValue): boolean {
+  return key.endsWith('/cursor') && CURSOR_KEY.test(key) && CURSOR_VALUE.test(value);
+}
+
 export class FeedCursors {
   /** The key of the lowest cursor at the last search. */
   #lowestKey: ByteString = '';
@@ -21,10 +30,10 @@ export class FeedCursors {
   async lowest(node: Pick<RaftNode, 'machine'>, clock: Clock, floor: number): Promise<number> {
     const least = Math.max(floor, node.machine.compactedRevision - 1, 1);
     let lowest = Infinity;
-    const visit = ({ key, value }: { readonly key: ByteString; readonly value: ByteString }): void => {
-      if (!key.endsWith('/cursor') || !CURSOR_KEY.test(key)) return;
-      const cursor = Number(CURSOR_VALUE.exec(value)?.[1]);
-      if (cursor >= least && cursor < lowest) [lowest, this.#lowestKey] = [cursor, key];
+    const visit = (kv: KeyAndValue): void => {
+      if (!isFeedCursor(kv)) return;
+      const cursor = Number(CURSOR_VALUE.exec(kv.value)?.[1]);
+      if (cursor >= least && cursor < lowest) [lowest, this.#lowestKey] = [cursor, kv.key];
     };
     node.machine.visitKeys(this.#lowestKey, 1, visit);
     if (lowest <= node.machine.compactedRevision) return lowest;

@@ -9,6 +9,7 @@ import { QuorateError } from '../../lib/quorate-error.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import type { Gain } from '../../state/mvcc/history-profile.js';
 import { NO_SIZE } from '../../state/mvcc/store-size.js';
+import { RESERVE_WRITTEN_BYTES } from '../../state/reserve.js';
 import { AS_MEMBER, type Member } from '../member.js';
 import { FeedCursors } from './feed-cursors.js';
 import { DISK_ENOUGH, type Resource, type Space } from './space.js';
@@ -27,6 +28,8 @@ const GOAL_SHARE = 0.75;
 export const GAIN_MIN = 0.02;
 /** If the live data alone exceeds the goal, a compaction keeps this part of the history. */
 const KEPT_PART = 0.25;
+/** A compaction refills the reserve when a quarter is used, which is half of what data may use. */
+const REFILLED_BYTES = RESERVE_WRITTEN_BYTES / 4;
 
 const SLICE_VERSIONS = 8_192;
 /** After an attempt without a compaction, the next one waits this long, or until the pressure has risen by half of GAIN_MIN. */
@@ -108,10 +111,12 @@ export class PressureCompaction {
     return machine.alarms.find(id, 'noSpace') !== undefined;
   }
 
-  /** During an alarm, any compaction is worthwhile that can end it. */
+  /** During an alarm, any compaction is worthwhile that can end it, or that the reserve needs to go on. */
   #gainMin(resource: Resource): number {
-    const endsAlarm = this.#hasAlarm && this.#parts.space.share(resource) - this.reclaimable(resource) < PRESSURE_SHARE;
-    return endsAlarm ? 0 : GAIN_MIN;
+    const { node, space } = this.#parts;
+    if (!this.#hasAlarm) return GAIN_MIN;
+    const endsAlarm = space.share(resource) - this.reclaimable(resource) < PRESSURE_SHARE;
+    return endsAlarm || (node.machine.alarms.reserve?.writtenBytes ?? 0) >= REFILLED_BYTES ? 0 : GAIN_MIN;
   }
 
   /** Returns whether the history was compacted. Never rejects. */

@@ -11,7 +11,8 @@ import { authChangeFromWire, authChangeToWire } from './auth-change-codec.js';
 import type { LoggedCommand, Origin, ProposalId } from './logged-command.js';
 import { deleteFromWire, deleteToWire, putFromWire, putToWire, txnFromWire, txnToWire } from './op-codec.js';
 import { encodePut, readPut } from './put-codec.js';
-import type { ChangeMemberCommand, Command, LeaseGranted, Stamp } from '../../state/model/command.js';
+import type { ChangeMemberCommand, Command, LeaseGranted, ReserveUse, Stamp } from '../../state/model/command.js';
+import { reserveUseOf } from '../../state/reserve.js';
 import { alarmFromWire, alarmToWire } from '../../storage/codec/alarm-records.js';
 import { acquireRequestFromWire, acquireRequestToWire } from '../../storage/codec/grant-codec.js';
 
@@ -19,10 +20,15 @@ export type { Origin, ProposalId };
 
 const COMMAND_VERSION = 1;
 
+/** Indexed by protobuf enum number. */
+const RESERVE_USES: readonly (ReserveUse | undefined)[] = [undefined, 'records', 'data'];
+
 const writer = new ReusedWriter(() => new BinaryWriter());
 
 export function encodeCommand(id: ProposalId, command: Command, { stamp, caller = NOBODY }: Origin = {}): Buffer {
-  if (command.kind === 'put' && command.lease === 0n) return encodePut(id, command, stamp, caller);
+  const reserve = reserveUseOf(command);
+  if (command.kind === 'put' && command.lease === 0n && reserve === undefined)
+    return encodePut(id, command, stamp, caller);
   const message: wire.LogCommand = {
     version: COMMAND_VERSION,
     // `raiseLevel` deliberately has no ID. Builds that predate this command skip unknown commands but stop on a missing
@@ -31,6 +37,7 @@ export function encodeCommand(id: ProposalId, command: Command, { stamp, caller 
     command: toWire(command),
     stamp: stamp && stampToWire(stamp),
     caller: BigInt(caller),
+    reserve: RESERVE_USES.indexOf(reserve) as wire.ReserveUse,
   };
   return writer.encode((to) => wire.LogCommand.encode(message, to));
 }
@@ -52,7 +59,7 @@ export function decodeCommand(bytes: Uint8Array): LoggedCommand {
   }
 }
 
-function loggedFromWire({ version, id, command, stamp, caller }: wire.LogCommand): LoggedCommand {
+function loggedFromWire({ version, id, command, stamp, caller, reserve }: wire.LogCommand): LoggedCommand {
   if (id === undefined && command?.$case !== 'raiseLevel')
     throw new InvariantError('a log entry without a proposal id');
   if (version !== COMMAND_VERSION || command === undefined) {
@@ -60,10 +67,17 @@ function loggedFromWire({ version, id, command, stamp, caller }: wire.LogCommand
   }
   return {
     id: id === undefined ? NO_PROPOSAL : { member: id.member, boot: safeInteger(id.boot), seq: safeInteger(id.seq) },
-    command: fromWire(command),
+    command: withReserve(fromWire(command), reserve),
     caller: safeInteger(caller),
     ...(stamp !== undefined && { stamp: stampFromWire(stamp) }),
   };
+}
+
+function withReserve(command: Command, number: wire.ReserveUse): Command {
+  if (number === wire.ReserveUse.NONE) return command;
+  const reserve = RESERVE_USES[number];
+  if (reserve !== undefined && (command.kind === 'put' || command.kind === 'txn')) return { ...command, reserve };
+  throw new NewerReleaseError(`an unknown use ${number} of the reserve by a ${command.kind}`);
 }
 
 function stampToWire({ session, sequence, settled }: Stamp): wire.Stamp {

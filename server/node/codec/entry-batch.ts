@@ -6,6 +6,7 @@ import { InvariantError } from '../../lib/assert.js';
 import { WireReader } from '../../lib/wire-reader.js';
 import { bytesFieldSize, WireWriter } from '../../lib/wire-writer.js';
 import type { Command } from '../../state/model/command.js';
+import { reserveUseOf } from '../../state/reserve.js';
 import { LIMITS } from '../limits.js';
 
 /** The first byte of an entry with several commands (LogBatch). A single LogCommand starts with another tag. */
@@ -16,9 +17,10 @@ const writer = new WireWriter();
 
 /**
  * Whether a command may share a log entry: a put, or a transaction of one addition. Neither deletes keys, which would
- * have to be prepared before the entry is applied.
+ * have to be prepared before the entry is applied. A write from the reserve has its own rule for the feature level.
  */
 export function canShareEntry(command: Command): boolean {
+  if (reserveUseOf(command) !== undefined) return false;
   if (command.kind !== 'txn') return command.kind === 'put';
   const { compares, success, failure } = command;
   return compares.length + failure.length === 0 && success.length === 1 && success[0]?.kind === 'add';

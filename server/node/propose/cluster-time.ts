@@ -7,14 +7,14 @@
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, Term } from '../../raft/types.js';
 import type { Command } from '../../state/model/command.js';
-import { CLUSTER_TIME_PERIOD_MS } from '../../state/session/session-limits.js';
+import { CLUSTER_TIME_PERIOD_MS, FREED_ON_CLOSE_LEVEL } from '../../state/session/session-limits.js';
 import type { StateMachine } from '../../state/state-machine.js';
 
 export interface ClusterTimeParts {
   readonly raft: Pick<Raft, 'role' | 'term' | 'proposeOwn'>;
   /** Returns the current state machine and the last applied entry. */
   readonly state: () => {
-    readonly machine: Pick<StateMachine, 'sessions' | 'grants' | 'auth'>;
+    readonly machine: Pick<StateMachine, 'sessions' | 'grants' | 'auth' | 'level'>;
     readonly applied: EntryId;
   };
   /** Encodes a command as the data of a log entry. No client request waits for that entry's result. */
@@ -52,7 +52,8 @@ export class ClusterTime {
     if (!isTimeNeeded) leaderTerm.advancedTo = now;
     if (!isTimeNeeded || applied.index < leaderTerm.index) return;
     const passed = now - leaderTerm.advancedTo;
-    const isWanted = sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));
+    const hasClosed = sessions.closedCount > 0 && machine.level >= FREED_ON_CLOSE_LEVEL;
+    const isWanted = hasClosed || sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));
     if (passed >= CLUSTER_TIME_PERIOD_MS || isWanted) this.#advance(leaderTerm, sessions.timeMs, passed, now);
   }
 

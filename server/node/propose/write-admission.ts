@@ -5,7 +5,7 @@
  */
 import type { HeapAccount } from '../../lib/heap-account.js';
 import { memberName } from '../../lib/member-name.js';
-import { type HeapLoad, type HeapUse, roomFor } from '../../lib/memory-budget.js';
+import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../lib/memory-budget.js';
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
 import { GROWTH_PER_BYTE_MAX, growthOf, sumOf } from '../../state/command-growth.js';
@@ -82,7 +82,8 @@ export class WriteAdmission {
     const growth = sumOf(commandsIn(data).map((one) => growthOf(decodeCommand(one).command, state().machine)));
     if (growth === undefined) return 0;
     const { member, limitBytes, bytes } = this.#leastRoom(growth.use);
-    if (pendingBytes + growth.bytes <= Math.min(bytes, heap.freeBytes)) return growth.bytes;
+    if (pendingBytes + growth.bytes <= Math.min(bytes, growth.use === 'data' ? heap.freeBytes : Infinity))
+      return growth.bytes;
     const room = `the heap of ${memberName(member)} has room for ${Math.max(0, Math.floor(bytes))} of its ${limitBytes} bytes`;
     return growth.bytes > bytes
       ? { code: 'NO_SPACE', detail: `the request needs ${growth.bytes} bytes, and ${room}` }
@@ -105,11 +106,16 @@ export class WriteAdmission {
 
   #leastRoom(use: HeapUse): Room {
     const { raft, heap, state } = this.#parts;
-    let least: Room = { member: raft.id, limitBytes: heap.limitBytes, bytes: roomFor(use, heap) };
+    const { machine } = state();
+    const roomIn = (load: HeapLoad): number =>
+      use === 'data' ? roomFor(use, load) : guaranteedRoomFor(use, load, machine.heapBytesOf(use));
+    let least: Room = { member: raft.id, limitBytes: heap.limitBytes, bytes: roomIn(heap) };
     for (const [member, { limitBytes, otherBytes }] of this.#reports) {
-      const retainedBytes = state().machine.heapBytes + otherBytes;
-      const load: HeapLoad = { limitBytes, retainedBytes, deletingBytes: heap.deletingBytes };
-      const bytes = roomFor(use, load);
+      const bytes = roomIn({
+        limitBytes,
+        retainedBytes: machine.heapBytes + otherBytes,
+        deletingBytes: heap.deletingBytes,
+      });
       if (bytes < least.bytes) least = { member, limitBytes, bytes };
     }
     return least;

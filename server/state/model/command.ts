@@ -37,6 +37,12 @@ export interface Stamp {
   readonly settled: number;
 }
 
+/**
+ * Why a write may use the reserve during a NOSPACE alarm (state/reserve.ts). `records`: it stores only a recipe's own
+ * records. `data`: it moves a job, or stores an application's data together with an acknowledgement or a feed's cursor.
+ */
+export type ReserveUse = 'records' | 'data';
+
 export interface PutCommand {
   readonly kind: 'put';
   readonly key: ByteString;
@@ -46,6 +52,8 @@ export interface PutCommand {
   readonly prevKv: boolean;
   readonly ignoreValue: boolean;
   readonly ignoreLease: boolean;
+  /** Never set inside a transaction. */
+  readonly reserve?: ReserveUse;
 }
 
 export interface DeleteRangeCommand {
@@ -61,6 +69,8 @@ export interface TxnCommand {
   readonly compares: readonly Compare[];
   readonly success: readonly TxnOp[];
   readonly failure: readonly TxnOp[];
+  /** Never set in a nested transaction. */
+  readonly reserve?: ReserveUse;
 }
 
 export type TxnOp =
@@ -260,6 +270,15 @@ export interface Alarm {
   readonly type: AlarmType;
   /** True if the member raised the alarm and will clear it itself. False if an operator raised it. */
   readonly isOwn: boolean;
+  /** Set on one NOSPACE alarm once a write has used the reserve. */
+  readonly reserve?: ReserveState;
+}
+
+export interface ReserveState {
+  /** The size of the existing keys before the first write that used the reserve. */
+  readonly liveBytes: number;
+  /** The bytes that such writes have stored since the last compaction. */
+  readonly writtenBytes: number;
 }
 
 export interface ChangeAlarmCommand {

@@ -4,10 +4,14 @@ export const SESSIONS_MAX = 65_536;
 export const CLIENT_NAME_LENGTH_MAX = 128;
 /**
  * A client closes its session by acknowledging this sequence number. The cluster then drops the session's cached
- * replies and rejects its later writes. Older releases do the same, so closing needs no new feature level. The
- * session's record stays until the session expires.
+ * replies and rejects its later writes.
  */
 export const SETTLED_WHEN_CLOSED = Number.MAX_SAFE_INTEGER;
+/**
+ * From this feature level on, a closed session is deleted at once. Its ID is never reused, so a late write is still
+ * rejected. Below this level, the session's record stays until it expires.
+ */
+export const FREED_ON_CLOSE_LEVEL = 6;
 /** The maximum TTL of a client session: one day. */
 export const SESSION_TTL_MS_MAX = 86_400_000;
 

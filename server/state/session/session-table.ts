@@ -35,7 +35,7 @@ export type SessionRecord = Extract<StateWrite, { readonly kind: 'sessionClock' 
 /** The read-only part of the table, for code outside apply. */
 export type SessionView = Pick<
   SessionTable,
-  'size' | 'openCount' | 'bytes' | 'timeMs' | 'lastId' | 'hasOverdue' | 'get' | 'all'
+  'size' | 'openCount' | 'closedCount' | 'bytes' | 'timeMs' | 'lastId' | 'hasOverdue' | 'get' | 'all'
 >;
 
 export class SessionTable {
@@ -45,15 +45,18 @@ export class SessionTable {
   #lastId = 0;
   #bytes = 0;
   #hasOverdue = false;
+  #closedCount = 0;
 
   get size(): number {
     return this.#sessions.size;
   }
   /** The number of sessions that their clients have not closed. */
   get openCount(): number {
-    let count = 0;
-    for (const { settled } of this.#sessions.values()) if (settled !== SETTLED_WHEN_CLOSED) count += 1;
-    return count;
+    return this.size - this.#closedCount;
+  }
+  /** The number of closed sessions that are not deleted yet. */
+  get closedCount(): number {
+    return this.#closedCount;
   }
   /** The estimated size of all stored replies. */
   get bytes(): number {
@@ -111,11 +114,14 @@ export class SessionTable {
 
   /**
    * Classifies a session write as new, a retry or invalid. `user` is the caller's user ID, or 0 without authentication.
-   * Right after applying a new write, call `keep` to store its reply.
+   * Right after applying a new write, call `keep` to store its reply. With `freesClosed`, closing deletes the session.
    */
-  admit({ session: id, sequence, settled }: Stamp, user = 0): Admission {
+  admit({ session: id, sequence, settled }: Stamp, user = 0, freesClosed = false): Admission {
     const session = this.#sessions.get(id);
     if (session === undefined) return refused(refuse('SESSION_EXPIRED', `session ${id}`), []);
+    if (settled === SETTLED_WHEN_CLOSED && freesClosed)
+      return refused(refuse('SEQUENCE_SETTLED', `session ${id} is closed`), this.#delete(session));
+    if (settled === SETTLED_WHEN_CLOSED && !session.isClosed) this.#closedCount += 1;
     const bytesBefore = session.bytes;
     const writes: StateWrite[] = [];
     const isNew = session.claim(user);
@@ -140,9 +146,13 @@ export class SessionTable {
   /**
    * Advances the replicated clock and expires idle sessions. The clock moves by at most CLUSTER_TIME_PERIOD_MS per
    * command, so a session's idle time on this clock is overstated by at most that period, however long the cluster had
-   * no leader.
+   * no leader. With `freesClosed`, it also deletes the sessions that were closed at a lower feature level.
    */
-  advance({ term, ms }: ClusterTimeCommand, entryTerm: number): { expired: readonly number[]; writes: StateWrite[] } {
+  advance(
+    { term, ms }: ClusterTimeCommand,
+    entryTerm: number,
+    freesClosed = false,
+  ): { expired: readonly number[]; writes: StateWrite[] } {
     const expired: number[] = [];
     const writes: StateWrite[] = [];
     if (term !== entryTerm || !Number.isSafeInteger(ms)) return { expired, writes };
@@ -154,18 +164,14 @@ export class SessionTable {
     this.#hasOverdue = false;
     let deletes = 0;
     for (const session of this.#sessions.values()) {
-      if (!session.isExpired(this.#timeMs, CLUSTER_TIME_PERIOD_MS)) continue;
-      const sequences = session.storedSequences();
-      deletes += sequences.length + 1;
+      if (!session.isExpired(this.#timeMs, CLUSTER_TIME_PERIOD_MS) && !(freesClosed && session.isClosed)) continue;
+      deletes += session.storedSequences().length + 1;
       if (expired.length > 0 && deletes > EXPIRE_RECORDS_TARGET) {
         this.#hasOverdue = true;
         break;
       }
-      this.#sessions.delete(session.id);
-      this.#bytes -= session.bytes;
       expired.push(session.id);
-      for (const sequence of sequences) writes.push({ kind: 'deleteReply', session: session.id, sequence });
-      writes.push({ kind: 'deleteSession', id: session.id });
+      writes.push(...this.#delete(session));
     }
     return { expired, writes };
   }
@@ -189,7 +195,19 @@ export class SessionTable {
     for (const session of this.#sessions.values()) {
       session.finishRestore();
       this.#bytes += session.bytes;
+      this.#closedCount += Number(session.isClosed);
     }
+  }
+
+  #delete(session: Session): readonly StateWrite[] {
+    const { id } = session;
+    this.#sessions.delete(id);
+    this.#bytes -= session.bytes;
+    this.#closedCount -= Number(session.isClosed);
+    const replies = session
+      .storedSequences()
+      .map((sequence) => ({ kind: 'deleteReply', session: id, sequence }) as const);
+    return [...replies, { kind: 'deleteSession', id }];
   }
 
   #checkSequence(session: Session, sequence: number): Refusal | undefined {

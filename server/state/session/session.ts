@@ -10,7 +10,7 @@
 import { assert } from '../../lib/assert.js';
 import type { SessionOutcome, SessionInfo, SessionReply } from '../model/result.js';
 import { replyBytes } from './reply-size.js';
-import { WINDOW_REPLIES } from './session-limits.js';
+import { SETTLED_WHEN_CLOSED, WINDOW_REPLIES } from './session-limits.js';
 
 export interface KeptReply {
   readonly outcome: SessionOutcome;
@@ -54,6 +54,9 @@ export class Session {
   }
   get settled(): number {
     return this.#settled;
+  }
+  get isClosed(): boolean {
+    return this.#settled === SETTLED_WHEN_CLOSED;
   }
   /** The sequence number that the next new write must have. */
   get next(): number {

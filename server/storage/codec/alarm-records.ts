@@ -1,5 +1,6 @@
 /** Encodes and decodes alarms for the store and the log. */
 import * as wire from '@quorate/proto/quorate/internal/command.js';
+import { safeInteger } from '../../lib/integers.js';
 import type { Alarm, AlarmType } from '../../state/model/command.js';
 import { alarmSubkey } from './keys.js';
 import { enumValueAt } from './query-codec.js';
@@ -7,12 +8,18 @@ import { enumValueAt } from './query-codec.js';
 /** Indexed by protobuf enum number. */
 const ALARM_TYPES: readonly AlarmType[] = ['noSpace', 'corrupt'];
 
-export function alarmToWire({ member, type, isOwn }: Alarm): wire.Alarm {
-  return { member, type: ALARM_TYPES.indexOf(type) as wire.AlarmType, isOwn };
+export function alarmToWire({ member, type, isOwn, reserve }: Alarm): wire.Alarm {
+  const used = reserve && { liveBytes: BigInt(reserve.liveBytes), writtenBytes: BigInt(reserve.writtenBytes) };
+  return { member, type: ALARM_TYPES.indexOf(type) as wire.AlarmType, isOwn, reserve: used };
 }
 
-export function alarmFromWire({ member, type, isOwn }: wire.Alarm): Alarm {
-  return { member, type: enumValueAt(ALARM_TYPES, type), isOwn };
+export function alarmFromWire({ member, type, isOwn, reserve }: wire.Alarm): Alarm {
+  const alarm = { member, type: enumValueAt(ALARM_TYPES, type), isOwn };
+  if (reserve === undefined) return alarm;
+  return {
+    ...alarm,
+    reserve: { liveBytes: safeInteger(reserve.liveBytes), writtenBytes: safeInteger(reserve.writtenBytes) },
+  };
 }
 
 export function subkeyOfAlarm({ member, type }: Alarm): Buffer {

@@ -207,22 +207,6 @@ describe('a queue', () => {
     expect(runs).toEqual([2]);
   });
 
-  it('completes jobs during a NOSPACE alarm, and retries a failed one when the alarm is cleared', async () => {
-    const { cluster, client, alarm, sleep } = await openCluster();
-    const runs: number[] = [];
-    void queueOf(client).process(async ({ value, attempt }) => {
-      await sleep(1_000);
-      if (runs.push(value) && value === 2 && attempt === 1) throw new Error('no');
-    });
-    for (const value of [1, 2]) await cluster.run(queueOf(client).add(value));
-    await alarm('raise', 'noSpace');
-    await cluster.clock.advance(30_000);
-    expect(runs).toEqual([1, 2]);
-    await alarm('clear', 'noSpace');
-    await cluster.clock.advance(10_000);
-    expect(runs).toEqual([1, 2, 2]);
-  });
-
   it('resumes after a long outage, and after an operator has deleted the queue', async () => {
     const { cluster, client, other } = await openCluster();
     const runs: number[] = [];

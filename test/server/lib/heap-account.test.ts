@@ -66,6 +66,13 @@ describe('HeapAccount', () => {
     expect(heap.retainedBytes).toBe(700 * MIB);
   });
 
+  it('leaves a little for connections and requests if data has overfilled the heap', () => {
+    const { heap } = accountWith(860 - 16, 300_000);
+    expect([heap.freeBytes < 0, heap.tryReserve(5 * MIB)]).toEqual([true, true]);
+    const { heap: overfull } = accountWith(860 - 16);
+    expect([overfull.tryRetain(9 * MIB), overfull.tryRetain(2 * MIB)]).toEqual([true, false]);
+  });
+
   it('loads every state that it would accept, and a larger one only if its values are outside the heap', () => {
     const heap = new HeapAccount(64 * MIB);
     const accepted = roomFor('access', heap);

@@ -67,6 +67,7 @@ const { txn } = fc.letrec<{ txn: TxnCommand; op: TxnOp }>((tie) => ({
 }));
 
 export const command: fc.Arbitrary<Command> = fc.oneof(
+  fc.tuple(put, fc.constantFrom('records' as const, 'data' as const)).map(([one, reserve]) => ({ ...one, reserve })),
   put,
   deleteRange,
   txn,

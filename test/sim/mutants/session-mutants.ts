@@ -140,14 +140,12 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
         file: TABLE,
         find:
           '    const session = this.#sessions.get(id);\n' +
-          "    if (session === undefined) return refused(refuse('SESSION_EXPIRED', `session ${id}`), []);\n" +
-          '    const bytesBefore',
+          "    if (session === undefined) return refused(refuse('SESSION_EXPIRED', `session ${id}`), []);\n",
         replace:
           '    const applied = sequence - 1;\n' +
           "    const fields = { id, clientName: '', ttlMs: 60_000, settled: applied, applied, contactMs: this.#timeMs };\n" +
           '    const session = this.#sessions.get(id) ?? new Session({ ...fields, user });\n' +
-          '    this.#sessions.set(id, session);\n' +
-          '    const bytesBefore',
+          '    this.#sessions.set(id, session);\n',
       },
     ],
   },

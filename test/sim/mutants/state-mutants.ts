@@ -76,8 +76,8 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'state/state-machine.ts',
-        find: "const writes: readonly StateWrite[] = [{ kind: 'compacted', revision: command.revision }];",
-        replace: 'const writes: readonly StateWrite[] = [];',
+        find: "{ kind: 'compacted', revision: command.revision },",
+        replace: '',
       },
     ],
   },

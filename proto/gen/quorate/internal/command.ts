@@ -17,6 +17,26 @@ export const protobufFileName = "quorate/internal/command.proto";
  * are never renumbered, reused or given a new default.
  */
 
+/** Why a write may use the reserve during a NOSPACE alarm. */
+export const ReserveUse = {
+  /** NONE - The write may not use the reserve. */
+  NONE: 0,
+  /** RECORDS - It stores the record of a consumer, a partition, an instance or a feed's cursor. It may use the whole reserve. */
+  RECORDS: 1,
+  /** DATA - It moves a job, or stores an application's data with an acknowledgement or a cursor. It may use half of the reserve. */
+  DATA: 2,
+  UNRECOGNIZED: -1,
+} as const;
+
+export type ReserveUse = typeof ReserveUse[keyof typeof ReserveUse];
+
+export namespace ReserveUse {
+  export type NONE = typeof ReserveUse.NONE;
+  export type RECORDS = typeof ReserveUse.RECORDS;
+  export type DATA = typeof ReserveUse.DATA;
+  export type UNRECOGNIZED = typeof ReserveUse.UNRECOGNIZED;
+}
+
 /** A comparison operator. */
 export const CompareResult = {
   /** EQUAL - The stored property equals the operand. */
@@ -253,6 +273,8 @@ export interface LogCommand {
    * takes effect from feature level 3, so older releases can ignore it.
    */
   caller: bigint;
+  /** Lets a put or a transaction use the reserve during a NOSPACE alarm. Requires feature level 6. */
+  reserve: ReserveUse;
 }
 
 /**
@@ -674,6 +696,16 @@ export interface Alarm {
   type: AlarmType;
   /** True if the member raised the alarm itself, in which case it also clears the alarm automatically. */
   isOwn: boolean;
+  /** Set on one stored NOSPACE alarm once a write has used the reserve. Requires feature level 6. */
+  reserve: ReserveState | undefined;
+}
+
+/** How much of the reserve the writes during a NOSPACE alarm have used. */
+export interface ReserveState {
+  /** The size of the existing keys before the first such write. */
+  liveBytes: bigint;
+  /** The bytes that such writes have stored since the last compaction. */
+  writtenBytes: bigint;
 }
 
 /** Enables or disables authentication, or changes users, roles or permissions. */
@@ -787,7 +819,7 @@ export interface Permission {
 }
 
 function createBaseLogCommand(): LogCommand {
-  return { version: 0, id: undefined, command: undefined, stamp: undefined, caller: 0n };
+  return { version: 0, id: undefined, command: undefined, stamp: undefined, caller: 0n, reserve: 0 };
 }
 
 export const LogCommand: MessageFns<LogCommand> = {
@@ -868,6 +900,9 @@ export const LogCommand: MessageFns<LogCommand> = {
         throw new globalThis.Error("value provided for field message.caller of type uint64 too large");
       }
       writer.uint32(176).uint64(message.caller);
+    }
+    if (message.reserve !== 0) {
+      writer.uint32(200).int32(message.reserve);
     }
     return writer;
   },
@@ -1080,6 +1115,14 @@ export const LogCommand: MessageFns<LogCommand> = {
             message.caller = reader.uint64() as bigint;
             continue;
           }
+          case 25: {
+            if (tag !== 200) {
+              break;
+            }
+
+            message.reserve = reader.int32() as any;
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1226,6 +1269,7 @@ export const LogCommand: MessageFns<LogCommand> = {
     }
     message.stamp = (object.stamp !== undefined && object.stamp !== null) ? Stamp.fromPartial(object.stamp) : undefined;
     message.caller = (object.caller !== undefined && object.caller !== null) ? BigInt(object.caller) : 0n;
+    message.reserve = object.reserve ?? 0;
     return message;
   },
 };
@@ -4399,7 +4443,7 @@ export const ChangeAlarmCommand: MessageFns<ChangeAlarmCommand> = {
 };
 
 function createBaseAlarm(): Alarm {
-  return { member: 0n, type: 0, isOwn: false };
+  return { member: 0n, type: 0, isOwn: false, reserve: undefined };
 }
 
 export const Alarm: MessageFns<Alarm> = {
@@ -4415,6 +4459,9 @@ export const Alarm: MessageFns<Alarm> = {
     }
     if (message.isOwn !== false) {
       writer.uint32(24).bool(message.isOwn);
+    }
+    if (message.reserve !== undefined) {
+      ReserveState.encode(message.reserve, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -4456,6 +4503,14 @@ export const Alarm: MessageFns<Alarm> = {
             message.isOwn = reader.bool();
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.reserve = ReserveState.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -4476,6 +4531,84 @@ export const Alarm: MessageFns<Alarm> = {
     message.member = (object.member !== undefined && object.member !== null) ? BigInt(object.member) : 0n;
     message.type = object.type ?? 0;
     message.isOwn = object.isOwn ?? false;
+    message.reserve = (object.reserve !== undefined && object.reserve !== null)
+      ? ReserveState.fromPartial(object.reserve)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseReserveState(): ReserveState {
+  return { liveBytes: 0n, writtenBytes: 0n };
+}
+
+export const ReserveState: MessageFns<ReserveState> = {
+  encode(message: ReserveState, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.liveBytes !== 0n) {
+      if (BigInt.asUintN(64, message.liveBytes) !== message.liveBytes) {
+        throw new globalThis.Error("value provided for field message.liveBytes of type uint64 too large");
+      }
+      writer.uint32(8).uint64(message.liveBytes);
+    }
+    if (message.writtenBytes !== 0n) {
+      if (BigInt.asUintN(64, message.writtenBytes) !== message.writtenBytes) {
+        throw new globalThis.Error("value provided for field message.writtenBytes of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.writtenBytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReserveState {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReserveState();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.liveBytes = reader.uint64() as bigint;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.writtenBytes = reader.uint64() as bigint;
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReserveState>): ReserveState {
+    return ReserveState.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReserveState>): ReserveState {
+    const message = createBaseReserveState();
+    message.liveBytes = (object.liveBytes !== undefined && object.liveBytes !== null) ? BigInt(object.liveBytes) : 0n;
+    message.writtenBytes = (object.writtenBytes !== undefined && object.writtenBytes !== null)
+      ? BigInt(object.writtenBytes)
+      : 0n;
     return message;
   },
 };

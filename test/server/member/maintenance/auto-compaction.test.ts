@@ -45,7 +45,7 @@ async function compactions(
     get compactedRevision() {
       return done.at(-1)?.[1] ?? -1;
     },
-    alarms: { all: () => alarms },
+    alarms: { hasNoSpace: alarms.length > 0 },
     visitKeys(from: string, _max: number, visit: (kv: object) => void) {
       const [first, next] = Object.entries(keys).filter(([key]) => key >= from);
       if (first !== undefined) onVisit(first[0], seconds() / 60);
@@ -170,11 +170,10 @@ it('keeps a number of revisions', async () => {
 });
 
 it('compacts only on the leader, and at once on a new one', async () => {
-  const [[second = 0, revision = 0] = []] = await compactions({ ms: 10 * MINUTE }, 31, {
+  const [first] = await compactions({ ms: 10 * MINUTE }, 31, {
     leads: (minute) => minute > 29,
   });
-  expect(second).toBe(1_741);
-  expect(revision).toBeGreaterThan(1_741 - 620);
+  expect(first).toEqual([1_741, expect.toSatisfy((revision: number) => revision > 1_741 - 620)]);
 });
 
 it('retries a failed compaction', async () => {

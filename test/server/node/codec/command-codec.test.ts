@@ -14,7 +14,7 @@ const ID = { member: 3n, boot: 2, seq: 9 };
 /** Encodes an arbitrary LogCommand, such as a malformed one or one from another release. */
 function written(parts: Partial<LogCommand>): Buffer {
   const id = { member: 3n, boot: 2n, seq: 9n };
-  const whole: LogCommand = { version: 1, id, command: undefined, stamp: undefined, caller: 0n, ...parts };
+  const whole: LogCommand = { version: 1, id, command: undefined, stamp: undefined, caller: 0n, reserve: 0, ...parts };
   return Buffer.from(LogCommand.encode(whole, new BinaryWriter()).finish());
 }
 

@@ -39,6 +39,7 @@ function generated(
     command: { $case: 'put', value: { ...bare, prevKv, ignoreValue, ignoreLease } },
     stamp: written && wireStamp(written),
     caller: BigInt(caller),
+    reserve: 0,
   };
   return Buffer.from(LogCommand.encode(message).finish());
 }

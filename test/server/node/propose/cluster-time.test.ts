@@ -131,6 +131,7 @@ describe("the cluster's time", () => {
           sessions: Object.assign(sessions, { get: () => undefined, all: () => [].values() }),
           grants: rig.machine.grants,
           auth: rig.machine.auth,
+          level: 0,
         },
         applied: { index: 5, term: 3 },
       }),

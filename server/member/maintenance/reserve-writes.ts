@@ -1,0 +1,56 @@
+/**
+ * Recognizes the writes with which the SDK's recipes drain a full store or keep an application safe, so that they may use
+ * the reserve during a NOSPACE alarm. The member that receives a write decides by its keys and operations, so clients of
+ * earlier releases benefit too. Only the result is logged, so these rules may change without a feature level.
+ */
+import type { Command, PlainOp, ReserveUse, TxnOp } from '../../state/model/command.js';
+import { opsThatNeedSpace } from '../../state/reserve.js';
+import { isFeedCursor } from './feed-cursors.js';
+
+/** A key can have any namespace before it, so only its end is matched. The SDK's names fit into this many bytes. */
+const KEY_END_BYTES = 320;
+/** A queue's consumer, a partition worker, or the owner of a partition. */
+const WORKER_KEY = /(?:queue\/[^/]+\/consumers|partitions\/[^/]+\/(?:workers|owners))\/[^/]+$/;
+const INSTANCE_KEY = /registry\/[^/]+\/[^/]+$/;
+const INSTANCE_VALUE = /^\{"address":.*"state":"(?:ready|failing|draining)"/s;
+/** The largest record of a recipe: an instance with the longest address and metadata. */
+const RECORD_BYTES_MAX = 20 * 1024;
+
+/** Returns `command`, marked for the reserve if it may use it. */
+export function markForReserve(command: Command): Command {
+  if (command.kind !== 'put' && command.kind !== 'txn') return command;
+  const reserve = useOf(command);
+  return reserve === undefined ? command : { ...command, reserve };
+}
+
+function useOf(command: TxnOp): ReserveUse | undefined {
+  const writes = opsThatNeedSpace(command);
+  const [first] = writes;
+  if (first === undefined) return undefined;
+  // The second write of an instance is its DNS record.
+  const isOfInstance = isInstance(first) && writes.length <= 2 && writes.every(isSmallPut);
+  if (isOfInstance || writes.every((op) => isWorker(op) || isCursor(op))) return 'records';
+  const movesJobs = writes.every((op) => op.kind === 'enqueue' && op.maxDepth === 0);
+  return movesJobs || writes.some(isCursor) || endsAttempt(command) ? 'data' : undefined;
+}
+
+function isSmallPut(op: PlainOp): op is Extract<PlainOp, { kind: 'put' }> {
+  return op.kind === 'put' && !op.ignoreValue && op.key.length + op.value.length <= RECORD_BYTES_MAX;
+}
+
+function isWorker(op: PlainOp): boolean {
+  return isSmallPut(op) && op.lease !== 0n && WORKER_KEY.test(op.key.slice(-KEY_END_BYTES));
+}
+
+function isInstance(op: PlainOp): boolean {
+  if (!isSmallPut(op) || (op.lease === 0n && !op.ignoreLease)) return false;
+  return INSTANCE_KEY.test(op.key.slice(-KEY_END_BYTES)) && INSTANCE_VALUE.test(op.value);
+}
+
+function isCursor(op: PlainOp): boolean {
+  return isSmallPut(op) && isFeedCursor(op);
+}
+
+function endsAttempt(op: TxnOp): boolean {
+  return op.kind === 'txn' ? op.success.some(endsAttempt) : op.kind === 'claim' && op.token > 0;
+}

@@ -1,0 +1,55 @@
+/** The bounds of the reserve, which apply enforces. */
+import { describe, expect, it } from 'vitest';
+import type { Command, ReserveUse } from '../../../server/state/model/command.js';
+import { RESERVE_LIVE_BYTES, RESERVE_WRITTEN_BYTES } from '../../../server/state/reserve.js';
+import { compact, del, put } from './commands.js';
+import { MachineOnDisk } from './machine-on-disk.js';
+
+const VALUE = 'x'.repeat(128 * 1024);
+const alarm = (change: 'raise' | 'clear'): Command => ({
+  kind: 'changeAlarm',
+  change,
+  alarm: { member: 1n, type: 'noSpace', isOwn: true },
+});
+
+function fullStore(): MachineOnDisk {
+  const store = new MachineOnDisk();
+  store.apply(put('backlog', VALUE.repeat(4)));
+  store.apply(alarm('raise'));
+  return store;
+}
+
+/** Returns the bytes that the store accepts from the reserve. It restarts after each write. */
+function acceptedBytes(store: MachineOnDisk, reserve: ReserveUse, keyOf: (n: number) => string): number {
+  for (let n = 0; ; n += 1) {
+    const { outcome } = store.apply(put(keyOf(n), VALUE, { reserve }));
+    if (!outcome.ok) return outcome.code === 'NO_SPACE' ? n * VALUE.length : Number.NaN;
+    store.restart();
+  }
+}
+
+describe('the reserve', () => {
+  it('lets data grow the keys by half of its size, records by all of it, and a delete frees it', () => {
+    const store = fullStore();
+    expect(acceptedBytes(store, 'data', (n) => `data ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
+    expect(acceptedBytes(store, 'records', (n) => `record ${n}`)).toBe(RESERVE_LIVE_BYTES / 2);
+    store.apply(del('backlog'));
+    expect(acceptedBytes(store, 'records', (n) => `later ${n}`)).toBe(4 * VALUE.length);
+  });
+
+  it('bounds the history of overwrites until the next compaction', () => {
+    const store = fullStore();
+    expect(acceptedBytes(store, 'data', () => 'job')).toBe(RESERVE_WRITTEN_BYTES / 2);
+    store.apply(compact(store.machine.revision));
+    expect(acceptedBytes(store, 'data', () => 'job')).toBe(RESERVE_WRITTEN_BYTES / 2);
+  });
+
+  it('is whole again at the next alarm, and unused without one', () => {
+    const store = fullStore();
+    acceptedBytes(store, 'records', (n) => `first ${n}`);
+    store.apply(alarm('clear'));
+    expect(store.apply(put('k', 'v', { reserve: 'data' })).writes.map(({ kind }) => kind)).toEqual(['putRevision']);
+    store.apply(alarm('raise'));
+    expect(acceptedBytes(store, 'records', (n) => `second ${n}`)).toBe(RESERVE_LIVE_BYTES);
+  });
+});
