@@ -31,6 +31,7 @@ const QUORATE_ONLY: readonly OptionName[] = [
   'initial-root-password-file',
   'leave-on-scale-down',
   'peer-service',
+  'pressure-compaction',
   'storage-engine',
   'watch-progress-interval',
 ];

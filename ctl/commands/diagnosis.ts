@@ -12,6 +12,7 @@ import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
 import type { Finding, Level } from '../doctor/finding.js';
 import { collectClusterView } from '../doctor/collect.js';
 import { UNDIALABLE } from '../doctor/quorum.js';
+import { retentionText } from '../doctor/space.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Output } from '../output/output.js';
@@ -103,6 +104,7 @@ const LAST_EVENTS = 10;
 
 function evidence(view: ClusterView): string {
   const { members, collectedAt } = view;
+  const history = retentionText(members);
   const happened = members
     .flatMap(({ name, events }) => events.map((event) => ({ ...event, by: name })))
     .toSorted((a, b) => a.wallTimeMs - b.wallTimeMs)
@@ -113,6 +115,7 @@ function evidence(view: ClusterView): string {
   return [
     `Member status at ${new Date(collectedAt).toISOString()}:`,
     grid([...statusColumns(view), ...timingColumns], members),
+    ...(history === undefined ? [] : [`History reaches back ${history}.`]),
     ...(events.length === 0 ? [] : ['', 'Recent events:', ...events]),
   ].join('\n');
 }
@@ -121,10 +124,6 @@ const timingColumns: readonly Column<MemberView>[] = [
   { title: 'SYNC P99', of: ({ report }) => p99Text(report?.syncs) },
   { title: 'BUSY P99', of: ({ report }) => p99Text(report?.loopDelays) },
   { title: 'SESSIONS', of: ({ report }) => report?.sessions },
-  {
-    title: 'HISTORY',
-    of: ({ report }) => (report === undefined || report.space.length === 0 ? '' : formatDuration(report.historyMs)),
-  },
 ];
 
 function p99Text(timings: { readonly count: number; readonly p99Ms: number } | undefined): string {

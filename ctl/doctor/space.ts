@@ -64,15 +64,20 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
 function space({ name, report }: MemberView): readonly Finding[] {
   if (report === undefined) return [];
   const uses = report.space.length > 0 ? report.space : usesOfOldRelease(report);
-  return uses
+  const found = uses
     .filter(({ usedRatio, reclaimableRatio }) => usedRatio - reclaimableRatio >= FULL_SHARE || usedRatio >= 1)
-    .map(({ resource, usedRatio }) => ({
-      level: 'warning',
-      code: 'little-space',
-      what: `the ${resource} of ${name} ${useText(resource, usedRatio, report)}`,
-      effect: 'at 100 %, the cluster refuses puts',
-      advice: 'delete keys and compact, or add space',
-    }));
+    .map(({ resource, usedRatio }) => `the ${resource} of ${name} ${useText(resource, usedRatio, report)}`);
+  // A disk that other programs fill is worth a warning long before the member needs its free space.
+  const { diskBytes, diskFreeBytes } = report;
+  if (diskFreeBytes < diskBytes * (1 - FULL_SHARE) && !found.some((what) => what.startsWith('the disk')))
+    found.push(`the disk of ${name} has only ${formatSize(diskFreeBytes)} of ${formatSize(diskBytes)} free`);
+  return found.map((what) => ({
+    level: 'warning',
+    code: 'little-space',
+    what,
+    effect: 'when it is full, the cluster refuses puts',
+    advice: 'delete keys and compact, or add space',
+  }));
 }
 
 /** Releases up to 0.2.0 report their memory and disk only in warnings. */
@@ -103,17 +108,28 @@ function numbersOf(pattern: RegExp, { warnings }: Report): readonly (number | un
   return match.slice(1).map((digits: string | undefined) => (digits === undefined ? undefined : Number(digits)));
 }
 
+/** Returns the effective and the configured retention, or undefined if no member reports them. */
+function retentionOf(members: readonly MemberView[]): Pick<Report, 'historyMs' | 'retentionMs'> | undefined {
+  const reports = members.flatMap(({ report }) => (report === undefined || report.space.length === 0 ? [] : [report]));
+  const most = (figure: 'historyMs' | 'retentionMs'): number => Math.max(...reports.map((report) => report[figure]));
+  return reports.length === 0 ? undefined : { historyMs: most('historyMs'), retentionMs: most('retentionMs') };
+}
+
+/** Describes how far the history reaches back, or returns undefined if no member reports that. */
+export function retentionText(members: readonly MemberView[]): string | undefined {
+  const { historyMs, retentionMs = 0 } = retentionOf(members) ?? {};
+  if (historyMs === undefined) return undefined;
+  return `${formatDuration(historyMs)}${retentionMs > 0 ? `, and the configured retention is ${formatDuration(retentionMs)}` : ''}`;
+}
+
 function shortHistory(members: readonly MemberView[]): Finding | undefined {
-  const reports = members.flatMap(({ report }) => report ?? []);
-  if (!reports.some(({ pressureCompactions }) => pressureCompactions > 0)) return undefined;
-  const historyMs = Math.max(...reports.map((report) => report.historyMs));
-  const retentionMs = Math.max(...reports.map((report) => report.retentionMs));
-  if (retentionMs > 0 && historyMs >= retentionMs) return undefined;
-  const configured = retentionMs > 0 ? `, instead of the configured ${formatDuration(retentionMs)}` : '';
+  const { historyMs = 0, retentionMs = 0 } = retentionOf(members) ?? {};
+  const isPressed = members.some(({ report }) => (report?.pressureCompactions ?? 0) > 0);
+  if (!isPressed || (retentionMs > 0 && historyMs >= retentionMs)) return undefined;
   return {
     level: retentionMs > 0 ? 'warning' : 'hint',
     code: 'short-history',
-    what: `history is compacted to free space, and reaches back ${formatDuration(historyMs)}${configured}`,
+    what: `history is compacted to free space: it reaches back ${retentionText(members)}`,
     effect: 'a watch or feed that is further behind must load its keys again',
     advice: 'to keep more history, add the space that the `history-compacted` events name',
   };

@@ -65,18 +65,8 @@ export async function startServices(
   const maintenance = await maintenanceOf({ ...gauges, node, store, member, clusterId, clock, random, logger }, config);
   const { space, times, tasksEnded } = maintenance;
   const diskCallMs = (): number => context.diskCalls.longestMs;
-  const sources = {
-    config,
-    node,
-    member,
-    space,
-    times,
-    links: transport,
-    transport: transportTap,
-    clusterId,
-    diskCallMs,
-  };
-  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources });
+  const sources = { config, node, member, links: transport, transport: transportTap, clusterId, diskCallMs };
+  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources, space, times });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
   page.attach({ node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;

@@ -1,5 +1,5 @@
 /** Estimates by how much a command can grow the heap, before it is appended to the log. */
-import type { HeapUse } from '../lib/memory-budget.js';
+import { DELETING_KEY_BYTES, type HeapUse } from '../lib/memory-budget.js';
 import {
   grantBytes,
   KEY_BYTES,
@@ -19,7 +19,7 @@ export interface Growth {
 }
 
 /** No command grows the heap by more than this many bytes per byte of its encoding. Empty jobs come closest. */
-export const GROWTH_PER_BYTE_MAX = 160;
+export const GROWTH_PER_BYTE_MAX = 200;
 
 /** The longest text that an operation adds to the key that it was given, and the value that it computes. */
 const COMPUTED_BYTES = 48;
@@ -71,16 +71,22 @@ function growthOfOp(op: TxnOp, state: StateView): Growth | undefined {
     case 'claim':
       // A claim with a token ends an attempt. Without one, it opens a slot.
       return op.token > 0 ? undefined : { use: 'coordination', bytes: keyBytes(op) + 2 * op.consumer.length };
-    case 'enqueue':
-      // A job has a second key for its ID, and the first job of a queue a third for the depth.
-      return { use: 'data', bytes: 3 * keyBytes(op) + op.place.length + op.id.length + stringBytes(op.value.length) };
+    case 'enqueue': {
+      // A new job may also create the keys for the depth of its queue and for its ID.
+      const keys = 1 + Number(op.maxDepth > 0) + Number(op.id !== '');
+      return {
+        use: 'data',
+        bytes: keys * keyBytes(op) + op.place.length + op.id.length + stringBytes(op.value.length),
+      };
+    }
     default:
       return { use: 'data', bytes: keyBytes(op) + (op.kind === 'add' ? 0 : stringBytes(op.value.length)) };
   }
 }
 
+/** A new key also needs a reserve for its deletion. */
 function keyBytes({ key }: PlainOp): number {
-  return KEY_BYTES + LIVE_KEY_BYTES + LEASED_KEY_BYTES + COMPUTED_BYTES + stringBytes(key.length);
+  return KEY_BYTES + LIVE_KEY_BYTES + LEASED_KEY_BYTES + DELETING_KEY_BYTES + COMPUTED_BYTES + stringBytes(key.length);
 }
 
 function growthOfAuth(change: AuthChange): Growth | undefined {

@@ -5,6 +5,7 @@
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
  * npm run bench -- expiry [--keys 1000000]
+ * npm run bench -- history [--heap 512]
  * npm run bench -- crash [--only rocksdb|etcd]
  * npm run bench -- tls|auth [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512]
  * npm run bench -- watch [--rounds 3] [--only quorate|etcd]
@@ -37,6 +38,7 @@ import type { Contender } from './contender.js';
 import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
 import { countingReport } from './counting.js';
 import { runExpiry } from './expiry.js';
+import { runHistory } from './history.js';
 import { runLeases } from './lease.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
 import { measureLogins } from './logins.js';
@@ -63,6 +65,7 @@ const { positionals, values } = parseArgs({
     operation: { type: 'string' },
     'in-flight': { type: 'string' },
     keys: { type: 'string' },
+    heap: { type: 'string' },
     part: { type: 'string' },
     depth: { type: 'string' },
     workers: { type: 'string' },
@@ -92,6 +95,7 @@ const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
     for (const part of chosen('part', values.part, Object.keys(parts) as (keyof typeof parts)[])) await parts[part]();
   },
   expiry: async () => console.log(await runExpiry(positive('keys', values.keys ?? '1000000'), nodeArgs)),
+  history: async () => console.log(await runHistory(positive('heap', values.heap ?? '512'), nodeArgs)),
   async crash() {
     const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
     await withContenders(startersOf({ systems, baseline: undefined, extraArgs: [], nodeArgs }), async (contenders) => {

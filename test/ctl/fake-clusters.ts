@@ -161,6 +161,20 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
     },
     c: { look: { warnings: ['the disk takes only 7 more files, and puts are refused'] } },
   }),
+  'history is compacted under pressure, keys fill one heap, and sessions pile up': three({
+    a: {
+      look: {
+        space: [{ resource: 'memory', usedRatio: 0.88, reclaimableRatio: 0.6 }],
+        ...{ historyMs: 7_200_000n, retentionMs: 86_400_000n, pressureCompactions: 12n, sessionsUsedRatio: 0.8 },
+      },
+    },
+    b: {
+      look: {
+        space: [{ resource: 'memory', usedRatio: 0.93, reclaimableRatio: 0.01 }],
+        warnings: ['70000000 bytes of memory are taken, the limit is 125829120: see --max-old-space-size of Node.js'],
+      },
+    },
+  }),
   'a member was removed': three({
     a: { events: [{ agoMs: 3 * MINUTE_MS, kind: 'member-changed', text: 'd was removed from the cluster' }] },
     b: { events: [{ agoMs: 3 * MINUTE_MS, kind: 'member-changed', text: 'd was removed from the cluster' }] },

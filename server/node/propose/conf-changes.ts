@@ -34,7 +34,9 @@ export type Appended =
   | ProposeResult
   | { readonly ok: false; readonly reason: 'refused'; readonly refusal: Refusal }
   /** A member removal must wait until a quorum of the remaining voters has responded. Retry soon. */
-  | { readonly ok: false; readonly reason: 'unconfirmed' };
+  | { readonly ok: false; readonly reason: 'unconfirmed' }
+  /** Whether the command fits into the heap is known only when the requests in progress have ended. Retry soon. */
+  | { readonly ok: false; readonly reason: 'heapInUse' };
 
 /** Default maximum number of learners, as in etcd. Those that will be promoted automatically do not count. */
 const LEARNERS_MAX = 1;

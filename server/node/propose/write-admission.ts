@@ -8,12 +8,12 @@ import { memberName } from '../../lib/member-name.js';
 import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../lib/memory-budget.js';
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
-import { GROWTH_PER_BYTE_MAX, growthOf, sumOf } from '../../state/command-growth.js';
+import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumOf } from '../../state/command-growth.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
 import { commandsIn } from '../codec/entry-batch.js';
 import type { HeapReport, PeerTransport } from '../ports.js';
-import type { Appended, Refusal } from './conf-changes.js';
+import type { Appended } from './conf-changes.js';
 
 export interface WriteAdmissionParts {
   readonly raft: Pick<Raft, 'id' | 'leader' | 'term' | 'status'>;
@@ -41,6 +41,8 @@ export class WriteAdmission {
   #unapplied: { readonly index: LogIndex; readonly bytes: number }[] = [];
   #unappliedBytes = 0;
   #term: Term = 0;
+  /** The growth of the proposals that wait for room, so that a retry need not decode them again. */
+  readonly #waiting = new WeakMap<Uint8Array, Growth>();
 
   constructor(parts: WriteAdmissionParts) {
     this.#parts = parts;
@@ -61,10 +63,10 @@ export class WriteAdmission {
     this.#reports.set(from, { ...report, at: now });
   }
 
-  /** Calls `append` if every member has room for the log entry `data`. Otherwise returns the refusal. */
+  /** Calls `append` if every member has room for the log entry `data`. Otherwise returns why not. */
   admit(data: Uint8Array, append: () => Appended): Appended {
     const growth = this.#growthOf(data);
-    if (typeof growth !== 'number') return { ok: false, reason: 'refused', refusal: growth };
+    if (typeof growth !== 'number') return growth;
     const appended = append();
     if (appended.ok && growth > 0) {
       this.#unapplied.push({ index: appended.id.index, bytes: growth });
@@ -73,24 +75,26 @@ export class WriteAdmission {
     return appended;
   }
 
-  #growthOf(data: Uint8Array): number | Refusal {
+  #growthOf(data: Uint8Array): number | Appended {
     const { heap, state } = this.#parts;
     const pendingBytes = this.#pendingBytes();
     // Most entries fit even in the worst case, and need not be decoded.
     const worstBytes = data.length * GROWTH_PER_BYTE_MAX;
     if (pendingBytes + worstBytes <= Math.min(this.#leastRoom('data').bytes, heap.freeBytes) / 2) return worstBytes;
-    const growth = sumOf(commandsIn(data).map((one) => growthOf(decodeCommand(one).command, state().machine)));
+    const growth =
+      this.#waiting.get(data) ??
+      sumOf(commandsIn(data).map((one) => growthOf(decodeCommand(one).command, state().machine)));
     if (growth === undefined) return 0;
     const { member, limitBytes, bytes } = this.#leastRoom(growth.use);
+    if (growth.bytes > bytes) {
+      const room = `the heap of ${memberName(member)} has room for ${Math.max(0, Math.floor(bytes))} of its ${limitBytes} bytes`;
+      const detail = `the request needs ${growth.bytes} bytes, and ${room}`;
+      return { ok: false, reason: 'refused', refusal: { code: 'NO_SPACE', detail } };
+    }
     if (pendingBytes + growth.bytes <= Math.min(bytes, growth.use === 'data' ? heap.freeBytes : Infinity))
       return growth.bytes;
-    const room = `the heap of ${memberName(member)} has room for ${Math.max(0, Math.floor(bytes))} of its ${limitBytes} bytes`;
-    return growth.bytes > bytes
-      ? { code: 'NO_SPACE', detail: `the request needs ${growth.bytes} bytes, and ${room}` }
-      : {
-          code: 'TOO_MANY_REQUESTS',
-          detail: `requests in progress need ${pendingBytes + heap.reservedBytes} bytes, and ${room}`,
-        };
+    this.#waiting.set(data, growth);
+    return { ok: false, reason: 'heapInUse' };
   }
 
   /** Returns the growth of the entries that are in the log but not applied. */

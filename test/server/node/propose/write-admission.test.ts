@@ -52,10 +52,18 @@ describe('WriteAdmission', () => {
     );
     const codes = await cluster.run(Promise.all(puts.map(codeOf)));
     await cluster.quiet();
-    expect(new Set(codes)).toEqual(new Set(['ok', 'TOO_MANY_REQUESTS']));
+    expect(new Set(codes)).toEqual(new Set(['ok', 'NO_SPACE']));
     expect(roomFor('data', small)).toBeGreaterThanOrEqual(0);
     const stored = codes.filter((code) => code === 'ok').length;
     expect(cluster.running.map(({ node }) => node.machine.liveKeyCount)).toEqual([stored, stored, stored]);
+  });
+
+  it('delays a burst of overwrites that would not fit if they were new keys, and refuses none', async () => {
+    await start();
+    const puts = Array.from({ length: 900 }, (_, n) => cluster.member(BigInt(1 + (n % 3))).kv.put(put('key', VALUE)));
+    expect(new Set(await cluster.run(Promise.all(puts.map(codeOf))))).toEqual(new Set(['ok']));
+    await cluster.quiet();
+    expect(cluster.member(3n).node.machine.revision).toBe(901);
   });
 
   it('refuses puts, then locks and leases, then sessions, and never a delete or a release', async () => {
@@ -99,7 +107,7 @@ describe('WriteAdmission', () => {
 
   it.each<TxnOp>([
     { kind: 'append', key: 'a', value: '', lease: 0n },
-    { kind: 'enqueue', key: 'a', value: '', place: '', id: '', maxDepth: 0 },
+    { kind: 'enqueue', key: 'a', value: '', place: '', id: 'a', maxDepth: 1 },
     put('a'),
   ])('need not decode an entry to bound the growth of the shortest $kind', (op) => {
     const command = txn(Array.from({ length: 1_000 }, () => op));
