@@ -83,8 +83,8 @@ export class AlarmTable {
     if (known === undefined && this.#all.length >= ALARMS_MAX) {
       return refuse('TOO_MANY_ALARMS', `there are ${ALARMS_MAX} already`);
     }
-    this.#all = [...this.#all.filter((one) => one !== known), alarm].sort(inDiskOrder);
-    return { alarms: [alarm], writes: [{ kind: 'putAlarm', alarm }] };
+    const kept = this.#replaceAll([...this.#all.filter((one) => one !== known), alarm].sort(inDiskOrder));
+    return { alarms: [alarm], writes: [{ kind: 'putAlarm', alarm }, ...kept] };
   }
 
   /** Clears the alarms of a member that was removed from the cluster. */
@@ -93,8 +93,15 @@ export class AlarmTable {
   }
 
   #remove(gone: readonly Alarm[]): readonly StateWrite[] {
-    this.#all = this.#all.filter((alarm) => !gone.includes(alarm));
-    return gone.map((alarm) => ({ kind: 'deleteAlarm', alarm }));
+    const kept = this.#replaceAll(this.#all.filter((alarm) => !gone.includes(alarm)));
+    return [...gone.map((alarm) => ({ kind: 'deleteAlarm', alarm }) as const), ...kept];
+  }
+
+  /** Replaces the alarms. If that drops the one that records the use of the reserve, another NOSPACE alarm takes over. */
+  #replaceAll(alarms: readonly Alarm[]): readonly StateWrite[] {
+    const { reserve } = this;
+    this.#all = alarms;
+    return reserve === undefined || this.reserve !== undefined ? [] : this.#setReserve(reserve);
   }
 
   get #reserveHolder(): Alarm | undefined {

@@ -6,14 +6,14 @@ import { compact, del, put } from './commands.js';
 import { MachineOnDisk } from './machine-on-disk.js';
 
 const VALUE = 'x'.repeat(128 * 1024);
-const alarm = (change: 'raise' | 'clear'): Command => ({
+const alarm = (change: 'raise' | 'clear', member = 1n, isOwn = true): Command => ({
   kind: 'changeAlarm',
   change,
-  alarm: { member: 1n, type: 'noSpace', isOwn: true },
+  alarm: { member, type: 'noSpace', isOwn },
 });
 
 function fullStore(): MachineOnDisk {
-  const store = new MachineOnDisk();
+  const store = new MachineOnDisk([1n, 2n].map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] })));
   store.apply(put('backlog', VALUE.repeat(4)));
   store.apply(alarm('raise'));
   return store;
@@ -51,5 +51,19 @@ describe('the reserve', () => {
     expect(store.apply(put('k', 'v', { reserve: 'data' })).writes.map(({ kind }) => kind)).toEqual(['putRevision']);
     store.apply(alarm('raise'));
     expect(acceptedBytes(store, 'records', (n) => `second ${n}`)).toBe(RESERVE_LIVE_BYTES);
+  });
+
+  it.each<[string, Command]>([
+    ['is cleared', alarm('clear')],
+    ['is raised again by an operator', alarm('raise', 1n, false)],
+    ['is removed with its member', { kind: 'changeMember', change: 'remove', id: 1n, peerUrls: [] }],
+  ])('stays used when one of two alarms %s', (_, command) => {
+    const store = fullStore();
+    acceptedBytes(store, 'records', (n) => `first ${n}`);
+    store.apply(alarm('raise', 2n));
+    expect(store.apply(command).outcome.ok).toBe(true);
+    expect(acceptedBytes(store, 'records', (n) => `second ${n}`)).toBe(0);
+    store.restart();
+    expect(acceptedBytes(store, 'records', (n) => `third ${n}`)).toBe(0);
   });
 });
