@@ -47,11 +47,11 @@ export type PeerMessage =
   | StateCheck
   | HeapReport;
 
-/** A follower's heap, which the leader must not overfill. */
+/** A member's heap, which the leader must not overfill. */
 export interface HeapReport {
   readonly kind: 'heapReport';
   readonly limitBytes: number;
-  /** What the follower retains beside the state, such as code and watchers. */
+  /** What the member retains beside the state, such as code and watchers. */
   readonly otherBytes: number;
 }
 

@@ -59,7 +59,7 @@ export function sumOf(parts: readonly (Growth | undefined)[]): Growth | undefine
   return use && { use, bytes: grown.reduce((sum, { bytes }) => sum + bytes, 0) };
 }
 
-function growthOfOp(op: TxnOp, state: StateView): Growth | undefined {
+export function growthOfOp(op: TxnOp, state: StateView): Growth | undefined {
   switch (op.kind) {
     case 'txn':
       return sumOf([...op.success, ...op.failure].map((inner) => growthOfOp(inner, state)));

@@ -9,6 +9,8 @@ import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../l
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
 import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumOf } from '../../state/command-growth.js';
+import { shrinksHeap } from '../../state/command-shrinkage.js';
+import type { Command } from '../../state/model/command.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
 import { commandsIn } from '../codec/entry-batch.js';
@@ -16,13 +18,13 @@ import type { HeapReport, PeerTransport } from '../ports.js';
 import type { Appended } from './conf-changes.js';
 
 export interface WriteAdmissionParts {
-  readonly raft: Pick<Raft, 'id' | 'leader' | 'term' | 'status'>;
+  readonly raft: Pick<Raft, 'id' | 'conf' | 'leader' | 'term' | 'status'>;
   readonly transport: Pick<PeerTransport, 'send'>;
   readonly heap: HeapAccount;
   readonly state: () => { readonly machine: StateMachine; readonly applied: EntryId };
 }
 
-/** How often a follower reports its heap to the leader. */
+/** How often a member reports its heap. It reports to every voter, so that a new leader knows all heaps at once. */
 const REPORT_MS = 1_000;
 /** The leader ignores an older report, so that a member that is down does not limit the cluster. */
 const REPORT_VALID_MS = 10_000;
@@ -36,11 +38,13 @@ interface Room {
 export class WriteAdmission {
   readonly #parts: WriteAdmissionParts;
   readonly #reports = new Map<NodeId, HeapReport & { readonly at: number }>();
-  #reported = { to: 0n, at: 0 };
+  #reported = { leader: 0n, at: -Infinity };
   /** The growth of the entries that this member has appended in `#term` and not applied yet, oldest first. */
   #unapplied: { readonly index: LogIndex; readonly bytes: number }[] = [];
   #unappliedBytes = 0;
   #term: Term = 0;
+  /** The last entry that was appended to a full heap because it frees more than it adds. */
+  #lastShrinking: EntryId = { term: 0, index: 0 };
   /** The growth of the proposals that wait for room, so that a retry need not decode them again. */
   readonly #waiting = new WeakMap<Uint8Array, Growth>();
 
@@ -52,11 +56,12 @@ export class WriteAdmission {
     const { raft, transport, heap, state } = this.#parts;
     for (const [member, { at }] of this.#reports) if (now - at > REPORT_VALID_MS) this.#reports.delete(member);
     const { leader } = raft;
-    if (leader === 0n || leader === raft.id) return;
-    if (leader === this.#reported.to && now - this.#reported.at < REPORT_MS) return;
-    this.#reported = { to: leader, at: now };
+    if (leader === this.#reported.leader && now - this.#reported.at < REPORT_MS) return;
+    this.#reported = { leader, at: now };
     const otherBytes = Math.round(heap.retainedBytes - state().machine.heapBytes);
-    transport.send(leader, { kind: 'heapReport', limitBytes: heap.limitBytes, otherBytes });
+    for (const to of new Set([...raft.conf.voters, leader]))
+      if (to !== 0n && to !== raft.id)
+        transport.send(to, { kind: 'heapReport', limitBytes: heap.limitBytes, otherBytes });
   }
 
   receive(from: NodeId, report: HeapReport, now: number): void {
@@ -66,26 +71,31 @@ export class WriteAdmission {
   /** Calls `append` if every member has room for the log entry `data`. Otherwise returns why not. */
   admit(data: Uint8Array, append: () => Appended): Appended {
     const growth = this.#growthOf(data);
-    if (typeof growth !== 'number') return growth;
+    if (typeof growth === 'object') return growth;
     const appended = append();
-    if (appended.ok && growth > 0) {
+    if (!appended.ok) return appended;
+    if (growth === 'shrinks') this.#lastShrinking = appended.id;
+    else if (growth > 0) {
       this.#unapplied.push({ index: appended.id.index, bytes: growth });
       this.#unappliedBytes += growth;
     }
     return appended;
   }
 
-  #growthOf(data: Uint8Array): number | Appended {
+  #growthOf(data: Uint8Array): number | 'shrinks' | Appended {
     const { heap, state } = this.#parts;
     const pendingBytes = this.#pendingBytes();
     // Most entries fit even in the worst case, and need not be decoded.
     const worstBytes = data.length * GROWTH_PER_BYTE_MAX;
     if (pendingBytes + worstBytes <= Math.min(this.#leastRoom('data').bytes, heap.freeBytes) / 2) return worstBytes;
     const growth =
-      this.#waiting.get(data) ??
-      sumOf(commandsIn(data).map((one) => growthOf(decodeCommand(one).command, state().machine)));
+      this.#waiting.get(data) ?? sumOf(commandsOf(data).map((command) => growthOf(command, state().machine)));
     if (growth === undefined) return 0;
     const { member, limitBytes, bytes } = this.#leastRoom(growth.use);
+    if (growth.bytes > bytes && commandsOf(data).every((command) => shrinksHeap(command, state().machine))) {
+      // Such entries are appended one at a time, because several could count on deleting the same keys.
+      return this.#mayShrink ? 'shrinks' : { ok: false, reason: 'heapInUse' };
+    }
     if (growth.bytes > bytes) {
       const room = `the heap of ${memberName(member)} has room for ${Math.max(0, Math.floor(bytes))} of its ${limitBytes} bytes`;
       const detail = `the request needs ${growth.bytes} bytes, and ${room}`;
@@ -95,6 +105,14 @@ export class WriteAdmission {
       return growth.bytes;
     this.#waiting.set(data, growth);
     return { ok: false, reason: 'heapInUse' };
+  }
+
+  /** Whether every entry is applied that this or an earlier leader has appended because it shrinks the heap. */
+  get #mayShrink(): boolean {
+    const { raft, state } = this.#parts;
+    const { applied } = state();
+    const { term, index } = this.#lastShrinking;
+    return applied.term === raft.term && (term !== raft.term || index <= applied.index);
   }
 
   /** Returns the growth of the entries that are in the log but not applied. */
@@ -124,4 +142,8 @@ export class WriteAdmission {
     }
     return least;
   }
+}
+
+function commandsOf(data: Uint8Array): readonly Command[] {
+  return commandsIn(data).map((one) => decodeCommand(one).command);
 }

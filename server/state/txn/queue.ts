@@ -130,7 +130,11 @@ export function checkBesideQueues(ops: readonly PlainOp[], writtenKeys: readonly
 type Keys = Pick<RevisionWriter, 'live'>;
 
 /** The slot number comes first in an idle key, so that every consumer gets one job before any gets a second. */
-function keysOf({ key: prefix, consumer, slot }: ClaimOp): Readonly<Record<'name' | 'active' | 'idle', ByteString>> {
+export function keysOf({
+  key: prefix,
+  consumer,
+  slot,
+}: ClaimOp): Readonly<Record<'name' | 'active' | 'idle', ByteString>> {
   const number = String(slot).padStart(SLOT_DIGITS, '0');
   const name = `${consumer}/${number}`;
   return { name, active: `${prefix}active/${name}`, idle: `${prefix}idle/${number}/${consumer}` };

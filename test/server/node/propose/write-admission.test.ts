@@ -3,11 +3,12 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { HeapAccount } from '../../../../server/lib/heap-account.js';
 import { roomFor } from '../../../../server/lib/memory-budget.js';
 import { QuorateError } from '../../../../server/lib/quorate-error.js';
+import { AS_MEMBER } from '../../../../server/member/member.js';
 import { encodeCommand } from '../../../../server/node/codec/command-codec.js';
 import { GROWTH_PER_BYTE_MAX, growthOf } from '../../../../server/state/command-growth.js';
-import type { TxnOp } from '../../../../server/state/model/command.js';
+import type { TxnCommand, TxnOp } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
-import { del, put, txn } from '../../state/commands.js';
+import { del, put, range, txn } from '../../state/commands.js';
 import { acquire, release } from '../../state/grant-commands.js';
 import { NodeCluster, type RunningMember } from '../node-cluster.js';
 
@@ -95,6 +96,57 @@ describe('WriteAdmission', () => {
     expect(small.tryRetain(0.55 * SMALL)).toBe(true);
     await cluster.clock.advance(2_000);
     expect((await repeatUntilRefused((n) => leader.kv.put(put(`key ${n}`, VALUE)))).count).toBeLessThan(10);
+  });
+
+  it('knows the smallest heap as soon as another member leads', async () => {
+    const { leader } = await start();
+    await repeatUntilRefused((n) => leader.kv.put(put(`key ${n}`, VALUE)));
+    const next = cluster.member(2n);
+    await cluster.clock.advance(1_000);
+    cluster.cutOneWay(3n, 2n);
+    await cluster.run(leader.kv.admin.moveLeader(2n, AS_MEMBER));
+    expect(await cluster.run(codeOf(next.kv.put(put('one more', VALUE))))).toBe('NO_SPACE');
+  });
+
+  describe('with an overfull heap', () => {
+    const claim = { kind: 'claim', key: 'q/', consumer: 'c', slot: 0, lease: 0n, isDone: true, id: 'a' } as const;
+    async function overfill(): Promise<RunningMember> {
+      const { leader, small } = await start();
+      for (const key of ['q/active/c/0000', 'out/1', 'out/2']) await cluster.run(leader.kv.put(put(key, VALUE)));
+      for (const key of ['depth', 'empty']) await cluster.run(leader.kv.put(put(key, '1')));
+      await cluster.run(leader.kv.put(put('ballast', 'x'.repeat(SMALL / 5))));
+      small.measured(SMALL);
+      await cluster.clock.advance(2_000);
+      return cluster.member(2n);
+    }
+
+    it.each<[string, string, TxnCommand]>([
+      ['ok', 'drains an outbox', txn([del('out/', 'out0'), put('new', VALUE)], [range('new')])],
+      ['ok', 'acknowledges a job with a smaller effect', txn([{ ...claim, token: 2 }, put('done', 'x')])],
+      ['ok', 'shortens a value', txn([put('out/1', 'x')])],
+      [
+        'ok',
+        'deletes a dead letter',
+        txn([
+          del('out/1'),
+          { kind: 'add', key: 'depth', delta: -1, min: 0, max: undefined, lease: 0n, reportBounds: true },
+        ]),
+      ],
+      ['NO_SPACE', 'deletes less than it adds', txn([del('out/1'), put('new', VALUE)])],
+      ['NO_SPACE', 'deletes one key twice', txn([del('out/1'), del('out/', 'out/2'), put('new', VALUE)])],
+      ['NO_SPACE', 'deletes a missing key', txn([del('out/0'), put('new', 'x')])],
+      ['NO_SPACE', 'keeps a value', txn([put('out/1', '', { ignoreValue: true }), put('new', 'x')])],
+      ['NO_SPACE', 'deletes in its other branch', txn([put('new', 'x')], [del('out/', 'out0')])],
+    ])('returns %s for a transaction that %s', async (code, _, command) => {
+      const { kv } = await overfill();
+      expect(await cluster.run(codeOf(kv.txn(command)))).toBe(code);
+    });
+
+    it('lets only one of several transactions count on the same deleted keys', async () => {
+      const { kv } = await overfill();
+      const txns = [1, 2, 3].map((n) => codeOf(kv.txn(txn([del('out/', 'out0'), put(`new ${n}`, VALUE)]))));
+      expect((await cluster.run(Promise.all(txns))).sort()).toEqual(['NO_SPACE', 'NO_SPACE', 'ok']);
+    });
   });
 
   it('is not limited by a member that is down', async () => {

@@ -1,0 +1,55 @@
+/** Recognizes a write that frees more heap than it takes, which the leader appends even if a heap is full. */
+import { growthOfOp } from './command-growth.js';
+import { LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES, LIVE_KEY_BYTES, OLD_VERSION_BYTES, stringBytes } from './heap-bytes.js';
+import type { Command, TxnOp } from './model/command.js';
+import { endOf, isSingleKey, type KeyRange, keyOf } from './model/key-range.js';
+import type { KeyValue } from './model/result.js';
+import type { StateMachine } from './state-machine.js';
+import { keysOf } from './txn/queue.js';
+
+/** Of a deleted range, only this many keys count as freed, which bounds the work for one command. */
+const COUNTED_KEYS_MAX = 256;
+
+type StateView = Pick<StateMachine, 'grants' | 'hasKey' | 'visitKeys'>;
+
+/**
+ * Whether `command` would shrink the heap of the present state, in whichever branch of a transaction writes. Only values
+ * count as freed, because a deleted key stays in memory until it is compacted.
+ */
+export function shrinksHeap(command: Command, state: StateView): boolean {
+  if (command.kind === 'put') return shrinks([command], state);
+  return command.kind === 'txn' && shrinks(command.success, state) && shrinks(command.failure, state);
+}
+
+function shrinks(ops: readonly TxnOp[], state: StateView): boolean {
+  /** By key, because several operations can delete the same key. */
+  const freed = new Map<string, number>();
+  let addedBytes = 0;
+  for (const op of ops) {
+    const removed = keysIn(removedBy(op), state);
+    const isOverwrite = op.kind === 'put' && removed.length > 0;
+    for (const { key, value } of removed)
+      freed.set(key, stringBytes(value.length) + (isOverwrite ? 0 : LIVE_KEY_BYTES));
+    if (isOverwrite) {
+      const leaseBytes = op.lease === 0n ? 0 : LEASED_KEY_BYTES + LEASE_KEY_SET_BYTES;
+      addedBytes += OLD_VERSION_BYTES + stringBytes(op.value.length) + leaseBytes;
+    } else if (op.kind === 'add' && state.hasKey(op.key)) addedBytes += OLD_VERSION_BYTES;
+    else addedBytes += growthOfOp(op, state)?.bytes ?? 0;
+  }
+  return addedBytes === 0 || addedBytes < [...freed.values()].reduce((sum, bytes) => sum + bytes, 0);
+}
+
+/** Returns the keys whose values `op` removes from memory. */
+function removedBy(op: TxnOp): KeyRange | undefined {
+  if (op.kind === 'deleteRange') return op;
+  if (op.kind === 'put') return op.ignoreValue ? undefined : keyOf(op.key);
+  return op.kind === 'claim' && op.token > 0 ? keyOf(keysOf(op).active) : undefined;
+}
+
+function keysIn(range: KeyRange | undefined, state: StateView): readonly KeyValue[] {
+  if (range === undefined) return [];
+  const found: KeyValue[] = [];
+  const end = isSingleKey(range) ? `${range.key}\0` : endOf(range);
+  state.visitKeys(range.key, isSingleKey(range) ? 1 : COUNTED_KEYS_MAX, (kv) => found.push(kv));
+  return found.filter(({ key }) => end === undefined || key < end);
+}
