@@ -110,11 +110,9 @@ export class Feed {
     const restarts = { count: 0 };
     await runWorker(this.#ports, spec, async (worker) => {
       // The revocation of the lease releases the lock.
-      const grant = await this.#lock().acquire({
-        lease: worker.lease,
-        signal: worker.signal,
-        metadata: this.#ports.instance,
-      });
+      const grant = await worker.outlastAlarms(() =>
+        this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#ports.instance }),
+      );
       onAbort(grant.signal, () => worker.end(grant.signal.reason));
       await new FeedConsumer(worker, grant, this.#parts, destination, restarts).run();
     }).catch((error: unknown) => {

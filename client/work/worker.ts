@@ -93,6 +93,11 @@ export class Worker {
     return sendUntilDone(this.ports, this.#name, signal, request);
   }
 
+  /** Repeats `attempt` while the cluster refuses it for an alarm or a full heap, until the period ends. */
+  outlastAlarms<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    return outlastAlarms(this.ports, this.#name, this.signal, attempt);
+  }
+
   commit<Result>(txn: { commit(options: CallOptions): Promise<Result> }, signal = this.signal): Promise<Result> {
     return this.send((options) => txn.commit(options), signal);
   }
@@ -191,15 +196,24 @@ async function runPeriod(
 }
 
 /** Sends an idempotent request until it succeeds, through outages and alarms. Rejects when `signal` aborts. */
-async function sendUntilDone<Result>(
+function sendUntilDone<Result>(
   ports: WorkPorts,
   name: string,
   signal: AbortSignal,
   request: (options: CallOptions) => Promise<Result>,
 ): Promise<Result> {
+  return outlastAlarms(ports, name, signal, () => withRetries(ports, { signal, retriesAll: true }, request));
+}
+
+async function outlastAlarms<Result>(
+  ports: WorkPorts,
+  name: string,
+  signal: AbortSignal,
+  attempt: () => Promise<Result>,
+): Promise<Result> {
   for (;;) {
     try {
-      return await withRetries(ports, { signal, retriesAll: true }, request);
+      return await attempt();
     } catch (error) {
       if (signal.aborted) throw signal.reason;
       if (!isQuorateError(error, 'NO_SPACE') && !isQuorateError(error, 'CORRUPT')) throw error;

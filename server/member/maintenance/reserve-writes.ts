@@ -11,6 +11,7 @@ import { isFeedCursor } from './feed-cursors.js';
 const KEY_END_BYTES = 320;
 /** A queue's consumer, a partition worker, or the owner of a partition. */
 const WORKER_KEY = /(?:queue\/[^/]+\/consumers|partitions\/[^/]+\/(?:workers|owners))\/[^/]+$/;
+const DEPTH_KEY = /queue\/[^/]+\/depth$/;
 const INSTANCE_KEY = /registry\/[^/]+\/[^/]+$/;
 const INSTANCE_VALUE = /^\{"address":.*"state":"(?:ready|failing|draining)"/s;
 /** The largest record of a recipe: an instance with the longest address and metadata. */
@@ -29,7 +30,7 @@ function useOf(command: TxnOp): ReserveUse | undefined {
   if (first === undefined) return undefined;
   // The second write of an instance is its DNS record.
   const isOfInstance = isInstance(first) && writes.length <= 2 && writes.every(isSmallPut);
-  if (isOfInstance || writes.every((op) => isWorker(op) || isCursor(op))) return 'records';
+  if (isOfInstance || writes.every((op) => isWorker(op) || isCursor(op) || lowersDepth(op))) return 'records';
   const movesJobs = writes.every((op) => op.kind === 'enqueue' && op.maxDepth === 0);
   return movesJobs || writes.some(isCursor) || endsAttempt(command) ? 'data' : undefined;
 }
@@ -49,6 +50,11 @@ function isInstance(op: PlainOp): boolean {
 
 function isCursor(op: PlainOp): boolean {
   return isSmallPut(op) && isFeedCursor(op);
+}
+
+/** Deleting a dead letter lowers the depth of its queue. With a minimum of 0, the addition cannot create the key. */
+function lowersDepth(op: PlainOp): boolean {
+  return op.kind === 'add' && op.delta < 0 && op.min === 0 && DEPTH_KEY.test(op.key.slice(-KEY_END_BYTES));
 }
 
 function endsAttempt(op: TxnOp): boolean {

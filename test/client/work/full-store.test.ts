@@ -2,7 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { append, del, put } from '../../../client/index.js';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { RESERVE_LIVE_BYTES } from '../../../server/state/reserve.js';
+import { DataCluster } from '../recipes/data-cluster.js';
 import { aborted, openCluster } from './work-cluster.js';
 
 const NO_SPACE = { code: 'NO_SPACE' };
@@ -60,6 +62,19 @@ describe('during a NOSPACE alarm', () => {
     expect((await cluster.run(client.kv.get('done')))?.text()).toBe('5');
   });
 
+  it('a dead letter can be retried and deleted, while counters are refused', async () => {
+    const { cluster, client, queue } = await withBacklog(1);
+    void queue.process(() => Promise.reject(new Error('always')), { attempts: 1 });
+    await cluster.clock.advance(1_000);
+    const { value: letter } = await cluster.run(queue.deadLetters().next());
+    expect(await cluster.run(queue.retryDeadLetter(letter?.id ?? ''))).toBe(true);
+    await cluster.clock.advance(1_000);
+    expect(await cluster.run(queue.deleteDeadLetter(letter?.id ?? ''))).toBe(true);
+    expect((await cluster.run(client.kv.get('queue/jobs/depth')))?.text()).toBe('0');
+    await expect(cluster.run(client.kv.add('queue/jobs/depth', 1))).rejects.toMatchObject(NO_SPACE);
+    await expect(cluster.run(client.kv.add('stock', -1, { min: 0 }))).rejects.toMatchObject(NO_SPACE);
+  });
+
   it('a feed commits its cursor, and drains an outbox', async () => {
     const { cluster, client, alarm } = await openCluster();
     await cluster.run(client.txn().then(append('outbox/', 'a'), append('outbox/', 'b')).commit());
@@ -103,5 +118,34 @@ describe('during a NOSPACE alarm', () => {
     const instance = await cluster.run(client.registry('api').register({ id: 'a', address: '10.0.0.1:80' }));
     await cluster.run(instance.drain({ timeout: 1_000 }));
     expect((await cluster.run(client.kv.get('registry/api/a')))?.text()).toContain('"state":"draining"');
+  });
+});
+
+describe('while the heap is full', () => {
+  it("a feed's consumer waits until there is room for its lock", async () => {
+    const cluster = new DataCluster(1);
+    cluster.nodes.heapOf = () => new HeapAccount(1_000_000);
+    await cluster.startAll();
+    const client = await cluster.another();
+    const lease = await cluster.run(client.lease.grant({ ttl: 600_000 }));
+    // Revoking these leases leaves room for the consumer's lease, but not for its lock.
+    const spares = await cluster.run(Promise.all([1, 2].map(() => client.lease.grant({ ttl: 600_000 }))));
+    const fill = (request: (n: number) => Promise<unknown>): Promise<unknown> =>
+      cluster.errorOf(
+        (async () => {
+          for (let n = 0; ; n += 1) await request(n);
+        })(),
+      );
+    expect(await fill((n) => client.mutex(`lock ${n}`).acquire({ lease }))).toMatchObject(NO_SPACE);
+    expect(await fill(() => client.lease.grant({ ttl: 600_000 }))).toMatchObject(NO_SPACE);
+    for (const spare of spares) await cluster.run(spare.revoke());
+    const kinds: string[] = [];
+    const consuming = client.feed('f', { prefix: 'fed/' }).consume(({ kind }) => kinds.push(kind));
+    consuming.catch((error: unknown) => kinds.push(String(error)));
+    await cluster.clock.advance(1_000);
+    expect(kinds).toEqual([]);
+    await cluster.run(lease.revoke());
+    await cluster.clock.advance(6_000);
+    expect(kinds.at(-1)).toBe('synced');
   });
 });
