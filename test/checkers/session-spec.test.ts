@@ -76,6 +76,15 @@ describe('a log whose sessions are as they should be', () => {
     expect(log.write(2)).toEqual([]);
   });
 
+  it.each([5, 6])('has closed sessions at feature level %d, and after it is raised to 6', (level) => {
+    const log = logWithSession();
+    log.take({ kind: 'raiseLevel', level });
+    expect([log.write(1), log.write(2, { settled: Number.MAX_SAFE_INTEGER }), log.write(1)]).toEqual([[], [], []]);
+    expect([log.passes(1_000), log.machine.sessions.size]).toEqual([[], level === 6 ? 0 : 1]);
+    log.take({ kind: 'raiseLevel', level: 6 });
+    expect([log.passes(2_000), log.write(1), log.machine.sessions.size]).toEqual([[], [], 0]);
+  });
+
   it('has a full window', () => {
     const log = logWithSession();
     for (let sequence = 1; sequence <= 1025; sequence += 1) expect(log.write(sequence)).toEqual([]);

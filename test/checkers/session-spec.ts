@@ -2,7 +2,7 @@
  * A reference model of sessions that checks the state machine entry by entry, and shares no code with it. A write with
  * a session stamp takes effect exactly once and in sequence order. A duplicate gets the original reply, any other write
  * is rejected, and neither has an effect. A session expires permanently when its client has been idle too long in cluster
- * time. The model keeps every outcome for as long as the session exists.
+ * time. From feature level 6 on, closing a session deletes it. The model keeps every outcome for as long as the session exists.
  */
 import type { Command, Stamp } from '../../server/state/model/command.js';
 import type { Applied, Outcome } from '../../server/state/model/result.js';
@@ -45,6 +45,9 @@ interface Session {
 const PERIOD_MS = 10_000;
 /** The maximum number of replies per session that the client has not yet acknowledged. */
 const WINDOW = 1024;
+/** The `settled` with which a client closes its session. */
+const CLOSED = Number.MAX_SAFE_INTEGER;
+const FREED_ON_CLOSE_LEVEL = 6;
 /** The rate of the fastest simulated clock, relative to real time. */
 const RATE_MAX = 1.1;
 const ROUNDING_MS = 5;
@@ -55,6 +58,7 @@ export class SessionSpec {
   readonly #sessions = new Map<number, Session>();
   #lastId: number;
   #timeMs = 0;
+  #freesClosed = false;
   /** The lowest value so far of cluster time minus the fastest clock's time. */
   #leastAheadMs = 0;
   readonly counts = { opened: 0, expired: 0, writes: 0, again: 0, refused: 0, windowsFilled: 0 };
@@ -68,6 +72,7 @@ export class SessionSpec {
   take(entry: StampedEntry): { readonly takesEffect: boolean; readonly complaints: readonly SessionViolation[] } {
     const { command, stamp } = entry;
     if (stamp !== undefined) return this.#takeStamped(entry, stamp);
+    this.#freesClosed ||= command.kind === 'raiseLevel' && command.level >= FREED_ON_CLOSE_LEVEL;
     const complaints =
       command.kind === 'sessionOpen'
         ? this.#open(entry, command.ttlMs)
@@ -90,7 +95,8 @@ export class SessionSpec {
   #pass({ term, atMs, applied }: StampedEntry, said: number, ms: number): readonly string[] {
     if (said === term) this.#timeMs = Math.max(this.#timeMs, Math.min(ms, this.#timeMs + PERIOD_MS));
     const over = [...this.#sessions.values()].filter(
-      ({ contactMs, ttlMs }) => said === term && this.#timeMs > contactMs + ttlMs + PERIOD_MS,
+      ({ contactMs, ttlMs, settled }) =>
+        said === term && (this.#timeMs > contactMs + ttlMs + PERIOD_MS || (this.#freesClosed && settled === CLOSED)),
     );
     for (const { id } of over) this.#sessions.delete(id);
     this.counts.expired += over.length;
@@ -150,6 +156,7 @@ export class SessionSpec {
     if (session === undefined) return { kind: 'refused', code: 'SESSION_EXPIRED' };
     session.contactMs = this.#timeMs;
     session.settled = Math.max(session.settled, settled);
+    if (settled === CLOSED && this.#freesClosed) this.#sessions.delete(id);
     if (sequence <= session.settled) return { kind: 'refused', code: 'SEQUENCE_SETTLED' };
     const kept = session.kept.get(sequence);
     if (kept !== undefined) return { kind: 'again', ...kept };

@@ -145,9 +145,9 @@ export class MachineOnDisk {
   }
 
   restart(sliceRecords = 5): void {
-    const { revision } = this.#machine;
+    const { revision, level } = this.#machine;
     const rebuild = new StateRebuild({
-      level: 0,
+      level,
       revision,
       compactedRevision: this.#compacted,
       members: [...this.#members.values()],

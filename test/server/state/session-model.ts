@@ -18,10 +18,14 @@ export type Verdict<Answer> =
   | { readonly kind: 'refused'; readonly code: string };
 
 const PERIOD_MS = 10_000;
+/** The `settled` with which a client closes its session. */
+export const CLOSED = Number.MAX_SAFE_INTEGER;
 
 export class SessionModel<Answer> {
   timeMs = 0;
   lastId = 0;
+  /** True from feature level 6 on. */
+  freesClosed = false;
   sessions: ModelSession<Answer>[] = [];
 
   open(ttlMs: number): number {
@@ -39,6 +43,10 @@ export class SessionModel<Answer> {
     if (session === undefined) return { kind: 'refused', code: 'SESSION_EXPIRED' };
     session.contactMs = this.timeMs;
     session.settled = Math.max(session.settled, settled);
+    if (settled === CLOSED && this.freesClosed) {
+      this.sessions = this.sessions.filter((one) => one !== session);
+      return { kind: 'refused', code: 'SEQUENCE_SETTLED' };
+    }
     if (sequence < 1) return { kind: 'refused', code: 'INVALID_SEQUENCE' };
     if (sequence <= session.settled) return { kind: 'refused', code: 'SEQUENCE_SETTLED' };
     const answer = session.answers.get(sequence);
@@ -53,10 +61,13 @@ export class SessionModel<Answer> {
     this.get(id)?.answers.set(sequence, answer);
   }
 
-  /** Advances cluster time and returns the IDs of the sessions that expired. */
+  /** Advances cluster time and returns the IDs of the sessions that expired, or that were closed at a lower level. */
   pass(ms: number): number[] {
     this.timeMs = Math.max(this.timeMs, Math.min(ms, this.timeMs + PERIOD_MS));
-    const over = this.sessions.filter(({ contactMs, ttlMs }) => this.timeMs > contactMs + ttlMs + PERIOD_MS);
+    const over = this.sessions.filter(
+      ({ contactMs, ttlMs, settled }) =>
+        this.timeMs > contactMs + ttlMs + PERIOD_MS || (this.freesClosed && settled === CLOSED),
+    );
     this.sessions = this.sessions.filter((session) => !over.includes(session));
     return over.map(({ id }) => id);
   }

@@ -13,7 +13,7 @@ import { StateMachine } from '../../../server/state/state-machine.js';
 import { clusterTime, compact, put, range, sessionOpen, txn, VOID } from './commands.js';
 import { KvGenerator } from './kv-generator.js';
 import { MachineOnDisk, opened } from './machine-on-disk.js';
-import { SessionModel } from './session-model.js';
+import { CLOSED, SessionModel } from './session-model.js';
 import { firstSeed, runs } from '../../harness/seed.js';
 
 const RUNS = runs({ always: 60, exploring: 1_500 });
@@ -44,6 +44,7 @@ class Run {
   step(): void {
     const roll = this.generator.below(100);
     if (roll < 5) this.open();
+    else if (roll < 7) this.close();
     else if (roll < 73) this.write();
     else if (roll < 75) this.outlive();
     else if (roll < 81) this.alone(this.generator.command());
@@ -60,6 +61,17 @@ class Run {
     const ttlMs = 1 + this.generator.below(4) * 15_000;
     const applied = this.both(sessionOpen('somebody', ttlMs));
     deepStrictEqual(applied.outcome, { ok: true, result: { kind: 'sessionOpen', id: this.model.open(ttlMs), ttlMs } });
+  }
+
+  /** Closes a session, and sends it a late write. Some calls then raise the level that frees closed sessions. */
+  close(): void {
+    const stamp = this.stamp();
+    this.write({ ...stamp, settled: CLOSED }, VOID);
+    this.write(stamp);
+    this.count(this.model.freesClosed ? 'closed and freed' : 'closed and kept');
+    if (!this.generator.chance(40)) return;
+    this.both({ kind: 'raiseLevel', level: 6 });
+    this.model.freesClosed = true;
   }
 
   /** Sends a write that also reads, compacts the revision it read, and retries the write. */
@@ -134,7 +146,8 @@ class Run {
   /** Returns a stamp, usually with the next sequence number of an existing session. */
   stamp(): Stamp {
     const { generator, model } = this;
-    const known = model.sessions.length > 0 && generator.chance(95) ? generator.pick(model.sessions) : undefined;
+    const open = model.sessions.filter(({ settled }) => settled !== CLOSED);
+    const known = open.length > 0 && generator.chance(95) ? generator.pick(open) : undefined;
     if (known === undefined) return { session: 1 + generator.below(model.lastId + 2), sequence: 1, settled: 0 };
     const next = Math.max(known.settled, ...known.answers.keys()) + 1;
     const roll = generator.below(100);
@@ -185,7 +198,8 @@ describe(`sessions and their model agree (QUORATE_SEED=${FIRST_SEED}, ${RUNS} ru
       for (const [what, count] of Object.entries(run.counts)) counts[what] = (counts[what] ?? 0) + count;
     }
     const often = ['apply', 'again', 'restarts', 'expired', 'SESSION_EXPIRED', 'SEQUENCE_GAP', 'SEQUENCE_SETTLED'];
-    for (const what of [...often, 'too old']) expect([what, (counts[what] ?? 0) > RUNS / 2]).toEqual([what, true]);
+    for (const what of [...often, 'too old', 'closed and freed', 'closed and kept'])
+      expect([what, (counts[what] ?? 0) > RUNS / 2]).toEqual([what, true]);
   });
 });
 
