@@ -9,8 +9,8 @@ import { guaranteedRoomFor, type HeapLoad, type HeapUse, roomFor } from '../../l
 import type { Raft } from '../../raft/raft.js';
 import type { EntryId, LogIndex, NodeId, Term } from '../../raft/types.js';
 import { GROWTH_PER_BYTE_MAX, type Growth, growthOf, sumOf } from '../../state/command-growth.js';
-import { shrinksHeap } from '../../state/command-shrinkage.js';
 import type { Command } from '../../state/model/command.js';
+import { netGrowthOf } from '../../state/net-growth.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import { decodeCommand } from '../codec/command-codec.js';
 import { commandsIn } from '../codec/entry-batch.js';
@@ -29,6 +29,14 @@ const REPORT_MS = 1_000;
 /** The leader ignores an older report, so that a member that is down does not limit the cluster. */
 const REPORT_VALID_MS = 10_000;
 
+const HEAP_IN_USE = { ok: false, reason: 'heapInUse' } as const;
+
+/** The growth of an entry that fits. With `isNet`, the memory that the entry frees is subtracted. */
+interface Admitted {
+  readonly bytes: number;
+  readonly isNet: boolean;
+}
+
 interface Room {
   readonly member: NodeId;
   readonly limitBytes: number;
@@ -43,8 +51,8 @@ export class WriteAdmission {
   #unapplied: { readonly index: LogIndex; readonly bytes: number }[] = [];
   #unappliedBytes = 0;
   #term: Term = 0;
-  /** The last entry that was appended to a full heap because it frees more than it adds. */
-  #lastShrinking: EntryId = { term: 0, index: 0 };
+  /** The last entry that was admitted by its net growth. */
+  #lastNet: EntryId = { term: 0, index: 0 };
   /** The growth of the proposals that wait for room, so that a retry need not decode them again. */
   readonly #waiting = new WeakMap<Uint8Array, Growth>();
 
@@ -71,48 +79,50 @@ export class WriteAdmission {
   /** Calls `append` if every member has room for the log entry `data`. Otherwise returns why not. */
   admit(data: Uint8Array, append: () => Appended): Appended {
     const growth = this.#growthOf(data);
-    if (typeof growth === 'object') return growth;
+    if ('ok' in growth) return growth;
     const appended = append();
     if (!appended.ok) return appended;
-    if (growth === 'shrinks') this.#lastShrinking = appended.id;
-    else if (growth > 0) {
-      this.#unapplied.push({ index: appended.id.index, bytes: growth });
-      this.#unappliedBytes += growth;
+    if (growth.isNet) this.#lastNet = appended.id;
+    if (growth.bytes > 0) {
+      this.#unapplied.push({ index: appended.id.index, bytes: growth.bytes });
+      this.#unappliedBytes += growth.bytes;
     }
     return appended;
   }
 
-  #growthOf(data: Uint8Array): number | 'shrinks' | Appended {
+  #growthOf(data: Uint8Array): Admitted | Appended {
     const { heap, state } = this.#parts;
     const pendingBytes = this.#pendingBytes();
     // Most entries fit even in the worst case, and need not be decoded.
     const worstBytes = data.length * GROWTH_PER_BYTE_MAX;
-    if (pendingBytes + worstBytes <= Math.min(this.#leastRoom('data').bytes, heap.freeBytes) / 2) return worstBytes;
+    if (pendingBytes + worstBytes <= Math.min(this.#leastRoom('data').bytes, heap.freeBytes) / 2)
+      return { bytes: worstBytes, isNet: false };
     const growth =
       this.#waiting.get(data) ?? sumOf(commandsOf(data).map((command) => growthOf(command, state().machine)));
-    if (growth === undefined) return 0;
-    const { member, limitBytes, bytes } = this.#leastRoom(growth.use);
-    if (growth.bytes > bytes && commandsOf(data).every((command) => shrinksHeap(command, state().machine))) {
-      // Such entries are appended one at a time, because several could count on deleting the same keys.
-      return this.#mayShrink ? 'shrinks' : { ok: false, reason: 'heapInUse' };
-    }
-    if (growth.bytes > bytes) {
-      const room = `the heap of ${memberName(member)} has room for ${Math.max(0, Math.floor(bytes))} of its ${limitBytes} bytes`;
-      const detail = `the request needs ${growth.bytes} bytes, and ${room}`;
-      return { ok: false, reason: 'refused', refusal: { code: 'NO_SPACE', detail } };
-    }
-    if (pendingBytes + growth.bytes <= Math.min(bytes, growth.use === 'data' ? heap.freeBytes : Infinity))
-      return growth.bytes;
+    if (growth === undefined) return { bytes: 0, isNet: false };
+    const room = this.#leastRoom(growth.use);
+    if (growth.bytes > room.bytes) return this.#netGrowthOf(data, room, pendingBytes);
+    if (pendingBytes + growth.bytes <= Math.min(room.bytes, growth.use === 'data' ? heap.freeBytes : Infinity))
+      return { bytes: growth.bytes, isNet: false };
     this.#waiting.set(data, growth);
-    return { ok: false, reason: 'heapInUse' };
+    return HEAP_IN_USE;
   }
 
-  /** Whether every entry is applied that this or an earlier leader has appended because it shrinks the heap. */
-  get #mayShrink(): boolean {
+  /** Decides about an entry that fits only if it also frees memory. */
+  #netGrowthOf(data: Uint8Array, room: Room, pendingBytes: number): Admitted | Appended {
     const { raft, state } = this.#parts;
-    const { applied } = state();
-    const { term, index } = this.#lastShrinking;
-    return applied.term === raft.term && (term !== raft.term || index <= applied.index);
+    const { machine, applied } = state();
+    const bytes = commandsOf(data).reduce((sum, command) => sum + netGrowthOf(command, machine), 0);
+    const roomBytes = Math.max(0, Math.floor(room.bytes));
+    if (bytes > roomBytes) {
+      const left = `the heap of ${memberName(room.member)} has room for ${roomBytes} of its ${room.limitBytes} bytes`;
+      const detail = `the request needs ${bytes} bytes, and ${left}`;
+      return { ok: false, reason: 'refused', refusal: { code: 'NO_SPACE', detail } };
+    }
+    // Such entries are appended one at a time, because several could count on deleting the same keys.
+    const { term, index } = this.#lastNet;
+    const isAlone = applied.term === raft.term && (term !== raft.term || index <= applied.index);
+    return isAlone && (bytes === 0 || pendingBytes + bytes <= roomBytes) ? { bytes, isNet: true } : HEAP_IN_USE;
   }
 
   /** Returns the growth of the entries that are in the log but not applied. */

@@ -108,6 +108,14 @@ describe('WriteAdmission', () => {
     expect(await cluster.run(codeOf(next.kv.put(put('one more', VALUE))))).toBe('NO_SPACE');
   });
 
+  it('admits the move of a value that is larger than the room left', async () => {
+    const { leader } = await start();
+    const large = 'x'.repeat(SMALL / 3);
+    await cluster.run(leader.kv.put(put('from', large)));
+    expect(await cluster.run(codeOf(leader.kv.put(put('to', large))))).toBe('NO_SPACE');
+    expect(await cluster.run(codeOf(leader.kv.txn(txn([del('from'), put('to', large)]))))).toBe('ok');
+  });
+
   describe('with an overfull heap', () => {
     const claim = { kind: 'claim', key: 'q/', consumer: 'c', slot: 0, lease: 0n, isDone: true, id: 'a' } as const;
     async function overfill(): Promise<RunningMember> {

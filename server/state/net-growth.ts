@@ -1,5 +1,5 @@
-/** Recognizes a write that frees more heap than it takes, which the leader appends even if a heap is full. */
-import { growthOfOp } from './command-growth.js';
+/** Estimates the growth of the heap by a write that also frees memory, such as one that moves a job or drains an outbox. */
+import { growthOf, growthOfOp } from './command-growth.js';
 import { LEASE_KEY_SET_BYTES, LEASED_KEY_BYTES, LIVE_KEY_BYTES, OLD_VERSION_BYTES, stringBytes } from './heap-bytes.js';
 import type { Command, TxnOp } from './model/command.js';
 import { endOf, isSingleKey, type KeyRange, keyOf } from './model/key-range.js';
@@ -13,15 +13,16 @@ const COUNTED_KEYS_MAX = 256;
 type StateView = Pick<StateMachine, 'grants' | 'hasKey' | 'visitKeys'>;
 
 /**
- * Whether `command` would shrink the heap of the present state, in whichever branch of a transaction writes. Only values
- * count as freed, because a deleted key stays in memory until it is compacted.
+ * Returns what `command` adds to the heap of the present state minus what it frees, and at least 0. Only values count as
+ * freed, because a deleted key stays in memory until it is compacted. It takes more work than `growthOf`.
  */
-export function shrinksHeap(command: Command, state: StateView): boolean {
-  if (command.kind === 'put') return shrinks([command], state);
-  return command.kind === 'txn' && shrinks(command.success, state) && shrinks(command.failure, state);
+export function netGrowthOf(command: Command, state: StateView): number {
+  if (command.kind === 'put') return Math.max(0, netGrowthOfOps([command], state));
+  if (command.kind !== 'txn') return growthOf(command, state)?.bytes ?? 0;
+  return Math.max(0, netGrowthOfOps(command.success, state), netGrowthOfOps(command.failure, state));
 }
 
-function shrinks(ops: readonly TxnOp[], state: StateView): boolean {
+function netGrowthOfOps(ops: readonly TxnOp[], state: StateView): number {
   /** By key, because several operations can delete the same key. */
   const freed = new Map<string, number>();
   let addedBytes = 0;
@@ -36,7 +37,7 @@ function shrinks(ops: readonly TxnOp[], state: StateView): boolean {
     } else if (op.kind === 'add' && state.hasKey(op.key)) addedBytes += OLD_VERSION_BYTES;
     else addedBytes += growthOfOp(op, state)?.bytes ?? 0;
   }
-  return addedBytes === 0 || addedBytes < [...freed.values()].reduce((sum, bytes) => sum + bytes, 0);
+  return addedBytes - [...freed.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
 /** Returns the keys whose values `op` removes from memory. */
