@@ -1,5 +1,5 @@
 /** Bundles a command into one file, because resolving and linking its modules takes most of its startup time. */
-import { chmod, readFile } from 'node:fs/promises';
+import { chmod, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
 import { build, type Metafile, type Plugin } from 'esbuild';
 
@@ -25,8 +25,17 @@ export async function bundleCommand(entry: string, command: string): Promise<rea
     target: 'node20',
     plugins: [keepImportMeta(dirname(outfile))],
   });
+  await writeFile(outfile, asLatin1(await readFile(outfile, 'utf8')));
   await chmod(outfile, 0o755);
   return packagesIn(metafile);
+}
+
+/**
+ * Escapes the characters above U+00FF, which esbuild leaves in comments and regular expressions. V8 keeps the source on
+ * the heap, and one such character doubles its size.
+ */
+function asLatin1(source: string): string {
+  return source.replace(/[\u0100-\uffff]/g, (found) => `\\u${found.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** Returns the folders of the npm packages that a bundle includes. */
