@@ -2,11 +2,18 @@
 import type { IncomingMessage } from 'node:http';
 import { Http2ServerRequest } from 'node:http2';
 import type { Clock } from '../lib/clock.js';
+import type { HeapAccount } from '../lib/heap-account.js';
+import { RequestMemory } from '../lib/request-memory.js';
 
 /** The time allowed for the whole body to arrive. */
 const BODY_MS = 300_000;
 /** Longest wait for the PING round trip that checks that an HTTP/2 body without content-length was not canceled. */
 const ROUND_TRIP_MS_MAX = 1_000;
+
+interface BodyParts {
+  readonly clock: Pick<Clock, 'setTimer'>;
+  readonly heap: HeapAccount;
+}
 
 /** The request body was too large (413), or too slow or aborted (408). */
 export class BadBody extends Error {
@@ -20,25 +27,45 @@ export class BadBody extends Error {
   }
 }
 
-/** Resolves only if the request ends cleanly. Rejects with BadBody if it is aborted, too large or too slow. */
-export function bodyOf(request: IncomingMessage, bytesMax: number, clock: Pick<Clock, 'setTimer'>): Promise<Buffer> {
+/**
+ * Resolves only if the request ends cleanly. Rejects with BadBody if it is aborted, too large or too slow. The body
+ * counts against the heap while it arrives, because it is about to become strings: it can reject with TOO_MANY_REQUESTS.
+ */
+export function bodyOf(request: IncomingMessage, bytesMax: number, { clock, heap }: BodyParts): Promise<Buffer> {
+  const memory = new RequestMemory(heap);
+  return receive(request, bytesMax, clock, memory).finally(() => memory.close());
+}
+
+function receive(
+  request: IncomingMessage,
+  bytesMax: number,
+  clock: BodyParts['clock'],
+  memory: RequestMemory,
+): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
     let bytes = 0;
-    const refuse = (status: 408 | 413, message: string): void => {
+    const fail = (error: unknown): void => {
       timer.cancel();
       request.removeAllListeners('data');
-      reject(new BadBody(status, message));
+      chunks.length = 0;
+      reject(error);
     };
+    const refuse = (status: 408 | 413, message: string): void => fail(new BadBody(status, message));
     const timer = clock.setTimer(() => refuse(408, `the request did not arrive within ${BODY_MS} ms`), BODY_MS);
     request.on('data', (chunk: Buffer) => {
       bytes += chunk.length;
       chunks.push(chunk);
-      if (bytes > bytesMax) refuse(413, `the request body exceeds the limit of ${bytesMax} bytes`);
+      if (bytes > bytesMax) return refuse(413, `the request body exceeds the limit of ${bytesMax} bytes`);
+      try {
+        memory.admit(chunk.length);
+      } catch (error) {
+        fail(error);
+      }
     });
     const complete = (): void => {
       timer.cancel();
-      resolve(Buffer.concat(chunks));
+      resolve(Buffer.concat(chunks.splice(0)));
     };
     request.on('end', () => {
       if (!(request instanceof Http2ServerRequest) || bytes === 0 || 'content-length' in request.headers)

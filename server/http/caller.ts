@@ -2,12 +2,14 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Clock } from '../lib/clock.js';
+import type { HeapAccount } from '../lib/heap-account.js';
 import type { InProcessTransport } from '../rpc/call/in-process.js';
 
 /** The dependencies that the JSON gateway and the REST API share. */
 export interface ApiParts {
   readonly inProcess: InProcessTransport;
   readonly clock: Clock;
+  readonly heap: HeapAccount;
   /** The maximum size of a request as a protobuf message, the same as for gRPC clients. */
   readonly messageBytesMax: number;
 }

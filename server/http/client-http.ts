@@ -36,6 +36,8 @@ const HEADERS_MS = 10_000;
 /** The keep-alive timeout. It exceeds that of common clients, so the server never closes just as a request is sent. */
 const IDLE_MS = 300_000;
 const LIMITS = { maxHeaderSize: HEADER_BYTES_MAX, headersTimeout: HEADERS_MS, keepAliveTimeout: IDLE_MS };
+/** The heap that the JSON gateway's code and message descriptors take once loaded. */
+const GATEWAY_BYTES = 2 * 1024 * 1024;
 const CHECK_MS = 1_000;
 /** Minimum time between two warnings about the same client and reason. */
 const LOG_INTERVAL_MS = 60_000;
@@ -51,6 +53,7 @@ export class ClientHttp {
   readonly #streams = createHttp2Server();
   /** Loaded on first use, because most members never receive a gateway request. */
   #gateway: Promise<Gateway> | undefined;
+  readonly #onGatewayLoaded: () => void;
   readonly #restApi: ReturnType<typeof restApi>;
   readonly #console: ConsoleHttp | undefined;
   #isDraining = false;
@@ -58,6 +61,7 @@ export class ClientHttp {
   constructor(parts: ClientHttpParts) {
     this.#parts = parts;
     this.#restApi = restApi(parts);
+    this.#onGatewayLoaded = parts.heap.expectCode(GATEWAY_BYTES);
     this.#console = parts.webConsole && new ConsoleHttp({ ...parts, ...parts.webConsole });
     const more = this.#console === undefined ? [] : ['/console/               the web console'];
     this.#ownRoutes.add('/', () => text(200, overview([...more, ...parts.routes.paths])));
@@ -161,7 +165,9 @@ export class ClientHttp {
   }
 
   #loadGateway(): Promise<Gateway> {
-    this.#gateway ??= import('./gateway/gateway.js').then(({ Gateway }) => new Gateway(this.#parts, this.#closeLog));
+    this.#gateway ??= import('./gateway/gateway.js')
+      .then(({ Gateway }) => new Gateway(this.#parts, this.#closeLog))
+      .finally(this.#onGatewayLoaded);
     return this.#gateway;
   }
 

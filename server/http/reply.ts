@@ -1,6 +1,8 @@
 /** Helpers for sending responses over both HTTP/1.1 and HTTP/2. */
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
+import type { HeapAccount } from '../lib/heap-account.js';
+import { RequestMemory } from '../lib/request-memory.js';
 import { REFUSED_BODY_TIMEOUT } from './limit-closes.js';
 import type { Answer } from './routes.js';
 
@@ -16,6 +18,15 @@ export function exchangeOf(request: IncomingMessage, response: ServerResponse): 
   return { request, response, over };
 }
 
+const STRING_LENGTH_MAX = 4_096;
+
+/** Returns a heap reservation that lasts until the response has been sent or the client has disconnected. */
+export function memoryOf({ over }: Exchange, heap: HeapAccount): RequestMemory {
+  const memory = new RequestMemory(heap);
+  void over.then(() => memory.close());
+  return memory;
+}
+
 /** Sends a complete, non-streaming response. */
 export function reply(
   { response }: Pick<Exchange, 'response'>,
@@ -29,7 +40,8 @@ export function reply(
     ...(status === 405 && { allow: 'GET, HEAD' }),
     ...headers,
   });
-  response.end(body);
+  // A client that reads slowly would keep a string on the heap.
+  response.end(typeof body === 'string' && body.length > STRING_LENGTH_MAX ? Buffer.from(body) : body);
 }
 
 /** The time that a client has to finish sending the body of a rejected request. */
@@ -46,7 +58,7 @@ export function replyAndDiscardRequest(exchange: Exchange, answer: Answer, heade
   if (request.httpVersionMajor > 1) (request as unknown as Http2ServerRequest).stream.close();
 }
 
-function isStillSending({ complete, headers }: IncomingMessage): boolean {
+export function isStillSending({ complete, headers }: IncomingMessage): boolean {
   return !complete && (headers['transfer-encoding'] !== undefined || Number(headers['content-length'] ?? 0) > 0);
 }
 

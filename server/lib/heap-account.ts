@@ -3,7 +3,7 @@
  *
  * - The state, which the state machine estimates after every write.
  * - What clients keep for a long time, such as watchers. See `tryRetain`.
- * - What requests in progress need. See `reserve`.
+ * - What requests in progress need. See `reserve` and `RequestMemory`.
  * - The rest, such as code and the Raft log. It is measured at each full garbage collection.
  */
 import {
@@ -15,6 +15,7 @@ import {
   type HeapLoad,
   type MemoryBudget,
   memoryBudget,
+  REQUEST_SHARES,
   USUAL_BUDGET,
 } from './memory-budget.js';
 import { QuorateError } from './quorate-error.js';
@@ -45,10 +46,18 @@ export class HeapAccount implements HeapLoad {
   #state: () => HeapState = () => NO_STATE;
   #clientBytes = 0;
   #reservedBytes = 0;
+  /** The part of `#reservedBytes` that belongs to a `RequestMemory`. */
+  #requestBytes = 0;
+  /**
+   * The most heap that data has taken since a garbage collection last found less. Deleted data stays on the heap until
+   * its deletion is on disk and the responses that refer to it are encoded.
+   */
+  #peakBytes = 0;
   /** What the recent measurements found beyond the counted parts. */
   #rests: number[] = [];
   #restBytes = 0;
   #measuredBytes = 0;
+  #unloadedBytes = 0;
 
   constructor(readonly limitBytes = USUAL_BUDGET.heapBytes) {
     this.budget = memoryBudget(limitBytes);
@@ -66,6 +75,7 @@ export class HeapAccount implements HeapLoad {
     const rest = usedBytes - this.#state().heapBytes - this.#clientBytes - this.#reservedBytes;
     this.#rests = [...this.#rests, rest].slice(-MEASUREMENTS);
     this.#restBytes = Math.min(...this.#rests);
+    this.#peakBytes = Math.max(this.#dataBytes(), Math.min(this.#peakBytes, usedBytes));
   }
 
   forgetMeasurements(): void {
@@ -74,12 +84,30 @@ export class HeapAccount implements HeapLoad {
     this.#measuredBytes = 0;
   }
 
+  /**
+   * Keeps room for code that is loaded on first use, which may be when the heap is full. The caller calls the returned
+   * function once the code is loaded, and later measurements then include it.
+   */
+  expectCode(bytes: number): () => void {
+    let unloadedBytes = bytes;
+    this.#unloadedBytes += bytes;
+    return () => {
+      this.#unloadedBytes -= unloadedBytes;
+      this.#rests = this.#rests.map((rest) => rest + unloadedBytes);
+      this.#restBytes += unloadedBytes;
+      unloadedBytes = 0;
+    };
+  }
+
   /** The heap in use, without garbage and without the requests in progress. */
   get retainedBytes(): number {
     const { baseBytes } = this.budget;
     const dataBytes = this.#state().heapBytes + this.#clientBytes;
     return (
-      dataBytes + (dataBytes < this.limitBytes * DATA_SHARE_MIN ? baseBytes : Math.max(baseBytes, this.#restBytes))
+      dataBytes +
+      (dataBytes < this.limitBytes * DATA_SHARE_MIN
+        ? baseBytes
+        : Math.max(baseBytes, this.#restBytes + this.#unloadedBytes))
     );
   }
 
@@ -93,7 +121,7 @@ export class HeapAccount implements HeapLoad {
 
   /** The heap that nothing uses or has reserved. */
   get freeBytes(): number {
-    return this.limitBytes * HEAP_USABLE - this.retainedBytes - this.deletingBytes - this.#reservedBytes;
+    return this.limitBytes * HEAP_USABLE - this.#dataBytes() - this.#reservedBytes;
   }
 
   /** The most that one request could reserve if it were alone. A request that needs more cannot succeed by a retry. */
@@ -123,6 +151,42 @@ export class HeapAccount implements HeapLoad {
 
   release(bytes: number): void {
     this.#reservedBytes -= bytes;
+  }
+
+  /** The most that all requests in progress may have reserved when one of this priority reserves more. */
+  requestBytesMax(priority: keyof typeof REQUEST_SHARES): number {
+    this.#dataBytes();
+    return this.#requestBytesMax(priority, this.#peakBytes);
+  }
+
+  /** The most that one request could reserve if it were alone, once deleted data has been collected. */
+  get requestBytesAloneMax(): number {
+    return this.#requestBytesMax('low', this.#dataBytes());
+  }
+
+  #requestBytesMax(priority: keyof typeof REQUEST_SHARES, dataBytes: number): number {
+    const bytes = (this.limitBytes * HEAP_USABLE - dataBytes) * REQUEST_SHARES[priority];
+    const max = priority === 'low' ? this.budget.reservedBytesMax : Infinity;
+    return Math.floor(Math.max(Math.min(bytes, max), this.limitBytes * HEAP_GUARANTEED));
+  }
+
+  /** Returns the heap that requests cannot use, and records its peak. */
+  #dataBytes(): number {
+    const bytes = this.retainedBytes + this.deletingBytes;
+    this.#peakBytes = Math.max(this.#peakBytes, bytes);
+    return bytes;
+  }
+
+  /** Requests get the guaranteed share even if watchers have reserved the rest of the heap. */
+  hasRoomForRequest(bytes: number, priority: keyof typeof REQUEST_SHARES): boolean {
+    if (this.#requestBytes + bytes <= this.limitBytes * HEAP_GUARANTEED) return true;
+    return this.#reservedBytes + bytes <= this.requestBytesMax(priority);
+  }
+
+  /** Changes the reservation of a `RequestMemory`. A negative number releases heap. */
+  holdForRequest(bytes: number): void {
+    this.#requestBytes += bytes;
+    this.#reservedBytes += bytes;
   }
 
   /** Counts heap that a client keeps until `dismiss`. It counts toward the alarm. Returns false if the heap is full. */

@@ -31,6 +31,12 @@ const RESERVES: Readonly<Record<HeapUse, number>> = { data: 0.02, coordination: 
 /** The share that each of these always gets: locks and leases, sessions, connections and watchers, and requests. */
 export const HEAP_GUARANTEED = 0.01;
 
+/**
+ * The share of the free heap that requests of each priority may reserve. The rest is for the growth of the writes among
+ * them, and for allocations that live only within one event loop iteration.
+ */
+export const REQUEST_SHARES = { low: 0.6, high: 0.75 } as const;
+
 /** What a member's heap holds for a long time. */
 export interface HeapLoad {
   readonly limitBytes: number;

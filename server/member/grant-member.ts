@@ -91,6 +91,11 @@ export const DESCRIBE_NAMES_MAX = 1_000;
 /** Maximum length, in characters, of the reason that an operator gives for a forced release. */
 export const FORCE_REASON_MAX = 4_096;
 
+/** The heap of a lock in a listing, of each holder or waiter in it, and of the copy of one without some of its names. */
+const LISTED_LOCK_BYTES = 256;
+const LISTED_ENTRY_BYTES = 8;
+const REDACTED_ENTRY_BYTES = 400;
+
 /** The public members of NodeGrantMember, so that tests can substitute a fake. */
 export type GrantMember = Pick<NodeGrantMember, keyof NodeGrantMember>;
 
@@ -276,6 +281,8 @@ export class NodeGrantMember {
     const queue = grants.queue(name);
     const waiting = queue?.waiting ?? [];
     const granted = queue?.granted ?? [];
+    const listed = Math.min(granted.length, LISTED_HOLDERS_MAX) + Math.min(waiting.length, LISTED_WAITERS_MAX);
+    options?.memory?.reserve(LISTED_LOCK_BYTES + listed * LISTED_ENTRY_BYTES);
     return {
       name,
       change: grants.clock.changes,
@@ -289,7 +296,10 @@ export class NodeGrantMember {
   /** Removes the lock names that the caller may not read from an acquire request for several locks. */
   #redact(entry: GrantEntry, options: RequestOptions | undefined): GrantEntry {
     if (entry.names.length === 1) return entry;
-    return { ...entry, names: entry.names.filter((name) => this.#maySee(name, options)) };
+    const names = entry.names.filter((name) => this.#maySee(name, options));
+    if (names.length === entry.names.length) return entry;
+    options?.memory?.reserve(REDACTED_ENTRY_BYTES);
+    return { ...entry, names };
   }
 
   #maySee(key: ByteString, options: RequestOptions | undefined): boolean {

@@ -78,23 +78,24 @@ export class KvMember implements Member, WatchSource {
 
   put(command: PutCommand, options?: RequestOptions): Promise<PutReply> {
     this.countRequest(command);
-    return this.#requests.propose(command, options, (applied) => this.replies.put(applied));
+    return this.#requests.propose(command, options, (applied) => this.replies.put(applied, options?.memory));
   }
 
   deleteRange(command: DeleteRangeCommand, options?: RequestOptions): Promise<DeleteRangeReply> {
     this.countRequest(command);
-    return this.#requests.propose(command, options, (applied) => this.replies.deleteRange(applied));
+    return this.#requests.propose(command, options, (applied) => this.replies.deleteRange(applied, options?.memory));
   }
 
   txn(command: TxnCommand, options?: RequestOptions): Promise<TxnReply> {
     const isRead = isReadOnlyTxn(command);
     this.countRequest(command, isRead);
-    if (!isRead) return this.#requests.propose(command, options, (applied) => this.replies.txn(applied));
+    if (!isRead)
+      return this.#requests.propose(command, options, (applied) => this.replies.txn(applied, options?.memory));
     return this.#requests.read(command, isSerializableTxn(command) ? SERIALIZABLE : LINEARIZABLE, options, () => {
       this.#requests.assertCompareCost(command);
       const applied = this.#node.machine.readTxn(command);
       if (!applied.outcome.ok) throw errorOf(applied.outcome);
-      return this.replies.txn(applied);
+      return this.replies.txn(applied, options?.memory);
     });
   }
 
@@ -105,21 +106,24 @@ export class KvMember implements Member, WatchSource {
   /** Reads a range at the given consistency level. `query.serializable` is ignored. */
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
     this.countRequest(query, true);
-    return this.#requests.read(query, consistency, options, () => this.#readNow(query));
+    return this.#requests.read(query, consistency, options, () => this.#readNow(query, options));
   }
 
   rangeChunk(query: RangeQuery, options?: RequestOptions): Promise<RangeChunkReply> {
     this.countRequest(query, true);
     return this.#requests.read(query, query.serializable ? SERIALIZABLE : LINEARIZABLE, options, () => {
       const nextKey = this.#node.machine.chunkEnd(query);
-      return map(this.#readNow({ ...query, rangeEnd: nextKey ?? query.rangeEnd }), (reply) => ({ ...reply, nextKey }));
+      return map(this.#readNow({ ...query, rangeEnd: nextKey ?? query.rangeEnd }, options), (reply) => ({
+        ...reply,
+        nextKey,
+      }));
     });
   }
 
-  #readNow(query: RangeQuery): Maybe<RangeReply> {
+  #readNow(query: RangeQuery, options: RequestOptions | undefined): Maybe<RangeReply> {
     const cursor = cursorOf(this.#node.machine.openRange(query));
     const header = this.header(cursor.revision);
-    return map(this.#ranges.read(cursor), (result) => ({ header, ...result }));
+    return map(this.#ranges.read(cursor, options?.memory), (result) => ({ header, ...result }));
   }
 
   async compact(command: CompactCommand, physical: boolean, options?: RequestOptions): Promise<{ header: Header }> {

@@ -52,6 +52,10 @@ export interface LeaseListReply {
  */
 export const LEASES_MAX = 1_000_000;
 
+/** The heap of one key and of one lease in a sorted list. */
+const LISTED_KEY_BYTES = 16;
+const LISTED_LEASE_BYTES = 128;
+
 const ANY_USER = { kind: 'anyUser' } as const;
 /** How many random ids a lease grant tries. One collision is bad luck; more mean a broken random source. */
 const GRANT_ATTEMPTS = 3;
@@ -137,7 +141,9 @@ export class NodeLeaseMember {
         const grant = this.#grantOf(id);
         if (grant === undefined) return this.#noLease(id);
         if (grant !== before) return undefined;
-        return { header: this.#requests.header(), ...time, keys: this.#parts.node.machine.leases.keysOf(id) };
+        const { leases } = this.#parts.node.machine;
+        options?.memory?.reserve(leases.keyCount(id) * LISTED_KEY_BYTES);
+        return { header: this.#requests.header(), ...time, keys: leases.keysOf(id) };
       });
       if (reply !== undefined) return reply;
     }
@@ -145,7 +151,10 @@ export class NodeLeaseMember {
 
   /** Lists leases from this member's local state. */
   leases(options?: RequestOptions): Promise<LeaseListReply> {
-    return this.#requests.read(ANY_USER, SERIALIZABLE, options, () => this.#list(options?.caller ?? NOBODY));
+    return this.#requests.read(ANY_USER, SERIALIZABLE, options, () => {
+      options?.memory?.reserve(this.#parts.node.machine.leases.size * LISTED_LEASE_BYTES);
+      return this.#list(options?.caller ?? NOBODY);
+    });
   }
 
   /** Lists the leases, omitting those with keys that the caller may not read. */

@@ -4,6 +4,7 @@
  * taken effect; a definite error code means that it did not.
  */
 import type { ByteString } from '../lib/bytes.js';
+import type { RequestMemory } from '../lib/request-memory.js';
 import type { BackupReader } from '../storage/member-store.js';
 import { type Caller, MEMBER } from '../state/model/caller.js';
 import type {
@@ -39,6 +40,8 @@ export interface RequestOptions {
   readonly caller?: Caller;
   /** The client's address, recorded so that operators can see which client keeps a lease alive. */
   readonly address?: string;
+  /** Holds the heap of the result until the caller has encoded it. Default: the result is not counted. */
+  readonly memory?: RequestMemory;
 }
 
 /** Options for requests that the member makes itself, rather than on behalf of a client. */

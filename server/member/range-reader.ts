@@ -5,18 +5,20 @@
 import type { Clock } from '../lib/clock.js';
 import type { HeapAccount } from '../lib/heap-account.js';
 import { QuorateError } from '../lib/quorate-error.js';
+import { RequestMemory } from '../lib/request-memory.js';
 import { RANGE_SLICE_KEYS, type RangeCursor } from '../state/mvcc/range-cursor.js';
 import type { RangeResult } from '../state/model/result.js';
 import type { StateMachine } from '../state/state-machine.js';
 import type { MemberStore, StoredRevision } from '../storage/member-store.js';
 import { LIMITS } from '../node/limits.js';
 import type { RaftNode } from '../node/raft-node.js';
+import { stringBytes } from '../state/heap-bytes.js';
 
-/**
- * All concurrent range reads together may select one key per this many bytes of the heap limit. A selected key takes
- * about 30 bytes, so reads can use about a quarter of the heap.
- */
-const HEAP_BYTES_PER_KEY = 128;
+/** The heap of a read that waits for its next slice, and of a version loaded from disk without its key and value. */
+const WAITING_READ_BYTES = 2_048;
+const LOADED_VERSION_BYTES = 120;
+/** One disk read loads old versions until they reach this size. */
+const FETCHED_PART_BYTES = 512 * 1024;
 
 /** Keys that one read may select. A read keeps them in one array, and V8 aborts the process at about 112 million elements. */
 export const RANGE_KEYS_MAX = 50_000_000;
@@ -28,7 +30,6 @@ export class RangeReader {
   readonly #heap: HeapAccount;
   /** Bytes of old key versions that all range reads in progress have loaded from disk. */
   #fetched = 0;
-  #keys = 0;
   #inProgress = 0;
 
   constructor(node: RaftNode, store: MemberStore, clock: Clock, heap: HeapAccount) {
@@ -44,21 +45,28 @@ export class RangeReader {
   }
 
   /**
-   * Runs a range read, and returns a small result synchronously. Rejects with RESPONSE_TOO_LARGE, or with
-   * TOO_MANY_REQUESTS if concurrent reads use too much memory.
+   * Runs a range read, and returns a small result synchronously. The heap of the result stays reserved in `memory`.
+   * Throws or rejects with RESPONSE_TOO_LARGE, or with TOO_MANY_REQUESTS if concurrent requests use too much memory.
    */
-  read(cursor: RangeCursor): RangeResult | Promise<RangeResult> {
-    return cursor.progress === 'done' ? cursor.result() : this.#finish(cursor, this.#node.machine);
+  read(cursor: RangeCursor, memory?: RequestMemory): RangeResult | Promise<RangeResult> {
+    if (cursor.progress === 'done') {
+      memory?.reserve(cursor.resultBytes);
+      return cursor.result();
+    }
+    const reserving = memory ?? new RequestMemory(this.#heap);
+    try {
+      reserving.reserve(WAITING_READ_BYTES + cursor.heapBytes);
+    } catch (error) {
+      cursor.close();
+      throw error;
+    }
+    return this.#finish(cursor, reserving, memory === undefined);
   }
 
-  async #finish(cursor: RangeCursor, machine: StateMachine): Promise<RangeResult> {
+  async #finish(cursor: RangeCursor, memory: RequestMemory, ownsMemory: boolean): Promise<RangeResult> {
+    const { machine } = this.#node;
     let fetched = 0;
-    let keys = 0;
-    const countKeys = (): void => {
-      this.#keys += cursor.held - keys;
-      keys = cursor.held;
-      this.#checkKeys(keys);
-    };
+    let reserved = cursor.heapBytes;
     const count = (bytes: number): void => {
       fetched += bytes;
       this.#fetched += bytes;
@@ -67,34 +75,41 @@ export class RangeReader {
     this.#inProgress += 1;
     try {
       while (cursor.progress !== 'done') {
-        countKeys();
-        if (cursor.progress === 'missing') await this.#supply(cursor, machine, count);
+        if (cursor.progress === 'missing') await this.#supply(cursor, machine, memory, count);
         else await new Promise<void>((resolve) => this.#clock.defer(resolve));
         this.#assertCurrent(machine);
         if (cursor.progress === 'more') cursor.step(RANGE_SLICE_KEYS);
+        checkKeys(cursor.held);
+        // Even an empty reservation fails once the request has ended, which stops the read.
+        memory.reserve(Math.max(0, cursor.heapBytes - reserved));
+        reserved = Math.max(reserved, cursor.heapBytes);
       }
+      memory.release(WAITING_READ_BYTES + reserved - cursor.resultBytes);
       return cursor.result();
     } finally {
       this.#inProgress -= 1;
       this.#fetched -= fetched;
-      this.#keys -= keys;
       cursor.close();
+      if (ownsMemory) memory.close();
     }
   }
 
   /**
-   * Loads from the store the old key versions that the cursor needs. `count` is called with the size of each loaded
-   * chunk, and throws if the read exceeds its memory limit.
+   * Loads from the store the old key versions that the cursor needs. `count` is called with the size of the values that
+   * each disk read adds, and throws if the read exceeds its limit.
    */
-  async #supply(cursor: RangeCursor, machine: StateMachine, count: (bytes: number) => void): Promise<void> {
+  async #supply(cursor: RangeCursor, machine: StateMachine, memory: RequestMemory, count: (bytes: number) => void) {
     await this.#node.written();
-    const revisions = cursor.missing();
+    const [revisions, sizes] = [cursor.missing(), cursor.missingBytes()];
     const records: (StoredRevision | undefined)[] = [];
-    for (let at = 0; at < revisions.length; at += LIMITS.fetchedVersions) {
-      const part = await this.#store.readRevisions(revisions.slice(at, at + LIMITS.fetchedVersions));
+    while (records.length < revisions.length) {
+      const { length, bytes } = nextPart(sizes, records.length);
+      memory.reserve(bytes);
+      const loaded = await this.#store.readRevisions(revisions.slice(records.length, records.length + length));
       this.#assertCurrent(machine);
-      records.push(...part);
-      count(part.reduce((bytes, record) => bytes + (record?.kv.value.length ?? 0), 0));
+      if (cursor.needsValues) count(valueBytesOf(loaded));
+      else memory.release(valueBytesOf(loaded));
+      records.push(...(cursor.needsValues ? loaded : loaded.map(withoutValue)));
     }
     cursor.supply(records);
   }
@@ -102,21 +117,6 @@ export class RangeReader {
   #assertCurrent(machine: StateMachine): void {
     if (this.#node.machine === machine && this.#node.isServing) return;
     throw new QuorateError('LEADER_CHANGED', 'a snapshot replaced the state under this read');
-  }
-
-  /**
-   * Throws if this read, or all concurrent reads together, select too many keys. A read that runs alone never gets
-   * TOO_MANY_REQUESTS, so a retry can succeed.
-   */
-  #checkKeys(selected: number): void {
-    if (selected > RANGE_KEYS_MAX) {
-      const detail = `the read selects at least ${selected} keys, at most ${RANGE_KEYS_MAX}: use a smaller range`;
-      throw new QuorateError('RESPONSE_TOO_LARGE', detail);
-    }
-    const keysMax = Math.floor(this.#heap.limitBytes / HEAP_BYTES_PER_KEY);
-    if (this.#keys <= keysMax || this.#inProgress === 1) return;
-    const detail = `concurrent reads have selected ${this.#keys} keys, at most ${keysMax}: use a limit`;
-    throw new QuorateError('TOO_MANY_REQUESTS', detail);
   }
 
   #checkFetched(bytes: number): void {
@@ -129,4 +129,29 @@ export class RangeReader {
       throw new QuorateError('TOO_MANY_REQUESTS', detail);
     }
   }
+}
+
+function checkKeys(selected: number): void {
+  if (selected <= RANGE_KEYS_MAX) return;
+  const detail = `the read selects at least ${selected} keys, at most ${RANGE_KEYS_MAX}: use a smaller range`;
+  throw new QuorateError('RESPONSE_TOO_LARGE', detail);
+}
+
+/** Returns how many versions the next disk read loads, starting at `from`, and the heap that they need. */
+function nextPart(sizes: readonly number[], from: number): { readonly length: number; readonly bytes: number } {
+  let [length, bytes] = [0, 0];
+  for (const size of sizes.slice(from, from + LIMITS.fetchedVersions)) {
+    if (bytes >= FETCHED_PART_BYTES) break;
+    length += 1;
+    bytes += LOADED_VERSION_BYTES + stringBytes(size);
+  }
+  return { length, bytes };
+}
+
+function valueBytesOf(records: readonly (StoredRevision | undefined)[]): number {
+  return records.reduce((bytes, record) => bytes + (record?.kv.value.length ?? 0), 0);
+}
+
+function withoutValue(record: StoredRevision | undefined): StoredRevision | undefined {
+  return record && { ...record, kv: { ...record.kv, value: '' } };
 }

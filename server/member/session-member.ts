@@ -4,6 +4,7 @@
  */
 import { assert } from '../lib/assert.js';
 import { QuorateError } from '../lib/quorate-error.js';
+import type { RequestMemory } from '../lib/request-memory.js';
 import { NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand, RangeQuery, Stamp } from '../state/model/command.js';
 import type { SessionWrite } from '../state/model/command-kinds.js';
@@ -108,7 +109,7 @@ export class NodeSessionMember {
     this.#parts.kv.countRequest(command);
     const removed = physical && command.kind === 'compact' ? command.revision : undefined;
     return this.#requests.submit({ command, stamp, options }, (applied) => {
-      const answer = this.#answer(applied);
+      const answer = this.#answer(applied, options?.memory);
       return removed === undefined ? answer : this.#parts.node.compacted(removed).then(() => answer);
     });
   }
@@ -148,7 +149,7 @@ export class NodeSessionMember {
     return this.#parts.node.onLeadershipChange(listener);
   }
 
-  #answer(applied: Applied): Maybe<WriteReply> {
+  #answer(applied: Applied, memory: RequestMemory | undefined): Maybe<WriteReply> {
     const { outcome, revision } = applied;
     if (!outcome.ok) throw errorOf(outcome);
     assert(isSessionOutcome(outcome), 'a session write has the result of a non-session command');
@@ -156,11 +157,11 @@ export class NodeSessionMember {
     const { replies } = this.#parts.kv;
     switch (result.kind) {
       case 'put':
-        return { kind: result.kind, answer: replies.put(applied) };
+        return { kind: result.kind, answer: replies.put(applied, memory) };
       case 'deleteRange':
-        return { kind: result.kind, answer: replies.deleteRange(applied) };
+        return { kind: result.kind, answer: replies.deleteRange(applied, memory) };
       case 'txn':
-        return map(replies.txn(applied), (answer) => ({ kind: result.kind, answer }));
+        return map(replies.txn(applied, memory), (answer) => ({ kind: result.kind, answer }));
       case 'leaseGrant': {
         const { id, ttlMs } = result;
         return { kind: result.kind, answer: { header: this.#requests.header(revision), id, ttl: seconds(ttlMs) } };

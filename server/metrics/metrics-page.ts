@@ -37,6 +37,7 @@ export class MetricsPage {
   readonly grants: GrantStats;
   readonly #cluster: ClusterStats;
   #node: RaftNode | undefined;
+  #building: Promise<HttpResponse> | undefined;
 
   constructor(parts: MetricsPageParts) {
     const { stats, certificates, clock } = parts;
@@ -85,7 +86,12 @@ export class MetricsPage {
     return measuredHealth(this.#ofMember, health);
   }
 
-  async answer(): Promise<HttpResponse> {
+  /** Concurrent scrapes share one response, because building it takes about a megabyte of heap. */
+  answer(): Promise<HttpResponse> {
+    return (this.#building ??= this.#build().finally(() => (this.#building = undefined)));
+  }
+
+  async #build(): Promise<HttpResponse> {
     try {
       const body = (await this.#ofProcess.text()) + (await this.#ofMember.text());
       return { status: 200, type: this.#ofProcess.contentType, body };

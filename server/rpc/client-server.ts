@@ -86,7 +86,7 @@ const lingerMs = 250;
 export async function startClientServer(options: ClientServerOptions): Promise<ClientServer> {
   const { member, clock, logger, gate, streamsMax = 0, listenHttp = [] } = options;
   const methods = new MethodRegistry();
-  const limiter = new RequestLimiter();
+  const limiter = new RequestLimiter(options.heap);
   const services = registerClientServices(methods, limiter, options);
   const names = servedServices.map(({ fullName }) => fullName);
   if (gate !== undefined) gateMethods(methods, gate, clock);
@@ -102,6 +102,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
     logger,
     receiveBytesMax: options.maxRequestBytes + receiveOverheadBytes,
     budget: limiter,
+    heap: limiter.heap,
     windowBytes: WINDOW_BYTES,
     streamsMax,
     // ReadThrottle waits for real I/O, so it uses the system clock even if a test has frozen the member's clock.

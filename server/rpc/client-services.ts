@@ -106,7 +106,7 @@ export function registerClientServices(
 ): ClientServices {
   const { member, leases, watches, grants, auth, diagnosis, clock, random, logger } = options;
   const { stats = new CallStats(), quotaBytes = 0 } = options;
-  const streams = new StreamCalls(methods, stats);
+  const streams = new StreamCalls(methods, stats, limiter.heap);
   const longCalls = new LongCalls();
   const leaderLoss = new LeaderLoss(member, clock, options.electionMs);
   const guard = new StreamGuard({ member, longCalls, leaderLoss, auth });

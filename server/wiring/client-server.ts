@@ -75,7 +75,7 @@ export function openClientPort(parts: ClientPortParts, config: ServerConfig): Pr
     certificates: parts.certificates.client,
     plainHttp: (inProcess) => {
       const webConsole = mode === 'off' ? undefined : { mode, clusterId, open: consoleOpener(sources, inProcess) };
-      return plainHttpOf(config, { routes: parts.probes.routes, inProcess, leases, clock, logger, webConsole });
+      return plainHttpOf(config, { routes: parts.probes.routes, inProcess, leases, clock, heap, logger, webConsole });
     },
     maxRequestBytes: config.maxRequestBytes,
     maxTxnOps: config.maxTxnOps,

@@ -7,6 +7,8 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { QuorateError } from '../../lib/quorate-error.js';
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { RequestMemory } from '../../lib/request-memory.js';
 import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.js';
 import { BadBody, bodyOf } from '../body.js';
 import type { ApiParts } from '../caller.js';
@@ -15,6 +17,8 @@ import { CallFailed, Calls } from '../rest/calls.js';
 import { JSON_TYPE, text } from '../routes.js';
 import { type ConsoleFiles, loadConsole } from './console-files.js';
 import type { ConsoleAccess, ConsoleReply } from './console-port.js';
+import { assertRoomToParse } from '../json-room.js';
+import { meteredTransport } from './metered-transport.js';
 
 export interface ConsoleParts {
   /** The value of `--console`. */
@@ -37,6 +41,10 @@ const CSRF_HEADER = 'quorate-console';
 const BODY_BYTES_MAX = 1024 * 1024;
 /** The most views, and the most actions, that the member works on at a time. An open page loads one view. */
 const REQUESTS_MAX = 16;
+/** The heap of a view or an action without its large responses: its clients, a chunk of a stream, and a screen. */
+const WORK_BYTES = 1024 * 1024;
+/** The heap that the console's API takes once loaded. */
+const CODE_BYTES = 5 * 1024 * 1024;
 const LOGIN_MS = 5_000;
 const API_PATH = /^api\/(login|logout|view|action)(?:\/([a-z-]{1,32}))?$/;
 
@@ -45,10 +53,12 @@ export class ConsoleHttp {
   /** Browsers send a cookie to all ports of a host, so its name includes the cluster's ID. */
   readonly #cookie: string;
   #loading: Promise<ConsoleFiles | undefined> | undefined;
+  readonly #onLoaded: () => void;
   readonly #requests = { view: 0, action: 0 };
 
   constructor(parts: ConsoleParts & ApiParts) {
     this.#parts = parts;
+    this.#onLoaded = parts.heap.expectCode(CODE_BYTES);
     this.#cookie = `quorate-${parts.clusterId.toString(16)}`;
   }
 
@@ -74,10 +84,12 @@ export class ConsoleHttp {
 
   /** Loads the console once. After a failure, the next request tries again. */
   #load(): Promise<ConsoleFiles | undefined> {
-    return (this.#loading ??= loadConsole().catch((error: unknown) => {
-      this.#loading = undefined;
-      throw error;
-    }));
+    return (this.#loading ??= loadConsole()
+      .finally(this.#onLoaded)
+      .catch((error: unknown) => {
+        this.#loading = undefined;
+        throw error;
+      }));
   }
 
   async #call(exchange: Exchange, { api }: ConsoleFiles, kind: string, name: string): Promise<ConsoleReply> {
@@ -86,7 +98,7 @@ export class ConsoleHttp {
     if (headers[CSRF_HEADER] === undefined || (headers['sec-fetch-site'] ?? 'same-origin') !== 'same-origin')
       return failure(403, `only the console's own page may call its API, with the header ${CSRF_HEADER}`);
     // The body is read first, so that slow senders cannot use up REQUESTS_MAX.
-    const params = parsed(await bodyOf(request, BODY_BYTES_MAX, this.#parts.clock));
+    const params = parsed(await bodyOf(request, BODY_BYTES_MAX, this.#parts), this.#parts.heap);
     if (kind === 'login') return this.#login(exchange, params);
     if (kind === 'logout') return this.#setCookie(exchange, '; Max-Age=0');
     const member = this.#parts.open(this.#tokenOf(request), socket);
@@ -95,9 +107,13 @@ export class ConsoleHttp {
     if (this.#requests[pool] >= REQUESTS_MAX)
       return failure(503, `the console is busy with ${REQUESTS_MAX} other requests`);
     this.#requests[pool] += 1;
+    const memory = new RequestMemory(this.#parts.heap);
     try {
-      return await (kind === 'view' ? api.view(name, params, access) : api.act(name, params, access));
+      memory.admitUpTo(WORK_BYTES);
+      if (kind !== 'view') return await api.act(name, params, access);
+      return await api.view(name, params, { ...access, transport: meteredTransport(access.transport, memory) });
     } finally {
+      memory.close();
       this.#requests[pool] -= 1;
     }
   }
@@ -114,7 +130,7 @@ export class ConsoleHttp {
     const { user: name, password } = Object(params) as Readonly<Record<string, unknown>>;
     if (typeof name !== 'string' || typeof password !== 'string')
       return failure(400, 'a login needs the strings user and password');
-    const calls = new Calls(exchange, this.#parts.inProcess);
+    const calls = new Calls(exchange, this.#parts);
     const { token } = await calls.unary(
       AuthDefinition,
       AuthDefinition.methods.authenticate,
@@ -158,9 +174,11 @@ function isLocal({ socket, headers }: IncomingMessage): boolean {
   return [UNIX_CLIENT, '::1', '127.0.0.1'].includes(address);
 }
 
-function parsed(body: Buffer): unknown {
+function parsed(body: Buffer, heap: HeapAccount): unknown {
+  const json = body.toString();
+  assertRoomToParse(json, heap);
   try {
-    return JSON.parse(body.toString());
+    return JSON.parse(json);
   } catch {
     return undefined;
   }
@@ -172,6 +190,7 @@ function failure(status: number, error: string): ConsoleReply {
 
 function failureOf(error: unknown): ConsoleReply {
   if (error instanceof BadBody) return failure(error.status, error.message);
+  if (error instanceof QuorateError && error.code === 'TOO_MANY_REQUESTS') return failure(503, error.detail);
   if (error instanceof QuorateError)
     return error.code === 'NO_LEADER' ? failure(503, error.detail) : failure(401, 'log in first');
   if (!(error instanceof CallFailed)) throw error;

@@ -1,5 +1,7 @@
 /** The gateway's error responses. They carry the text twice: older clients read `error`, newer clients `message`. */
 import { type OutgoingHttpHeaders, STATUS_CODES } from 'node:http';
+import { QuorateError } from '../../lib/quorate-error.js';
+import { localStatusOf } from '../../rpc/call/in-process.js';
 import { BadBody } from '../body.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
 import { JSON_TYPE } from '../routes.js';
@@ -8,6 +10,7 @@ import { BadJson } from './json-request.js';
 
 /** Converts an error from reading or parsing a request to a failure. Rethrows any other error. */
 export function failureOf(error: unknown): Failure {
+  if (error instanceof QuorateError) return localStatusOf(error);
   if (error instanceof BadJson) return { name: 'INVALID_ARGUMENT', text: error.message };
   if (error instanceof BadBody)
     return { name: error.status === 413 ? 'RESOURCE_EXHAUSTED' : 'CANCELLED', text: error.message };

@@ -38,7 +38,7 @@ export class Gateway {
   constructor(parts: ApiParts, closeLog: CloseLog) {
     this.#parts = parts;
     this.#jsonBytesMax = parts.messageBytesMax * JSON_GROWTH;
-    this.#webSockets = new WebSockets(this.#jsonBytesMax, closeLog);
+    this.#webSockets = new WebSockets(this.#jsonBytesMax, closeLog, parts.heap);
   }
 
   /** Serves a request under /v3. Rejects only on an unexpected error. */
@@ -73,15 +73,15 @@ export class Gateway {
 
   /** Serves a unary or server-streaming method, whose HTTP body is a single request. */
   async #serveSingleRequest(exchange: Exchange, method: GatewayMethod): Promise<void> {
-    const { inProcess, clock, messageBytesMax } = this.#parts;
+    const { inProcess, heap, messageBytesMax } = this.#parts;
     const { request } = exchange;
-    const json = (await bodyOf(request, this.#jsonBytesMax, clock)).toString();
+    const json = (await bodyOf(request, this.#jsonBytesMax, this.#parts)).toString();
+    const message = messageFromJson(method.request, json, heap);
     if (method.kind === 'server_streaming') {
-      this.#open(exchange, method).send(messageFromJson(method.request, json));
+      this.#open(exchange, method).send(message);
       return;
     }
     const { metadata, from } = callerOf(request, inProcess);
-    const message = messageFromJson(method.request, json);
     if (message.length > messageBytesMax) throw new BadBody(413, tooLargeText(message.length, messageBytesMax));
     const timeoutMs = timeoutIn(request);
     const over = inProcess.unary(method.path, message, { metadata, from, timeoutMs }, (status, answer) => {
@@ -92,8 +92,13 @@ export class Gateway {
   }
 
   async #sendJson({ response }: Exchange, json: JsonText): Promise<void> {
-    const first = json.next(PIECE) ?? '';
-    let next = json.next(PIECE);
+    // Pieces wait for a slow client as Buffers, which are outside the heap.
+    const nextPiece = (): Buffer | undefined => {
+      const piece = json.next(PIECE);
+      return piece === undefined ? undefined : Buffer.from(piece);
+    };
+    const first = nextPiece() ?? '';
+    let next = nextPiece();
     if (next === undefined) {
       response.writeHead(200, { ...OK_HEADERS, 'content-length': Buffer.byteLength(first) });
       response.end(first);
@@ -101,7 +106,7 @@ export class Gateway {
     }
     response.writeHead(200, OK_HEADERS);
     response.write(first);
-    for (; next !== undefined && !response.destroyed; next = json.next(PIECE)) {
+    for (; next !== undefined && !response.destroyed; next = nextPiece()) {
       if (!response.write(next)) await drained(response);
       else await new Promise<void>((resolve) => this.#parts.clock.defer(resolve));
     }
@@ -129,7 +134,7 @@ export class Gateway {
         for (const json of splitter.add(chunk)) {
           waiting += 1;
           request.pause();
-          stream.send(messageFromJson(method.request, json), () => {
+          stream.send(messageFromJson(method.request, json, this.#parts.heap), () => {
             waiting -= 1;
             if (waiting === 0) request.resume();
           });

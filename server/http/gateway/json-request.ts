@@ -13,6 +13,8 @@ import {
   toBinary,
 } from '@bufbuild/protobuf';
 import { messageOf } from '../../lib/quorate-error.js';
+import { HeapAccount } from '../../lib/heap-account.js';
+import { assertRoomToParse } from '../json-room.js';
 
 /** The JSON request is invalid, and was not executed. */
 export class BadJson extends Error {
@@ -32,8 +34,9 @@ const DIGITS = '#';
  */
 const DEPTH_MAX = 50;
 
-/** Converts JSON to an encoded message. An empty text is an empty message. Throws BadJson. */
-export function messageFromJson(type: DescMessage, text: string): Uint8Array {
+/** Converts JSON to an encoded message. An empty text is an empty message. Throws BadJson or TOO_MANY_REQUESTS. */
+export function messageFromJson(type: DescMessage, text: string, heap = new HeapAccount()): Uint8Array {
+  assertRoomToParse(text, heap);
   try {
     return toBinary(type, fromJson(type, text.trim() === '' ? {} : knownFields(type, parse(text))));
   } catch (error) {

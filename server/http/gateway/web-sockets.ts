@@ -5,6 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { type WebSocket, WebSocketServer } from 'ws';
+import type { HeapAccount } from '../../lib/heap-account.js';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
 import type { Caller } from '../caller.js';
 import { failureOf, streamFailure } from './failures.js';
@@ -22,9 +23,11 @@ export class WebSockets {
   readonly #server: WebSocketServer;
   readonly #bytesMax: number;
   readonly #closeLog: CloseLog;
+  readonly #heap: HeapAccount;
 
   /** `bytesMax` is the maximum size of an incoming message. */
-  constructor(bytesMax: number, closeLog: CloseLog) {
+  constructor(bytesMax: number, closeLog: CloseLog, heap: HeapAccount) {
+    this.#heap = heap;
     this.#bytesMax = bytesMax;
     this.#closeLog = closeLog;
     this.#server = new WebSocketServer({
@@ -43,7 +46,7 @@ export class WebSockets {
           this.#closeLog.warn(socket, code, `a WebSocket message exceeds ${this.#bytesMax} bytes`);
         } else if (code.startsWith('WS_ERR_')) this.#closeLog.warn(socket, code, message);
       });
-      bridge(opened, method, { ...caller, metadata: { ...caller.metadata, ...tokenIn(request) } });
+      bridge(opened, method, { ...caller, metadata: { ...caller.metadata, ...tokenIn(request) } }, this.#heap);
     });
   }
 }
@@ -53,7 +56,7 @@ function tokenIn({ headers }: IncomingMessage): Readonly<Record<string, string>>
   return word === BEARER && token !== undefined ? { token } : {};
 }
 
-function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller): void {
+function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller, heap: HeapAccount): void {
   let isFull = false;
   const stream = openJsonStream(method, caller, {
     write(json) {
@@ -73,7 +76,7 @@ function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller): void 
   socket.on('message', (data: Buffer) => {
     try {
       socket.pause();
-      stream.send(messageFromJson(method.request, data.toString()), () => socket.resume());
+      stream.send(messageFromJson(method.request, data.toString(), heap), () => socket.resume());
     } catch (error) {
       socket.send(streamFailure(failureOf(error)));
       socket.close(closeCodes.badMessage);

@@ -1,8 +1,10 @@
 /** Makes in-process calls on behalf of one REST request, and cancels them when that request ends. */
 import type { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
-import type { InProcessTransport, LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
-import { type Caller, callerOf } from '../caller.js';
-import { type Exchange, reply } from '../reply.js';
+import { overheadBytes } from '../../lib/decoded-bytes.js';
+import type { RequestMemory } from '../../lib/request-memory.js';
+import type { LocalStream, LocalStreamHandler } from '../../rpc/call/in-process.js';
+import { type ApiParts, type Caller, callerOf } from '../caller.js';
+import { type Exchange, isStillSending, memoryOf, reply, replyAndDiscardRequest } from '../reply.js';
 import { text } from '../routes.js';
 import { type Failure, statusCodes } from '../statuses.js';
 
@@ -30,12 +32,19 @@ interface Method<Request, Response> {
   readonly responseType: { decode(input: BinaryReader | Uint8Array): Response };
 }
 
+/** Only reads have larger responses, so refusing to decode one never hides an applied write. */
+const UNCOUNTED_BYTES_MAX = 4_096;
+
 export class Calls {
+  /** Holds the heap for the largest response so far. */
+  readonly #memory: RequestMemory;
   readonly #caller: Caller;
   readonly #cancels = new Set<() => void>();
   #isOver = false;
 
-  constructor({ request, over }: Exchange, inProcess: InProcessTransport) {
+  constructor(exchange: Exchange, { inProcess, heap }: Pick<ApiParts, 'inProcess' | 'heap'>) {
+    const { request, over } = exchange;
+    this.#memory = memoryOf(exchange, heap);
     this.#caller = callerOf(request, inProcess);
     void over.then(() => {
       this.#isOver = true;
@@ -43,8 +52,8 @@ export class Calls {
     });
   }
 
-  /** Makes a unary call. Rejects with CallFailed. It also works after the HTTP request has ended, for cleanup. */
-  unary<Request, Response>(
+  /** Makes a unary call. Rejects with CallFailed, or with QuorateError if the response does not fit into the heap. It also works after the HTTP request has ended, for cleanup. */
+  async unary<Request, Response>(
     service: Service,
     method: Method<Request, Response>,
     request: Request,
@@ -52,7 +61,7 @@ export class Calls {
   ): Promise<Response> {
     const { inProcess, metadata, from } = this.#caller;
     const bytes = method.requestType.encode(request).finish();
-    return new Promise((resolve, reject) => {
+    const response = await new Promise<Uint8Array>((resolve, reject) => {
       const cancel = inProcess.unary(
         pathOf(service, method),
         bytes,
@@ -60,11 +69,14 @@ export class Calls {
         (status, answer) => {
           if (this.#isOver) cancel();
           if (answer === undefined) reject(new CallFailed(status));
-          else resolve(method.responseType.decode(answer));
+          else resolve(answer);
         },
       );
       if (!this.#isOver) this.#cancels.add(cancel);
     });
+    // Keys and values stay in the response's Buffer, outside the heap.
+    if (response.length > UNCOUNTED_BYTES_MAX) this.#memory.reserveTotal(overheadBytes(response));
+    return method.responseType.decode(response);
   }
 
   /** Opens a stream that is canceled when the HTTP request ends. */
@@ -90,7 +102,8 @@ export function replyWithFailure(exchange: Exchange, status: Failure): void {
   const { name, text: message, quorateCode: code = '', quorateDetail: detail = '' } = status;
   // Our own error texts already end with the detail. Those of etcd do not.
   const more = hints[code] ?? (message.endsWith(detail) ? '' : `: ${detail}`);
-  reply(exchange, text(httpStatusOf(name, code), `${message}${more}\n`), code === '' ? {} : { 'quorate-code': code });
+  const send = isStillSending(exchange.request) ? replyAndDiscardRequest : reply;
+  send(exchange, text(httpStatusOf(name, code), `${message}${more}\n`), code === '' ? {} : { 'quorate-code': code });
 }
 
 function httpStatusOf(name: Failure['name'], code: string): number {

@@ -18,6 +18,29 @@ export function keyJson(kv: KeyValue, hasValue = true): object {
   };
 }
 
+/** Escaping makes a text up to six times as long, so a longer one is converted in slices. */
+const SLICE_LENGTH = 64 * 1024;
+
+/** Like JSON.stringify for an object without nested values, but the result is outside the heap. */
+export function jsonBytes(entry: object): Buffer {
+  const fields = Object.entries(entry as Readonly<Record<string, unknown>>);
+  if (!fields.some(([, value]) => typeof value === 'string' && value.length > SLICE_LENGTH))
+    return Buffer.from(JSON.stringify(entry));
+  const pieces = fields.flatMap(([name, value], place) => [
+    Buffer.from(`${place === 0 ? '{' : ','}${JSON.stringify(name)}:`),
+    ...(typeof value === 'string' ? quoted(value) : [Buffer.from(JSON.stringify(value))]),
+  ]);
+  return Buffer.concat([...pieces, Buffer.from('}')]);
+}
+
+/** A surrogate pair that spans two slices becomes two escape sequences, which JSON reads as one character. */
+function quoted(text: string): Buffer[] {
+  const slices = Array.from({ length: Math.ceil(text.length / SLICE_LENGTH) }, (_, place) =>
+    Buffer.from(JSON.stringify(text.slice(place * SLICE_LENGTH, (place + 1) * SLICE_LENGTH)).slice(1, -1)),
+  );
+  return [Buffer.from('"'), ...slices, Buffer.from('"')];
+}
+
 /** The range end that means "no upper bound". */
 export const BOUNDLESS = Buffer.of(0);
 

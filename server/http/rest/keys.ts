@@ -12,7 +12,7 @@ import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE, text } from '../routes.js';
 import type { Calls } from './calls.js';
 import { conditionsOf, isKnown, tagOf } from './conditions.js';
-import { keyJson } from './key-json.js';
+import { jsonBytes, keyJson } from './key-json.js';
 import { withLease } from './key-lease.js';
 import { BadRequest, type Target } from './target.js';
 
@@ -33,7 +33,7 @@ export async function readKey(exchange: Exchange, target: Target, calls: Calls):
   }
   const json = headers.accept?.includes(JSON_TYPE) === true;
   const answer = json
-    ? { type: JSON_TYPE, body: `${JSON.stringify(keyJson(kv))}\n` }
+    ? { type: JSON_TYPE, body: Buffer.concat([jsonBytes(keyJson(kv)), Buffer.from('\n')]) }
     : { type: 'application/octet-stream', body: kv.value };
   reply(exchange, { status: 200, ...answer }, { ...tags, vary: 'accept' });
 }

@@ -7,7 +7,7 @@ import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE } from '../routes.js';
 import type { Calls } from './calls.js';
-import { BOUNDLESS, endOfPrefix, keyJson, textOf } from './key-json.js';
+import { BOUNDLESS, endOfPrefix, jsonBytes, keyJson, textOf } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const LIMIT = 100;
@@ -23,12 +23,13 @@ export async function listKeys(exchange: Exchange, target: Target, calls: Calls)
   await listing.read();
   const { revision, entries, last } = listing;
   const head = JSON.stringify({ revision, ...(last !== undefined && { next: encoded(last) }) }).slice(0, -1);
-  const lines = entries.map((entry) => JSON.stringify(entry)).join(',\n');
-  reply(exchange, { status: 200, type: JSON_TYPE, body: `${head},"entries":[\n${lines}\n]}\n` });
+  const body = Buffer.concat([Buffer.from(`${head},"entries":[\n`), ...entries, Buffer.from('\n]}\n')]);
+  reply(exchange, { status: 200, type: JSON_TYPE, body });
 }
 
 class Listing {
-  readonly entries: object[] = [];
+  /** The JSON of each entry, outside the heap. */
+  readonly entries: Buffer[] = [];
   revision = 0;
   /** The key or prefix of the last entry, set only if more entries follow. */
   last: Buffer | undefined;
@@ -76,13 +77,13 @@ class Listing {
         const kv = kvs[at] as KeyValue;
         const folder = this.#folderOf(kv.key);
         if (folder === undefined) {
-          this.entries.push(await this.#entryOf(kv, hasFolders));
+          await this.#addKey(kv, hasFolders);
           last = kv.key;
           at += 1;
         } else {
           const next = kvs.findIndex((other, place) => place > at && !startsWith(other.key, folder));
           const count = next < 0 && more ? await this.#count(folder) : (next < 0 ? kvs.length : next) - at;
-          this.entries.push({ ...textOf('folder', folder), count });
+          this.#add({ ...textOf('folder', folder), count });
           last = folder;
           at = next < 0 ? kvs.length : next;
         }
@@ -92,11 +93,16 @@ class Listing {
     }
   }
 
-  /** Builds a key's list entry. A listing with a delimiter scans without values, so the value is fetched here. */
-  async #entryOf(kv: KeyValue, isWithoutValue: boolean): Promise<object> {
+  /** Adds a key's list entry. A listing with a delimiter scans without values, so the value is fetched here. */
+  async #addKey(kv: KeyValue, isWithoutValue: boolean): Promise<void> {
     const whole = this.#hasValues && isWithoutValue ? ((await this.#range({}, kv.key)).kvs[0] ?? kv) : kv;
     this.#bytes += whole.value.length;
-    return keyJson(whole, this.#hasValues);
+    this.#add(keyJson(whole, this.#hasValues));
+  }
+
+  #add(entry: object): void {
+    const json = jsonBytes(entry);
+    this.entries.push(this.entries.length === 0 ? json : Buffer.concat([Buffer.from(',\n'), json]));
   }
 
   async #count(folder: Buffer): Promise<number> {

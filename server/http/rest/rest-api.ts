@@ -1,4 +1,6 @@
 /** The REST API for keys, watches and locks, for curl and scripts. It calls the same services as gRPC clients do. */
+import { QuorateError } from '../../lib/quorate-error.js';
+import { localStatusOf } from '../../rpc/call/in-process.js';
 import { BadBody, bodyOf } from '../body.js';
 import type { ApiParts } from '../caller.js';
 import { type Exchange, reply, replyAndDiscardRequest } from '../reply.js';
@@ -20,19 +22,20 @@ type Serve = (exchange: Exchange, target: Target, calls: Calls) => void | Promis
 const RENEW = /\/renew$/;
 
 /** Returns the handlers, by first path segment and HTTP method. */
-function handlersOf({ clock, leases, messageBytesMax }: RestApiParts): ReadonlyMap<string, Record<string, Serve>> {
+function handlersOf(parts: RestApiParts): ReadonlyMap<string, Record<string, Serve>> {
+  const { clock, leases, messageBytesMax } = parts;
   const read: Serve = (exchange, target, calls) => (target.has('list') ? listKeys : readKey)(exchange, target, calls);
   // A handler that ignores the body still waits for the whole request, so that an aborted request has no effect.
   const whenComplete =
     (serve: Serve): Serve =>
     async (exchange, target, calls) => {
-      await bodyOf(exchange.request, messageBytesMax, clock);
+      await bodyOf(exchange.request, messageBytesMax, parts);
       await serve(exchange, target, calls);
     };
   const write: Serve = async (exchange, target, calls) =>
-    writeKey(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, clock));
+    writeKey(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, parts));
   const post: Serve = async (exchange, target, calls) =>
-    addOrAppend(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, clock));
+    addOrAppend(exchange, target, calls, await bodyOf(exchange.request, messageBytesMax, parts));
   return new Map<string, Record<string, Serve>>([
     ['kv', { GET: read, HEAD: read, PUT: write, POST: post, DELETE: whenComplete(deleteKey) }],
     ['watch', { GET: (exchange, target, calls) => watchKeys(exchange, target, calls, clock) }],
@@ -62,10 +65,11 @@ export function restApi(parts: RestApiParts): (exchange: Exchange) => Promise<bo
     const serve = methods.includes(method) ? serves[method] : undefined;
     const name = method === 'PUT' && area === 'locks' ? rest.replace(RENEW, '') : rest;
     try {
-      if (serve !== undefined) await serve(exchange, new Target(name, query), new Calls(exchange, parts.inProcess));
+      if (serve !== undefined) await serve(exchange, new Target(name, query), new Calls(exchange, parts));
       else reply(exchange, text(405, `${method} is not allowed for this path\n`), { allow: methods.join(', ') });
     } catch (error) {
       if (error instanceof CallFailed) replyWithFailure(exchange, error.status);
+      else if (error instanceof QuorateError) replyWithFailure(exchange, localStatusOf(error));
       else if (error instanceof BadRequest) reply(exchange, text(400, `${error.message}\n`));
       else if (error instanceof BadBody) replyAndDiscardRequest(exchange, text(error.status, `${error.message}\n`));
       else throw error;

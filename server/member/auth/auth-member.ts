@@ -49,6 +49,8 @@ export interface AuthMemberParts extends MemberParts {
 /** How long `allowLocally` waits to catch up with the leader, in case a permission was only just granted. */
 const CATCH_UP_TIMEOUT_MS = 500;
 const ANY_USER = { kind: 'anyUser' } as const;
+/** The heap of a user or role name in a list and in its response. */
+const LISTED_NAME_BYTES = 16;
 const ADMINISTER = { kind: 'administer' } as const;
 
 /** The public members of NodeAuthMember, so that tests can substitute a fake. */
@@ -192,7 +194,11 @@ export class NodeAuthMember {
 
   /** Lists the names of all users or roles, sorted. */
   names(of: 'users' | 'roles', options?: RequestOptions): Promise<{ header: Header; names: readonly string[] }> {
-    return this.#read(ADMINISTER, options, (auth) => ({ header: this.#requests.header(), names: auth[of]() }));
+    return this.#read(ADMINISTER, options, (auth) => {
+      const names = auth[of]();
+      options?.memory?.reserve(names.length * LISTED_NAME_BYTES);
+      return { header: this.#requests.header(), names };
+    });
   }
 
   #read<T>(action: Action, options: RequestOptions | undefined, query: (auth: AuthView) => T): Promise<T> {

@@ -15,6 +15,7 @@ import type { Permission, Right } from '../../state/model/auth-records.js';
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
+import { encodeMessage } from '../framing/codec.js';
 
 export function serveAuth(calls: UnaryCalls, auth: AuthMember): void {
   const { authEnable, authDisable, authStatus, authenticate } = AuthDefinition.methods;
@@ -103,7 +104,10 @@ function serveRoles(calls: UnaryCalls, auth: AuthMember): void {
   calls.serve(AuthDefinition, roleRevokePermission, revoke);
   calls.serve(AuthDefinition, roleGet, async ({ role: name }, { options }) => {
     const { header, role } = await auth.role(name, options);
-    return { header: headerToWire(header), perm: role.permissions.map(permissionToWire) };
+    return encodeMessage(roleGet.responseType, {
+      header: headerToWire(header),
+      perm: role.permissions.map(permissionToWire),
+    });
   });
   calls.serve(AuthDefinition, roleList, async (_, { options }) => {
     const { header, names } = await auth.names('roles', options);

@@ -20,7 +20,7 @@ import { EVENTS_MAX } from '../../member/diagnosis/cluster-events.js';
 import type { ClusterEvent, Diagnosis, MemberReport, PeerView } from '../../member/diagnosis/diagnosis.js';
 import { type Caller, MEMBER, NOBODY } from '../../state/model/caller.js';
 import { headerToWire } from '../kv/kv-response.js';
-import type { UnaryCalls, UnaryHandler, UnaryMethod } from '../call/unary-calls.js';
+import type { UnaryCalls, MethodTraits, UnaryHandler, UnaryMethod } from '../call/unary-calls.js';
 import { noReport, type PeerReports } from '../peer/peer-reports.js';
 
 /** The maximum number of events per member in a Collect response. */
@@ -30,10 +30,17 @@ export type ReportExchange = Pick<PeerReports, 'provide' | 'fetch'>;
 
 const NO_PEERS: ReportExchange = { provide: () => undefined, fetch: async () => noReport('not connected') };
 
+/** The heap of a report or of all events, and of one requested lease ID with its renewal. An ID can take one byte. */
+const REPORT_BYTES = 256 * 1024;
+const RENEWAL_BYTES = 160;
+
 export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = NO_PEERS): void {
   const { look, events, renewals, collect } = DiagnosisDefinition.methods;
-  const serve = <Request, Response>(method: UnaryMethod<Request, Response>, handler: UnaryHandler<Request, Response>) =>
-    calls.serve(DiagnosisDefinition, method, handler, { isForLearners: () => true });
+  const serve = <Request, Response>(
+    method: UnaryMethod<Request, Response>,
+    handler: UnaryHandler<Request, Response>,
+    traits: MethodTraits<Request> = { workBytes: REPORT_BYTES },
+  ) => calls.serve(DiagnosisDefinition, method, handler, { ...traits, isForLearners: () => true });
 
   serve(look, async (_, { options }) => lookToWire(await diagnosis.report(options.caller ?? NOBODY)));
 
@@ -45,14 +52,18 @@ export function serveDiagnosis(calls: UnaryCalls, diagnosis: Diagnosis, peers = 
     };
   });
 
-  serve(renewals, async ({ leases }) => {
-    const { isLeader, renewals: items } = diagnosis.renewals(leases);
-    return {
-      header: headerToWire(diagnosis.header()),
-      isLeader,
-      renewals: items.map((renewal) => ({ ...renewal, ageMs: wholeMs(renewal.ageMs) })),
-    };
-  });
+  serve(
+    renewals,
+    async ({ leases }) => {
+      const { isLeader, renewals: items } = diagnosis.renewals(leases);
+      return {
+        header: headerToWire(diagnosis.header()),
+        isLeader,
+        renewals: items.map((renewal) => ({ ...renewal, ageMs: wholeMs(renewal.ageMs) })),
+      };
+    },
+    { bytesPerPackedByte: RENEWAL_BYTES },
+  );
 
   peers.provide(() => ownReport(diagnosis, COLLECTED_EVENTS_MAX, MEMBER));
 

@@ -18,6 +18,9 @@ import { wireErrors } from '../call/errors.js';
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
+/** A hash holds one slice of the history at a time. */
+const HASHING = { workBytes: 4 * 1024 * 1024 } as const;
+
 export interface MaintenancePorts {
   readonly auth: Pick<AuthMember, 'allow'>;
   /** Returns the conditions that an operator should know about even though the member works. */
@@ -64,22 +67,32 @@ export function serveMaintenance(
     return { header: headerToWire(header), version: etcdClusterVersion };
   });
 
-  calls.serve(MaintenanceDefinition, hash, async (_, context) => {
-    const result = await member.hash(context.abortable());
-    return { header: headerToWire(result.header), hash: result.hash };
-  });
+  calls.serve(
+    MaintenanceDefinition,
+    hash,
+    async (_, context) => {
+      const result = await member.hash(context.abortable());
+      return { header: headerToWire(result.header), hash: result.hash };
+    },
+    HASHING,
+  );
 
-  calls.serve(MaintenanceDefinition, hashKV, async (request, context) => {
-    const revision = clampedInteger(request.revision);
-    if (revision < 0) throw new QuorateError('INVALID_REVISION', `${request.revision} is below 0`);
-    const result = await member.hashKv(revision, context.abortable());
-    return {
-      header: headerToWire(result.header),
-      hash: result.hash,
-      compactRevision: BigInt(result.compactRevision),
-      hashRevision: BigInt(result.hashRevision),
-    };
-  });
+  calls.serve(
+    MaintenanceDefinition,
+    hashKV,
+    async (request, context) => {
+      const revision = clampedInteger(request.revision);
+      if (revision < 0) throw new QuorateError('INVALID_REVISION', `${request.revision} is below 0`);
+      const result = await member.hashKv(revision, context.abortable());
+      return {
+        header: headerToWire(result.header),
+        hash: result.hash,
+        compactRevision: BigInt(result.compactRevision),
+        hashRevision: BigInt(result.hashRevision),
+      };
+    },
+    HASHING,
+  );
 }
 
 const alarmTypes = { noSpace: AlarmType.NOSPACE, corrupt: AlarmType.CORRUPT } as const;

@@ -312,6 +312,11 @@ export function localStatus({ code, details, quorateCode, quorateDetail }: GrpcS
   return { name: status[code] as LocalStatus['name'], text: details, wasSent: true, quorateCode, quorateDetail };
 }
 
+/** Returns the status with which a call would report `error`. */
+export function localStatusOf(error: QuorateError): LocalStatus {
+  return localStatus(wireStatusOf(error));
+}
+
 /** Recovers the status from a watch's `cancel_reason`, which is only text, sometimes in Go's `rpc error:` format. */
 export function statusFromCancelReason(reason: string): Pick<LocalStatus, 'name' | 'text' | 'quorateCode'> {
   const text = reason.replace(/^rpc error: code = \w+ desc = /, '');

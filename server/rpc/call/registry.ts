@@ -1,10 +1,15 @@
 /** The table of gRPC methods that a server offers. Services register each method here once; transports look it up. */
+import { HeapAccount } from '../../lib/heap-account.js';
+import { QuorateError } from '../../lib/quorate-error.js';
 import type { MethodStats, CallStats, CallType } from '../../stats/call-stats.js';
 import { status } from '@grpc/grpc-js';
 import { MessageBundle } from '../framing/message-bundle.js';
-import type { GrpcStatus } from './errors.js';
-import type { MessageStream, ServeStream, StreamReader } from './message-stream.js';
+import { type GrpcStatus, wireStatusOf } from './errors.js';
+import { IGNORING_READER, type MessageStream, type ServeStream, type StreamReader } from './message-stream.js';
 import type { ServeUnary } from './unary-call.js';
+
+/** The heap of an open stream: its HTTP/2 stream, its handler and its listeners. */
+const STREAM_BYTES = 6 * 1024;
 
 /** Handlers by method path (`/package.Service/Method`). */
 export class MethodRegistry {
@@ -21,8 +26,10 @@ export function methodPath(service: { readonly fullName: string }, method: { rea
 export class StreamCalls {
   readonly #methods: MethodRegistry;
   readonly #stats: CallStats;
+  readonly #heap: HeapAccount;
 
-  constructor(methods: MethodRegistry, stats: CallStats) {
+  constructor(methods: MethodRegistry, stats: CallStats, heap = new HeapAccount()) {
+    this.#heap = heap;
     this.#methods = methods;
     this.#stats = stats;
   }
@@ -35,8 +42,30 @@ export class StreamCalls {
     const path = methodPath(service, method);
     const type: CallType = method.requestStream ? 'bidi_stream' : 'server_stream';
     const methodStats = this.#stats.method(path, type);
-    this.#methods.streams.set(path, (stream) => counted(stream, serve, methodStats, this.#stats));
+    const limited = retaining(serve, this.#heap);
+    this.#methods.streams.set(path, (stream) => counted(stream, limited, methodStats, this.#stats));
   }
+}
+
+/** Counts each open stream against the heap, and fails a new one with TOO_MANY_REQUESTS if the heap is full. */
+function retaining(serve: ServeStream, heap: HeapAccount): ServeStream {
+  return (stream) => {
+    if (!heap.tryRetain(STREAM_BYTES)) {
+      const detail = `no room for another stream: ${Math.round(heap.retainedBytes)} of the heap's ${heap.limitBytes} bytes are in use`;
+      stream.end(wireStatusOf(new QuorateError('TOO_MANY_REQUESTS', detail)));
+      return IGNORING_READER;
+    }
+    const reader = serve(stream);
+    return {
+      message: (bytes) => reader.message(bytes),
+      halfClosed: () => reader.halfClosed(),
+      drained: () => reader.drained(),
+      closed(failure) {
+        heap.dismiss(STREAM_BYTES);
+        reader.closed(failure);
+      },
+    };
+  };
 }
 
 function counted(stream: MessageStream, serve: ServeStream, method: MethodStats, all: CallStats): StreamReader {

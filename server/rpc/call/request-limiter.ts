@@ -5,6 +5,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { createDeferred, type Deferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
+import { HeapAccount } from '../../lib/heap-account.js';
 
 /** The maximum size of a response. Clients must page larger reads. Encoding needs about three times as much memory. */
 export const answerBytesMax = 128 * 1024 * 1024;
@@ -26,6 +27,9 @@ export class RequestLimiter {
   #bytesHeld = 0;
   #isClosed = false;
   #idle: Deferred<void> | undefined;
+
+  /** This class counts encoded bytes, which are outside the heap. Each request reserves what it decodes in `heap`. */
+  constructor(readonly heap = new HeapAccount()) {}
 
   /** Admits a request of this size. Throws STOPPED or TOO_MANY_REQUESTS, in which case `leave` must not be called. */
   enter(bytes: number): void {

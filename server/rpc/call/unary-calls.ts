@@ -7,6 +7,8 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
+import { decodedBytes } from '../../lib/decoded-bytes.js';
+import { REQUEST_BYTES, RequestMemory } from '../../lib/request-memory.js';
 import type { MethodStats, CallStats } from '../../stats/call-stats.js';
 import type { AuthMember, Credentials } from '../../member/auth/auth-member.js';
 import type { Member, RequestOptions } from '../../member/member.js';
@@ -19,7 +21,7 @@ import { wireStatusOf, type WireStatus } from './errors.js';
 import type { LongCalls } from './long-calls.js';
 import { countedBytesMin, type RequestLimiter } from './request-limiter.js';
 import type { UnaryCall } from './unary-call.js';
-import type { MessageShape } from '../framing/wire-check.js';
+import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
 /**
  * The permission that a method requires before its handler runs.
@@ -44,7 +46,7 @@ export interface CallContext {
   /** The size of the encoded request. */
   readonly requestBytes: number;
   readonly credentials: Credentials;
-  /** The authenticated user and the deadline, to pass on to the member. */
+  /** The authenticated user, the deadline and the request's heap reservation, to pass on to the member. */
   readonly options: RequestOptions;
   /** True once the client has canceled the call or disconnected. */
   readonly isGone: boolean;
@@ -59,7 +61,10 @@ export interface CallContext {
   waiting<T>(work: (options: RequestOptions) => Promise<T>): Promise<T>;
 }
 
-/** Handles a decoded request. Returns the response message, or a Buffer if the handler has encoded it itself. */
+/**
+ * Handles a decoded request. Returns the response message, or a Buffer if the handler has encoded it itself. A handler
+ * encodes a list itself: the messages of all calls that resolve together would otherwise be on the heap at once.
+ */
 export type UnaryHandler<Request, Response> = (request: Request, context: CallContext) => Promise<Response | Buffer>;
 
 export interface MethodTraits<Request> {
@@ -69,7 +74,16 @@ export interface MethodTraits<Request> {
   readonly read?: (message: Buffer) => Request | undefined;
   /** Returns whether a learner may serve this request. Default: never, as in etcd. */
   readonly isForLearners?: (request: Request) => boolean;
+  /** True if the call can wait indefinitely. Such calls must leave heap for the requests that end their wait. */
+  readonly canWait?: boolean;
+  /** An upper bound for the heap that the handler needs without reserving it. Default: 0. */
+  readonly workBytes?: number;
+  /** The heap that each byte of a packed repeated field needs. Default: the request has no such field. */
+  readonly bytesPerPackedByte?: number;
 }
+
+/** The traits of a call that waits for a lock, with its abort signal, its listeners or its watcher. */
+export const WAITING = { canWait: true, workBytes: 4 * 1024 } as const;
 
 interface ServedMethod<Request, Response> {
   readonly traits: MethodTraits<Request>;
@@ -137,7 +151,9 @@ export class UnaryCalls {
     let encoded: Buffer;
     let caller = NOBODY;
     let user = '';
+    const memory = new RequestMemory(limiter.heap, traits.canWait === true ? 'low' : undefined);
     try {
+      admit(memory, call.request, traits);
       if (served.rule !== 'anybody') {
         caller = auth.callerOf(call.credentials);
         // Get the user name for the audit log now, because the call may invalidate the caller's own token.
@@ -147,7 +163,7 @@ export class UnaryCalls {
       const request = traits.read?.(call.request) ?? decodeMessage(method.requestType, call.request, traits.shape);
       if (member.isLearner && traits.isForLearners?.(request) !== true) throw new QuorateError('NOT_ON_LEARNER');
       if (call.requiresLeader && !member.isReady) throw new QuorateError('NO_LEADER');
-      context = new Context(call, caller, this.#ports);
+      context = new Context(call, caller, memory, this.#ports);
       const response = await handler(request, context);
       encoded = Buffer.isBuffer(response) ? response : encodeMessage(method.responseType, response);
       if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, 'done');
@@ -156,6 +172,8 @@ export class UnaryCalls {
       const status = this.#statusOf(error, method.name, call.credentials);
       if (served.rule === 'change') audit(logger, { path, user, credentials: call.credentials }, status.details);
       return fail(status);
+    } finally {
+      memory.close();
     }
     const held = bytes + context.reserved;
     if (encoded.length < countedBytesMin || call.isClosed) limiter.leave(held);
@@ -182,6 +200,13 @@ export class UnaryCalls {
   }
 }
 
+/** Reserves the heap for decoding and executing a request. Throws TOO_MANY_REQUESTS. */
+function admit<Request>(memory: RequestMemory, request: Buffer, traits: MethodTraits<Request>): void {
+  const { shape = FLAT, workBytes, bytesPerPackedByte = 0 } = traits;
+  memory.admit(REQUEST_BYTES + decodedBytes(request, shape) + request.length * bytesPerPackedByte);
+  if (workBytes !== undefined) memory.admitUpTo(workBytes);
+}
+
 /** The permission that each access rule requires, regardless of the request's content. */
 const ACTIONS = {
   anybody: undefined,
@@ -203,12 +228,12 @@ class Context implements CallContext {
   readonly #call: UnaryCall;
   readonly #ports: CallsPorts;
 
-  constructor(call: UnaryCall, caller: Caller, ports: CallsPorts) {
+  constructor(call: UnaryCall, caller: Caller, memory: RequestMemory, ports: CallsPorts) {
     this.#call = call;
     this.#ports = ports;
     this.requestBytes = call.request.length;
     this.credentials = call.credentials;
-    this.options = call.deadline === undefined ? { caller } : { caller, deadline: call.deadline };
+    this.options = call.deadline === undefined ? { caller, memory } : { caller, memory, deadline: call.deadline };
   }
 
   get isGone(): boolean {

@@ -1,17 +1,20 @@
 /** The gRPC service quorate.v1.Coordination: locks, semaphores and elections. */
-import {
-  CoordinationDefinition,
-  GrantObserveRequest,
-  GrantObserveResponse,
-} from '@quorate/proto/quorate/v1/coordination.js';
+import { CoordinationDefinition, GrantObserveRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { byteStringFrom } from '../../lib/bytes.js';
 import { createDeferred } from '../../lib/deferred.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
-import { DESCRIBE_NAMES_MAX, EVERY_NAME, FORCE_REASON_MAX, type GrantMember } from '../../member/grant-member.js';
+import {
+  DESCRIBE_NAMES_MAX,
+  EVERY_NAME,
+  FORCE_REASON_MAX,
+  type GrantMember,
+  type QueuesReply,
+  type RankedReply,
+} from '../../member/grant-member.js';
 import { LINEARIZABLE, SERIALIZABLE } from '../../member/member.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
-import { acquireToWire, describeToWire, pageToWire, queueToWire } from './grant-response.js';
+import { decodeMessage } from '../framing/codec.js';
+import { acquireToWire, bytesOfQueues, encodeDescribe, encodeObserve } from './grant-response.js';
 import {
   acquireFrom,
   changeFrom,
@@ -25,7 +28,8 @@ import {
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
+import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.js';
+import { needsSlices } from '../kv/large-response.js';
 
 export interface CoordinationPorts extends StreamPorts {
   readonly grants: GrantMember;
@@ -35,21 +39,26 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
   const { acquire, release, proclaim, force, describe } = CoordinationDefinition.methods;
   const { grants, logger } = ports;
 
-  calls.serve(CoordinationDefinition, acquire, async (request, context) => {
-    assertFits(context, limits);
-    const command = acquireFrom(request);
-    const result = await grants.acquire(command, context.options);
-    if (result.place === 0 || result.token > 0) return acquireToWire(result);
-    const [name = ''] = command.names;
-    const place = { attempt: command.attempt, name, change: result.change, until: 'granted' } as const;
-    const granted = await context.waiting(async (options) => {
-      for (;;) {
-        const now = await grants.granted(place, options);
-        if (now.token > 0) return now;
-      }
-    });
-    return acquireToWire({ ...granted, place: result.place });
-  });
+  calls.serve(
+    CoordinationDefinition,
+    acquire,
+    async (request, context) => {
+      assertFits(context, limits);
+      const command = acquireFrom(request);
+      const result = await grants.acquire(command, context.options);
+      if (result.place === 0 || result.token > 0) return acquireToWire(result);
+      const [name = ''] = command.names;
+      const place = { attempt: command.attempt, name, change: result.change, until: 'granted' } as const;
+      const granted = await context.waiting(async (options) => {
+        for (;;) {
+          const now = await grants.granted(place, options);
+          if (now.token > 0) return now;
+        }
+      });
+      return acquireToWire({ ...granted, place: result.place });
+    },
+    WAITING,
+  );
 
   calls.serve(CoordinationDefinition, release, async (request, { options }) => {
     const { header, released } = await grants.release(releaseFrom(request), options);
@@ -72,7 +81,8 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
     return { header: headerToWire(header) };
   });
 
-  calls.serve(CoordinationDefinition, describe, async (request, { options }) => {
+  calls.serve(CoordinationDefinition, describe, async (request, context) => {
+    const { options } = context;
     const { name, rangeEnd } = request;
     const isAll = name.length === 0 && rangeEnd.length === 0;
     const range = isAll
@@ -87,13 +97,19 @@ export function serveCoordination(calls: UnaryCalls, ports: CoordinationPorts, l
       );
     }
     const consistency = request.serializable ? SERIALIZABLE : LINEARIZABLE;
-    if (order === undefined) return describeToWire(await grants.describe(range, limit, options, consistency));
+    if (order === undefined) return listing(await grants.describe(range, limit, options, consistency), context);
     const ranking = { order, range: range ?? EVERY_NAME, after: pageFrom(request.after) };
-    const result = await grants.ranked(ranking, limit, options, consistency);
-    return { ...describeToWire(result), next: pageToWire(result.last) };
+    return listing(await grants.ranked(ranking, limit, options, consistency), context);
   });
 
   serveObserve(ports);
+}
+
+/** Encodes a listing of locks. Throws RESPONSE_TOO_LARGE or TOO_MANY_REQUESTS. */
+function listing(reply: QueuesReply & Partial<RankedReply>, context: CallContext): Buffer {
+  const bytes = bytesOfQueues(reply.queues);
+  if (needsSlices(bytes)) context.reserve(bytes);
+  return encodeDescribe(reply);
 }
 
 /** Observe takes exactly one request. It is bidirectional so that a client can end it by half-closing. */
@@ -136,7 +152,6 @@ async function observe(
   for (;;) {
     const queue = await grants.next(name, last, options);
     last = queue.change;
-    const result = { header: headerToWire(grants.header()), queue: queueToWire(queue, grants.timeMs) };
-    await writer.send(encodeMessage(GrantObserveResponse, result));
+    await writer.send(encodeObserve(grants.header(), queue, grants.timeMs));
   }
 }

@@ -21,7 +21,7 @@ import type { LockPorts } from './lock-service.js';
 import { openStream, type StreamPorts } from '../call/open-stream.js';
 import { withLease } from '../lease/own-lease.js';
 import { withUnknownStatus } from './unknown-status.js';
-import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
+import { type CallContext, type UnaryCalls, WAITING } from '../call/unary-calls.js';
 import { FLAT } from '../framing/wire-check.js';
 
 export interface ElectionPorts extends LockPorts, StreamPorts {
@@ -36,16 +36,21 @@ export function serveElections(unary: UnaryCalls, ports: ElectionPorts, limits: 
   const calls = withUnknownStatus(unary);
   const election = new Election(ports);
 
-  calls.serve(ElectionDefinition, campaign, async (request, context) => {
-    assertFits({ requestBytes: enqueueBytes(request.name.length, request.value.length) }, limits);
-    const [name, value] = [byteStringFrom(request.name), byteStringFrom(request.value)];
-    const won = await context.waiting((options) =>
-      withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
-    );
-    const { key, createRevision, lease, header } = won;
-    const leaderKey = { name: request.name, key: bytesFrom(key), rev: BigInt(createRevision), lease };
-    return { header: headerToWire(header), leader: leaderKey };
-  });
+  calls.serve(
+    ElectionDefinition,
+    campaign,
+    async (request, context) => {
+      assertFits({ requestBytes: enqueueBytes(request.name.length, request.value.length) }, limits);
+      const [name, value] = [byteStringFrom(request.name), byteStringFrom(request.value)];
+      const won = await context.waiting((options) =>
+        withLease(ports.leases, request.lease, options, (id) => election.campaign(name, id, value, options)),
+      );
+      const { key, createRevision, lease, header } = won;
+      const leaderKey = { name: request.name, key: bytesFrom(key), rev: BigInt(createRevision), lease };
+      return { header: headerToWire(header), leader: leaderKey };
+    },
+    WAITING,
+  );
 
   const serveProclaim = async (request: ProclaimRequest, context: CallContext) => {
     assertFits(context, limits);

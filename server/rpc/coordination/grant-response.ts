@@ -1,18 +1,29 @@
 /** Converts the member's results to the response messages of the Coordination service. */
+import type { BinaryWriter } from '@bufbuild/protobuf/wire';
 import {
   GrantMode,
   type GrantAcquireResponse,
   type GrantAwaitResponse,
-  type GrantDescribeResponse,
-  type GrantEntry as WireEntry,
-  type GrantQueue as WireQueue,
-  type GrantWait,
+  GrantDescribeResponse,
+  GrantEntry as WireEntry,
+  GrantObserveResponse,
+  GrantQueue as WireQueue,
+  GrantWait,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { bytesFrom } from '../../lib/bytes.js';
-import type { AcquireReply, AwaitReply, QueuesReply, GrantReply, QueueReply } from '../../member/grant-member.js';
+import type {
+  AcquireReply,
+  AwaitReply,
+  QueuesReply,
+  GrantReply,
+  QueueReply,
+  RankedReply,
+} from '../../member/grant-member.js';
+import type { Header } from '../../member/member.js';
 import type { RankedName } from '../../member/grant-ranking.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { headerToWire } from '../kv/kv-response.js';
+import { encodeWith } from '../framing/codec.js';
 
 export function acquireToWire({ place, ...result }: AcquireReply): GrantAcquireResponse {
   return { ...grantToWire(result), place: BigInt(place) };
@@ -26,54 +37,78 @@ function grantToWire({ header, token, slots, change, holder = '' }: GrantReply) 
   return { header: headerToWire(header), token: BigInt(token), slots: [...slots], change: BigInt(change), holder };
 }
 
-export function describeToWire({ header, queues, more, timeMs }: QueuesReply): GrantDescribeResponse {
-  return {
-    header: headerToWire(header),
-    queues: queues.map((queue) => queueToWire(queue, timeMs)),
-    more,
-    ...waitsIn(queues),
-    next: NO_PAGE,
-  };
+/** Protobuf tags: the field number and wire type 2 (length-delimited). */
+const tags = { queue: (2 << 3) | 2, waits: (4 << 3) | 2, granted: (3 << 3) | 2, waiting: (4 << 3) | 2 } as const;
+/** An upper bound for the tags, lengths and integers of an encoded holder or waiter. */
+const ENTRY_OVERHEAD_BYTES = 128;
+
+/** Estimates the encoded size of these locks. A holder of several locks is repeated for each. */
+export function bytesOfQueues(queues: readonly QueueReply[]): number {
+  let bytes = 0;
+  for (const { granted, waiting } of queues) {
+    for (const { attempt, owner, metadata, value, names } of [...granted, ...waiting]) {
+      bytes += ENTRY_OVERHEAD_BYTES + attempt.length + owner.length + metadata.length + value.length;
+      for (const name of names) bytes += name.length;
+    }
+  }
+  return bytes;
+}
+
+/** Encodes the entries one by one, because their messages would take more heap than the locks themselves. */
+export function encodeDescribe({ header, queues, more, timeMs, last }: QueuesReply & Partial<RankedReply>): Buffer {
+  return encodeWith((to) => {
+    const none = GrantDescribeResponse.create();
+    GrantDescribeResponse.encode({ ...none, header: headerToWire(header) }, to);
+    for (const queue of queues) writeQueue(to, queue, timeMs);
+    GrantDescribeResponse.encode({ ...none, more }, to);
+    const moreWaits = writeWaits(to, queues);
+    GrantDescribeResponse.encode({ ...none, moreWaits, next: pageToWire(last) }, to);
+  });
+}
+
+export function encodeObserve(header: Header, queue: QueueReply, timeMs: number): Buffer {
+  return encodeWith((to) => {
+    GrantObserveResponse.encode({ header: headerToWire(header), queue: undefined }, to);
+    writeQueue(to, queue, timeMs);
+  });
 }
 
 const NO_PAGE = Buffer.alloc(0);
 
 /** Encodes the cursor for the next page of a lock listing, from this page's last entry. `pageFrom` decodes it. */
-export function pageToWire(last: RankedName | undefined): Buffer {
+function pageToWire(last: RankedName | undefined): Buffer {
   return last === undefined ? NO_PAGE : Buffer.concat([Buffer.from(`${last.rank} `), bytesFrom(last.name)]);
 }
 
 const WAITS_MAX = 10_000;
 
-/** Returns the edges of the wait-for graph: one from each waiter of a lock to each holder of that lock. */
-function waitsIn(queues: readonly QueueReply[]): Pick<GrantDescribeResponse, 'waits' | 'moreWaits'> {
-  const waits: GrantWait[] = [];
+/**
+ * Writes the edges of the wait-for graph: one from each waiter of a lock to each holder of that lock. Returns whether
+ * there are more than WAITS_MAX.
+ */
+function writeWaits(to: BinaryWriter, queues: readonly QueueReply[]): boolean {
+  let count = 0;
   for (const { name, granted, waiting } of queues) {
     for (const { attempt, owner } of waiting) {
       for (const holder of granted) {
-        if (waits.length === WAITS_MAX) return { waits, moreWaits: true };
-        waits.push({
-          name: bytesFrom(name),
-          attempt,
-          owner,
-          holder: holder.attempt,
-          holderOwner: holder.owner,
-        });
+        if (count === WAITS_MAX) return true;
+        count += 1;
+        const wait = { name: bytesFrom(name), attempt, owner, holder: holder.attempt, holderOwner: holder.owner };
+        GrantWait.encode(wait, to.uint32(tags.waits).fork()).join();
       }
     }
   }
-  return { waits, moreWaits: false };
+  return false;
 }
 
-export function queueToWire({ name, change, granted, waiting, ...counts }: QueueReply, timeMs: number): WireQueue {
-  return {
-    name: bytesFrom(name),
-    change: BigInt(change),
-    granted: granted.map((entry) => entryToWire(entry, timeMs)),
-    waiting: waiting.map((entry) => entryToWire(entry, timeMs)),
-    waitingCount: counts.waitingCount,
-    grantedCount: counts.grantedCount,
-  };
+/** Writes a lock as field 2, which is its number in the responses of both Describe and Observe. */
+function writeQueue(to: BinaryWriter, queue: QueueReply, timeMs: number): void {
+  const { name, change, waitingCount, grantedCount } = queue;
+  const head = { name: bytesFrom(name), change: BigInt(change), granted: [], waiting: [], waitingCount, grantedCount };
+  WireQueue.encode(head, to.uint32(tags.queue).fork());
+  for (const list of ['granted', 'waiting'] as const)
+    for (const entry of queue[list]) WireEntry.encode(entryToWire(entry, timeMs), to.uint32(tags[list]).fork()).join();
+  to.join();
 }
 
 function entryToWire(entry: GrantEntry, timeMs: number): WireEntry {

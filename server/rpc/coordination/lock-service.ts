@@ -8,7 +8,7 @@ import { assertFits, type KvLimits } from '../kv/kv-service.js';
 import { deleteRangeFrom } from '../kv/kv-request.js';
 import { type OwnLeases, withLease } from '../lease/own-lease.js';
 import { withUnknownStatus } from './unknown-status.js';
-import type { UnaryCalls } from '../call/unary-calls.js';
+import { type UnaryCalls, WAITING } from '../call/unary-calls.js';
 
 export interface LockPorts extends KeyQueueParts {
   readonly kv: Pick<Member, 'txn' | 'deleteRange'>;
@@ -19,14 +19,19 @@ export function serveLocks(unary: UnaryCalls, ports: LockPorts, limits: KvLimits
   const { lock, unlock } = LockDefinition.methods;
   const calls = withUnknownStatus(unary);
 
-  calls.serve(LockDefinition, lock, async ({ name, lease }, context) => {
-    assertFits({ requestBytes: enqueueBytes(name.length, 0) }, limits);
-    const line = new KeyQueue(ports, byteStringFrom(name));
-    const { key, acquiredHeader } = await context.waiting((options) =>
-      withLease(ports.leases, lease, options, (id) => line.enter(id, undefined, options)),
-    );
-    return { header: headerToWire(acquiredHeader), key: bytesFrom(key) };
-  });
+  calls.serve(
+    LockDefinition,
+    lock,
+    async ({ name, lease }, context) => {
+      assertFits({ requestBytes: enqueueBytes(name.length, 0) }, limits);
+      const line = new KeyQueue(ports, byteStringFrom(name));
+      const { key, acquiredHeader } = await context.waiting((options) =>
+        withLease(ports.leases, lease, options, (id) => line.enter(id, undefined, options)),
+      );
+      return { header: headerToWire(acquiredHeader), key: bytesFrom(key) };
+    },
+    WAITING,
+  );
 
   calls.serve(LockDefinition, unlock, async ({ key }, context) => {
     assertFits(context, limits);

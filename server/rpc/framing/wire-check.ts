@@ -3,11 +3,9 @@
  * of a message, skip field number 0, and truncate lengths to 32 bits. Like etcd, Quorate rejects such a request
  * entirely. Otherwise its readable part would be executed.
  */
+import type { MessageShape } from '../../lib/decoded-bytes.js';
 
-/** Maps the number of each field that holds a nested message to the shape of that message. */
-export interface MessageShape {
-  readonly [field: number]: MessageShape;
-}
+export type { MessageShape };
 
 /** The shape of a message without nested messages. */
 export const FLAT: MessageShape = {};

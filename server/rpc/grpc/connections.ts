@@ -16,6 +16,8 @@ import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { CloseLog } from '../listener/close-log.js';
 import { Http2MessageStream } from './message-stream.js';
 import { UnaryStream } from './unary-stream.js';
+import { HeapAccount } from '../../lib/heap-account.js';
+import { admitRelayed } from './relay-admission.js';
 
 /** The values of `--grpc-server`. */
 export type GrpcServerKind = 'builtin' | 'grpc-js';
@@ -36,6 +38,8 @@ export interface GrpcServerOptions extends CommonServerOptions {
   readonly streamsMax?: number | undefined;
   /** Slows down reading from a client that floods the member. Only the built-in server uses it. Default: no throttle. */
   readonly throttle?: ReadThrottle | undefined;
+  /** Counts the requests that are relayed to grpc-js. Default: a large heap for each connection. */
+  readonly heap?: HeapAccount;
 }
 
 /** Maximum concurrent streams on one connection. It is generous because some clients open a stream for each watch. */
@@ -87,7 +91,7 @@ export class GrpcConnections {
   }
 
   accept(socket: Socket): void {
-    const { clock, windowBytes, throttle } = this.#options;
+    const { clock, windowBytes, throttle, heap = new HeapAccount() } = this.#options;
     const address = addressOn(socket);
     const relayed = new Relay((connection) => this.#relay(connection, socket));
     const connection: Http2Connection = new Http2Connection(socket, {
@@ -99,7 +103,7 @@ export class GrpcConnections {
       unusedMs: { timeout: unusedMs, grace: unusedGraceMs },
       accept: (stream, headers) =>
         this.#serve(stream, headers, credentialsIn(headers, socket, address)) ??
-        relayed.take(stream, headers, connection.roundTrips),
+        admitRelayed(stream, headers, heap, () => relayed.take(stream, headers, connection.roundTrips)),
       onError: ({ code, message }) => this.#log.warn(socket, code, message),
     });
     this.#open.add(connection);

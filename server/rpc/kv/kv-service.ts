@@ -1,5 +1,13 @@
 /** The gRPC service etcdserverpb.KV. Validates and converts requests, calls the member, and converts the results. */
-import { KVDefinition, type PutRequest, type RangeRequest, type TxnRequest } from '@quorate/proto/etcd/kv.js';
+import {
+  DeleteRangeResponse,
+  KVDefinition,
+  type PutRequest,
+  type RangeRequest,
+  RangeResponse,
+  type TxnRequest,
+  TxnResponse,
+} from '@quorate/proto/etcd/kv.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Member } from '../../member/member.js';
 import { isReadOnlyTxn } from '../../state/read-only-txn.js';
@@ -16,6 +24,7 @@ import {
 } from './large-response.js';
 import { readPut } from './put-reader.js';
 import type { CallContext, UnaryCalls } from '../call/unary-calls.js';
+import { encodeMessage } from '../framing/codec.js';
 
 export interface KvLimits {
   /** The maximum encoded size of a write request. */
@@ -30,7 +39,7 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   const serveRange = async (request: RangeRequest, context: CallContext) => {
     const result = await member.range(rangeFrom(request), context.options);
     const bytes = bytesOf(result.kvs);
-    if (!needsSlices(bytes)) return rangeToWire(result);
+    if (!needsSlices(bytes)) return encodeMessage(RangeResponse, rangeToWire(result));
     context.reserve(bytes);
     return encodeLargeRange(result, context);
   };
@@ -48,7 +57,9 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
     assertFits(context, limits);
     const result = await member.deleteRange(command, context.options);
     const isLarge = needsSlicesOfWrite(bytesOf(result.prevKvs));
-    return isLarge ? encodeLargeDeleteRange(result, context) : deleteRangeToWire(result);
+    return isLarge
+      ? encodeLargeDeleteRange(result, context)
+      : encodeMessage(DeleteRangeResponse, deleteRangeToWire(result));
   });
 
   const serveTxn = async (request: TxnRequest, context: CallContext) => {
@@ -57,7 +68,8 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
     if (!isRead) assertFits(context, limits);
     const result = await member.txn(command, context.options);
     const bytes = bytesOfOps(result.results);
-    if (!(isRead ? needsSlices(bytes) : needsSlicesOfWrite(bytes))) return txnToWire(result);
+    if (!(isRead ? needsSlices(bytes) : needsSlicesOfWrite(bytes)))
+      return encodeMessage(TxnResponse, txnToWire(result));
     // Reserve response memory only for reads. A write is already applied and must not fail with TOO_MANY_REQUESTS.
     if (isRead) context.reserve(bytes);
     return encodeLargeTxn(result, context);

@@ -5,7 +5,7 @@
  */
 import { status } from '@grpc/grpc-js';
 import { KVDefinition, RangeRequest, RangeStreamResponse } from '@quorate/proto/etcd/kv.js';
-import type { Member, RangeReply } from '../../member/member.js';
+import type { Member, RangeReply, RequestOptions } from '../../member/member.js';
 import type { RangeQuery } from '../../state/model/command.js';
 import { withRequest } from '../call/message-stream.js';
 import { openStream, type ResponseWriter, type StreamOptions, type StreamPorts } from '../call/open-stream.js';
@@ -14,6 +14,7 @@ import { nextSlice } from '../call/time-slices.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
 import { rangeFrom } from './kv-request.js';
 import { keyValueToWire, rangeToWire } from './kv-response.js';
+import { RequestMemory } from '../../lib/request-memory.js';
 
 export interface RangeStreamPorts extends StreamPorts {
   readonly member: Pick<Member, 'rangeChunk'>;
@@ -40,12 +41,15 @@ export function serveRangeStream(ports: RangeStreamPorts): void {
         return;
       }
       limiter.enter(request.length);
+      const memory = new RequestMemory(limiter.heap);
       try {
         // Without a sort order, a read with a limit selects only the keys that it returns.
-        for await (const chunk of chunksOf(member, { ...query, sortOrder: 'none' }, options)) {
+        for await (const chunk of chunksOf(member, { ...query, sortOrder: 'none' }, { ...options, memory })) {
           await send(writer, limiter, chunk);
+          memory.release();
         }
       } finally {
+        memory.close();
         limiter.leave(request.length);
       }
     }),
@@ -64,7 +68,7 @@ function unsupportedIn(query: RangeQuery): string | undefined {
 async function* chunksOf(
   member: RangeStreamPorts['member'],
   query: RangeQuery,
-  options: StreamOptions,
+  options: StreamOptions & RequestOptions,
 ): AsyncGenerator<Chunk> {
   let chunk = await member.rangeChunk(query, options);
   const { header } = chunk;

@@ -1,5 +1,5 @@
 /** The gRPC service etcdserverpb.Lease. Converts requests and passes them to the member; the leader tracks expiry. */
-import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { LeaseDefinition, LeaseTimeToLiveResponse } from '@quorate/proto/etcd/lease.js';
 import { bytesFrom } from '../../lib/bytes.js';
 import type { LeaseGrantReply, LeaseMember, LeaseTimeToLiveReply } from '../../member/lease-member.js';
 import { headerOnly, headerToWire } from '../kv/kv-response.js';
@@ -7,6 +7,10 @@ import { KeepAliveStream } from './keep-alive-stream.js';
 import type { RequestLimiter } from '../call/request-limiter.js';
 import type { StreamPorts } from '../call/open-stream.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
+import { encodeWith } from '../framing/codec.js';
+
+/** The protobuf tag of `LeaseTimeToLiveResponse.keys`: field 5, length-delimited. */
+const KEYS_TAG = (5 << 3) | 2;
 
 export interface LeasePorts extends StreamPorts {
   readonly limiter: RequestLimiter;
@@ -24,7 +28,7 @@ export function serveLeases(calls: UnaryCalls, leases: LeaseMember, ports: Lease
   );
 
   calls.serve(LeaseDefinition, leaseTimeToLive, async ({ ID, keys }, { options }) =>
-    timeToLiveToWire(await leases.timeToLive({ id: ID, keys }, options)),
+    encodeTimeToLive(await leases.timeToLive({ id: ID, keys }, options)),
   );
 
   calls.serve(LeaseDefinition, leaseLeases, async (_, { options }) => {
@@ -39,8 +43,17 @@ export function leaseGrantToWire({ header, id, ttl }: LeaseGrantReply) {
   return { header: headerToWire(header), ID: id, TTL: ttl, error: '' };
 }
 
-export function timeToLiveToWire({ header, id, ttl, grantedTtl, keys }: LeaseTimeToLiveReply) {
-  return { header: headerToWire(header), ID: id, TTL: ttl, grantedTTL: grantedTtl, keys: keys.map(bytesFrom) };
+/** Converts the result without its keys. */
+export function timeToLiveToWire({ header, id, ttl, grantedTtl }: LeaseTimeToLiveReply): LeaseTimeToLiveResponse {
+  return { header: headerToWire(header), ID: id, TTL: ttl, grantedTTL: grantedTtl, keys: [] };
+}
+
+/** Encodes the keys one by one, because a Buffer for each would take more heap than the keys themselves. */
+export function encodeTimeToLive(reply: LeaseTimeToLiveReply): Buffer {
+  return encodeWith((to) => {
+    LeaseTimeToLiveResponse.encode(timeToLiveToWire(reply), to);
+    for (const key of reply.keys) to.uint32(KEYS_TAG).bytes(bytesFrom(key));
+  });
 }
 
 function serveKeepAlive(leases: LeaseMember, { streams, limiter, guard, logger }: LeasePorts): void {

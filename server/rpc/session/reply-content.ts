@@ -1,5 +1,6 @@
 /** Converts the member's results to session replies. Large results are encoded later, when the client can take them. */
 import type { Reply } from '@quorate/proto/quorate/v1/session.js';
+import type { LeaseTimeToLiveReply } from '../../member/lease-member.js';
 import type { DeleteRangeReply, RangeReply, TxnReply } from '../../member/member.js';
 import type { WriteReply } from '../../member/session-member.js';
 import { acquireToWire } from '../coordination/grant-response.js';
@@ -13,13 +14,15 @@ import {
   needsSlices,
   type Reader,
 } from '../kv/large-response.js';
-import { leaseGrantToWire } from '../lease/lease-service.js';
+import { encodeTimeToLive, leaseGrantToWire, timeToLiveToWire } from '../lease/lease-service.js';
 import { isPlainRange, type PlainResponse } from './plain-response.js';
 import { responseField } from './session-frames.js';
 
+type SmallReply = NonNullable<Reply['reply']>;
+
 /** The payload of one reply. `bytes` is its estimated encoded size. */
 export type Content =
-  | { readonly kind: 'small'; readonly reply: NonNullable<Reply['reply']>; readonly bytes: number }
+  | { readonly kind: 'small'; readonly reply: () => SmallReply; readonly bytes: number }
   | { readonly kind: 'plain'; readonly plain: PlainResponse; readonly bytes: number }
   | {
       readonly kind: 'large';
@@ -31,28 +34,39 @@ export type Content =
 /** The estimated size of a reply that holds only integers. */
 const PLAIN_BYTES = 64;
 
-export function small(reply: NonNullable<Reply['reply']>, bytes = PLAIN_BYTES): Content {
+export function small(reply: SmallReply): Content {
+  return listing(() => reply, PLAIN_BYTES);
+}
+
+/** A reply with keys is converted only when it is written, because its message takes about 500 bytes for each key. */
+function listing(reply: () => SmallReply, bytes: number): Content {
   return { kind: 'small', reply, bytes };
+}
+
+export function timeToLiveContent(answer: LeaseTimeToLiveReply): Content {
+  if (answer.keys.length === 0) return small({ $case: 'leaseTimeToLive', value: timeToLiveToWire(answer) });
+  const bytes = answer.keys.reduce((sum, key) => sum + key.length, PLAIN_BYTES);
+  return { kind: 'large', field: responseField.leaseTimeToLive, bytes, encode: async () => encodeTimeToLive(answer) };
 }
 
 export function rangeContent(answer: RangeReply): Content {
   const bytes = PLAIN_BYTES + bytesOf(answer.kvs);
   if (!needsSlices(bytes)) {
     if (isPlainRange(answer)) return { kind: 'plain', plain: { kind: 'range', answer }, bytes };
-    return small({ $case: 'range', value: rangeToWire(answer) }, bytes);
+    return listing(() => ({ $case: 'range', value: rangeToWire(answer) }), bytes);
   }
   return { kind: 'large', field: responseField.range, bytes, encode: (reader) => encodeLargeRange(answer, reader) };
 }
 
 export function txnContent(answer: TxnReply): Content {
   const bytes = PLAIN_BYTES + bytesOfOps(answer.results);
-  if (!needsSlices(bytes)) return small({ $case: 'txn', value: txnToWire(answer) }, bytes);
+  if (!needsSlices(bytes)) return listing(() => ({ $case: 'txn', value: txnToWire(answer) }), bytes);
   return { kind: 'large', field: responseField.txn, bytes, encode: (reader) => encodeLargeTxn(answer, reader) };
 }
 
 function deleteRangeContent(answer: DeleteRangeReply): Content {
   const bytes = PLAIN_BYTES + bytesOf(answer.prevKvs);
-  if (!needsSlices(bytes)) return small({ $case: 'deleteRange', value: deleteRangeToWire(answer) }, bytes);
+  if (!needsSlices(bytes)) return listing(() => ({ $case: 'deleteRange', value: deleteRangeToWire(answer) }), bytes);
   return {
     kind: 'large',
     field: responseField.deleteRange,
@@ -67,7 +81,7 @@ export function writeContent(written: WriteReply): Content {
     case 'put': {
       const { header, prevKv } = written.answer;
       if (prevKv === undefined) return { kind: 'plain', plain: { kind: 'put', header }, bytes: PLAIN_BYTES };
-      return small({ $case: 'put', value: putToWire(written.answer) }, PLAIN_BYTES + bytesOf([prevKv]));
+      return listing(() => ({ $case: 'put', value: putToWire(written.answer) }), PLAIN_BYTES + bytesOf([prevKv]));
     }
     case 'deleteRange':
       return deleteRangeContent(written.answer);

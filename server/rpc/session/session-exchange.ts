@@ -18,6 +18,7 @@ import type { Clock } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import { traceFields } from '../../lib/trace-context.js';
+import { RequestMemory } from '../../lib/request-memory.js';
 import type { CallStats, MethodStats, Origin } from '../../stats/call-stats.js';
 import type { Member, RequestOptions } from '../../member/member.js';
 import type { Leadership, SessionMember } from '../../member/session-member.js';
@@ -27,10 +28,11 @@ import { MalformedMessage } from '../framing/codec.js';
 import { wireErrors } from '../call/errors.js';
 import type { LongCalls } from '../call/long-calls.js';
 import type { RequestLimiter } from '../call/request-limiter.js';
+import { FrameAdmission } from './frame-admission.js';
 import type { RequestStats } from './request-stats.js';
 import { type Content, small } from './reply-content.js';
 import { failureOf } from './session-failure.js';
-import { readClientFrame, serverFrame, type SizedRequest } from './session-frames.js';
+import { serverFrame, type SizedRequest } from './session-frames.js';
 import type { SessionExchange, SessionSink } from './session-port.js';
 import { SessionReplies } from './session-replies.js';
 import type { SessionRequests } from './session-requests.js';
@@ -63,6 +65,8 @@ interface Frame {
   readonly refusal: QuorateError | undefined;
   /** The encoded size. Unless the frame was rejected, it counts against the memory limit until the last reply. */
   readonly bytes: number;
+  /** Holds the heap of the decoded requests until the last reply. */
+  readonly admission: FrameAdmission;
   /**
    * The number of requests in this batch whose reply is not written yet, plus one until all of them have started, so
    * that the count cannot reach 0 early.
@@ -80,6 +84,8 @@ interface InFlight {
   /** True for a wait for a lock, which is left out of the latency metrics. */
   readonly isWait: boolean;
   readonly startedAt: number;
+  /** Holds the heap of the result until the reply is written. */
+  readonly memory: RequestMemory;
   abandon: () => void;
   /** True once the reply is queued for writing. */
   isAnswered: boolean;
@@ -129,12 +135,15 @@ export class Exchange implements SessionExchange {
 
   receive(bytes: Buffer): void {
     if (this.#stage === 'leaving' || this.#stage === 'over') return;
+    const admission = new FrameAdmission(this.#parts.limiter.heap);
     try {
-      const frame = readClientFrame(bytes);
+      const frame = admission.read(bytes);
+      if (frame.kind === 'requests') return this.#take(frame.requests, Number(frame.settled), bytes.length, admission);
+      admission.close();
       if (frame.kind === 'open') this.#open(frame.open);
-      else if (frame.kind === 'requests') this.#take(frame.requests, Number(frame.settled), bytes.length);
       else throw new QuorateError('UNIMPLEMENTED', 'this member does not support this kind of frame');
     } catch (error) {
+      admission.close();
       if (error instanceof MalformedMessage) this.#end(new QuorateError('INVALID_FRAME', error.message));
       else if (error instanceof QuorateError) this.#end(error);
       else throw error;
@@ -156,7 +165,10 @@ export class Exchange implements SessionExchange {
     this.#stopListening();
     this.#unsubscribe();
     this.#replies.close();
-    for (const { abandon } of this.#inFlight.values()) abandon();
+    for (const { abandon, memory } of this.#inFlight.values()) {
+      abandon();
+      memory.close();
+    }
     const open = [...this.#inFlight.values()].map(({ frame }) => frame);
     for (const frame of new Set([...open, ...this.#unread])) this.#leaveLimiter(frame);
     this.#inFlight.clear();
@@ -235,7 +247,7 @@ export class Exchange implements SessionExchange {
 
   // Requests
 
-  #take(requests: readonly SizedRequest[], settled: number, bytes: number): void {
+  #take(requests: readonly SizedRequest[], settled: number, bytes: number, admission: FrameAdmission): void {
     if (this.#stage === 'first') throw new QuorateError('INVALID_FRAME', 'requests before the exchange is opened');
     if (!Number.isSafeInteger(settled)) throw new QuorateError('INVALID_FRAME', `settled up to ${settled}`);
     let refusal: QuorateError | undefined;
@@ -245,7 +257,14 @@ export class Exchange implements SessionExchange {
       if (!(error instanceof QuorateError)) throw error;
       refusal = error;
     }
-    this.#unread.push({ unstarted: requests.toReversed(), settled, refusal, bytes, unanswered: requests.length + 1 });
+    this.#unread.push({
+      unstarted: requests.toReversed(),
+      settled,
+      refusal,
+      bytes,
+      admission,
+      unanswered: requests.length + 1,
+    });
     this.#proceed();
   }
 
@@ -284,14 +303,17 @@ export class Exchange implements SessionExchange {
       return;
     }
     const entry = this.#enter(sized, frame);
-    if (frame.refusal !== undefined) {
-      this.#fail(entry, frame.refusal);
+    const refusal = frame.refusal ?? sized.refusal;
+    if (refusal !== undefined) {
+      this.#fail(entry, refusal);
       return;
     }
     const caller = this.#caller;
     const address = this.#address;
     const deadline = timeoutMs === 0 ? undefined : this.#parts.clock.now() + timeoutMs;
-    const options: RequestOptions = deadline === undefined ? { caller, address } : { caller, address, deadline };
+    const { memory } = entry;
+    const options: RequestOptions =
+      deadline === undefined ? { caller, address, memory } : { caller, address, memory, deadline };
     const writer = { session: this.#session, settled: this.#settled };
     const { answer, abandon } = this.#parts.requests.start(sized, writer, options);
     entry.abandon = abandon;
@@ -310,6 +332,7 @@ export class Exchange implements SessionExchange {
       methodStats: this.#parts.statsOf(request.request?.$case),
       isWait: request.request?.$case === 'grantAwait',
       startedAt: this.#parts.clock.now(),
+      memory: new RequestMemory(this.#parts.limiter.heap),
       abandon: noop,
       isAnswered: false,
     };
@@ -329,6 +352,7 @@ export class Exchange implements SessionExchange {
     this.#inFlight.delete(number);
     this.#record(entry, status.CANCELLED);
     entry.abandon();
+    entry.memory.close();
     this.#answered(entry.frame);
   }
 
@@ -336,6 +360,7 @@ export class Exchange implements SessionExchange {
     if (this.#inFlight.get(entry.number) !== entry) return;
     this.#record(entry, code);
     entry.isAnswered = true;
+    if (code !== status.OK) entry.memory.close();
     this.#replies.add({ number: entry.number, content, written: () => this.#written(entry) });
   }
 
@@ -356,7 +381,8 @@ export class Exchange implements SessionExchange {
     return new QuorateError('OUTCOME_UNKNOWN', 'internal error');
   }
 
-  #written({ number, frame }: InFlight): void {
+  #written({ number, frame, memory }: InFlight): void {
+    memory.close();
     // The request is no longer in flight if the stream closed while earlier replies were being handled.
     if (!this.#inFlight.delete(number)) return;
     this.#answered(frame);
@@ -368,7 +394,8 @@ export class Exchange implements SessionExchange {
     if (frame.unanswered === 0) this.#leaveLimiter(frame);
   }
 
-  #leaveLimiter({ refusal, bytes }: Frame): void {
+  #leaveLimiter({ refusal, bytes, admission }: Frame): void {
+    admission.close();
     if (refusal === undefined) this.#parts.limiter.leave(bytes);
   }
 

@@ -4,7 +4,7 @@
  */
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { Open, Reply, Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
-import { messageOf } from '../../lib/quorate-error.js';
+import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
 import { encodeMessage, MalformedMessage } from '../framing/codec.js';
 import { txnRequestShape } from '../kv/kv-request.js';
@@ -16,7 +16,12 @@ export interface SizedRequest {
   readonly request: Request | PlainPut;
   /** The encoded size of the request. */
   readonly bytes: number;
+  /** Set if the member has no room for the request, which may then lack its content. */
+  readonly refusal?: QuorateError;
 }
+
+/** Decodes one request of a frame. */
+export type ReadRequest = (bytes: Uint8Array) => SizedRequest;
 
 export type DecodedClientFrame =
   | { readonly kind: 'open'; readonly open: Open }
@@ -27,42 +32,44 @@ export type DecodedClientFrame =
 /** The fields that hold nested messages, by field number, so that `wireFault` can check their encoding too. */
 const readShape: MessageShape = { 1: FLAT, 2: FLAT, 3: FLAT, 4: FLAT };
 const flatRequests = Object.fromEntries([5, 6, 8, 9, 10, 11, 12, 13, 14, 15].map((field) => [field, FLAT]));
-const requestShape: MessageShape = { ...flatRequests, 4: readShape, 7: txnRequestShape };
-const clientFrameShape: MessageShape = { 1: FLAT, 2: { 1: requestShape } };
+export const requestShape: MessageShape = { ...flatRequests, 4: readShape, 7: txnRequestShape };
+export const clientFrameShape: MessageShape = { 1: FLAT, 2: { 1: requestShape } };
 
-/** Decodes a client frame. Throws MalformedMessage. */
-export function readClientFrame(bytes: Buffer): DecodedClientFrame {
-  const puts = readPlainPuts(bytes);
+/** Decodes a client frame. Throws MalformedMessage, and the QuorateError of `readRequest`. */
+export function readClientFrame(bytes: Buffer, readRequest?: ReadRequest): DecodedClientFrame {
+  const puts = readRequest === undefined ? readPlainPuts(bytes) : undefined;
   if (puts !== undefined) return { kind: 'requests', requests: puts.requests, settled: puts.settled };
-  const frame = readFrame(bytes);
+  const frame = readFrame(bytes, readRequest);
   const fault = wireFault(bytes, clientFrameShape);
   if (fault !== undefined) throw new MalformedMessage(fault);
   return frame;
 }
 
-function readFrame(bytes: Buffer): DecodedClientFrame {
+function readFrame(bytes: Buffer, readRequest: ReadRequest | undefined): DecodedClientFrame {
   try {
     const reader = new BinaryReader(bytes);
     let frame: DecodedClientFrame = { kind: 'unknown' };
     while (reader.pos < reader.len) {
       const [field, wireType] = reader.tag();
       if (field === 1) frame = { kind: 'open', open: Open.decode(reader, reader.uint32()) };
-      else if (field === 2) frame = readRequests(reader, reader.uint32());
+      else if (field === 2) frame = readRequests(reader, reader.uint32(), readRequest);
       else reader.skip(wireType);
     }
     return frame;
   } catch (error) {
+    if (error instanceof QuorateError) throw error;
     throw new MalformedMessage(messageOf(error), { cause: error });
   }
 }
 
-function readRequests(reader: BinaryReader, length: number): DecodedClientFrame {
+function readRequests(reader: BinaryReader, length: number, readRequest: ReadRequest | undefined): DecodedClientFrame {
   const end = reader.pos + length;
   const requests: SizedRequest[] = [];
   let settled = 0n;
   while (reader.pos < end) {
     const [field, wireType] = reader.tag();
-    if (field === 1) {
+    if (field === 1 && readRequest !== undefined) requests.push(readRequest(reader.bytes()));
+    else if (field === 1) {
       const bytes = reader.uint32();
       requests.push({ request: Request.decode(reader, bytes), bytes });
     } else if (field === 2) settled = BigInt(reader.uint64());
@@ -100,7 +107,7 @@ export function repliesFrame(replies: readonly FramedReply[], wallTime: number):
 }
 
 /** Protobuf field numbers, in Reply, of the responses that can be too large to encode in one event loop iteration. */
-export const responseField = { range: 3, deleteRange: 5, txn: 6 } as const;
+export const responseField = { range: 3, deleteRange: 5, txn: 6, leaseTimeToLive: 11 } as const;
 const tag = { replies: (2 << 3) | 2, reply: (1 << 3) | 2, number: 1 << 3, wallTime: 2 << 3 } as const;
 const LENGTH_DELIMITED = 2;
 const EMPTY = Buffer.alloc(0);

@@ -202,5 +202,5 @@ export class SessionReplies {
 
 function replyOf({ number, content }: PendingReply): FramedReply {
   if (content.kind === 'plain') return { number, plain: content.plain };
-  return { number: BigInt(number), reply: content.kind === 'small' ? content.reply : undefined };
+  return { number: BigInt(number), reply: content.kind === 'small' ? content.reply() : undefined };
 }

@@ -21,8 +21,7 @@ import { acquireFrom, placeFrom, proclaimFrom, releaseFrom } from '../coordinati
 import { headerToWire } from '../kv/kv-response.js';
 import { checkedPut, compactFrom, deleteRangeFrom, putFrom, rangeFrom, txnFrom } from '../kv/kv-request.js';
 import { assertFits, type KvLimits } from '../kv/kv-service.js';
-import { timeToLiveToWire } from '../lease/lease-service.js';
-import { type Content, rangeContent, small, txnContent, writeContent } from './reply-content.js';
+import { type Content, rangeContent, small, timeToLiveContent, txnContent, writeContent } from './reply-content.js';
 import type { SizedRequest } from './session-frames.js';
 
 export interface SessionRequestsParts {
@@ -100,9 +99,7 @@ export class SessionRequests {
   }
 
   async #timeToLive(request: { readonly ID: bigint; readonly keys: boolean }, options: RequestOptions) {
-    const answer = await this.#parts.leases.timeToLive({ id: request.ID, keys: request.keys }, options);
-    const bytes = answer.keys.reduce((sum, key) => sum + key.length, 64);
-    return small({ $case: 'leaseTimeToLive', value: timeToLiveToWire(answer) }, bytes);
+    return timeToLiveContent(await this.#parts.leases.timeToLive({ id: request.ID, keys: request.keys }, options));
   }
 
   #awaiting(sequence: bigint, request: GrantAwaitRequest, options: RequestOptions): PendingWrite<Content> {

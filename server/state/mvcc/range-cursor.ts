@@ -18,6 +18,13 @@ import type { Store } from './store.js';
 /** Keys that a range read handles per step: well under 1 ms in a small store, 1 to 2 ms with a million keys. */
 export const RANGE_SLICE_KEYS = 2048;
 
+/** The heap of a selected key in the growing array and in the runs of a sort, and of an old version's numbers. */
+const SELECTED_KEY_BYTES = 20;
+const PAST_VERSION_BYTES = 64;
+/** The heap of a key in the result. Without its value, the key is a copy. */
+const RESULT_KEY_BYTES = 12;
+const KEY_COPY_BYTES = 88;
+
 /** What the caller does next. `more`: step(). `missing`: fetch missing() and supply() it. `done`: take result(). */
 export type RangeProgress = 'more' | 'missing' | 'done';
 
@@ -74,6 +81,26 @@ export class RangeCursor {
   /** The number of key versions collected for the result so far, as a measure of the cursor's memory use. */
   get held(): number {
     return this.#versions.length;
+  }
+
+  /** The heap that the cursor uses, without the old versions that it was supplied with. */
+  get heapBytes(): number {
+    return this.#versions.length * SELECTED_KEY_BYTES + this.#pastCount * PAST_VERSION_BYTES + this.resultBytes;
+  }
+
+  /** The part of `heapBytes` that the result keeps. */
+  get resultBytes(): number {
+    return this.#kvs.length * (this.#query.keysOnly ? KEY_COPY_BYTES : RESULT_KEY_BYTES);
+  }
+
+  /** False if the caller may supply old versions without their values. */
+  get needsValues(): boolean {
+    return !this.#query.keysOnly || this.#plan.needsValues;
+  }
+
+  /** Returns the stored size of each revision that `missing()` lists. */
+  missingBytes(): readonly number[] {
+    return this.#missing.map(({ key }) => this.#store.keys.get(key)?.bytesAt(this.#at) ?? 0);
   }
 
   /** Processes up to `maxKeys` keys. `maxKeys` must be at least 1. */

@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { systemClock } from '../../../server/lib/clock.js';
 import { type Logger, silentLogger } from '../../../server/lib/logger.js';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { ClientHttp } from '../../../server/http/client-http.js';
 import { OriginCheck, type OriginCheckOptions } from '../../../server/http/origin-check.js';
 import { ProbeServer } from '../../../server/http/probe-server.js';
@@ -45,6 +46,7 @@ export async function openPort({
     logger,
     plainHttp: (inProcess, leases) =>
       new ClientHttp({
+        heap: options.heap ?? new HeapAccount(),
         routes,
         originCheck: rules,
         inProcess,

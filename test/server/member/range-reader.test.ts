@@ -7,7 +7,7 @@ import type { RangeCursor } from '../../../server/state/mvcc/range-cursor.js';
 const KEYS = 1_000;
 
 /** Returns a cursor that selects `keys` keys in ten slices. */
-function cursorOf(keys: number): RangeCursor {
+function cursorOf(keys: number, keyBytes = 0): RangeCursor {
   let held = 0;
   const cursor = {
     get progress() {
@@ -16,6 +16,10 @@ function cursorOf(keys: number): RangeCursor {
     get held() {
       return held;
     },
+    get heapBytes() {
+      return held * keyBytes;
+    },
+    resultBytes: 0,
     step: () => (held += keys / 10),
     result: () => held,
     close: () => undefined,
@@ -34,16 +38,11 @@ it('refuses a read before its selection outgrows one array', async () => {
   await expect(reader.read(cursorOf(2 * RANGE_KEYS_MAX))).rejects.toMatchObject({ code: 'RESPONSE_TOO_LARGE' });
 });
 
-it('refuses reads that would have too many keys together, and never one alone', async () => {
-  const heap = new HeapAccount(KEYS * 128);
+it('refuses reads that would exceed the heap together, and completes one of them', async () => {
+  const heap = new HeapAccount(KEYS * 4_000);
   const reader = new RangeReader({ machine: {}, isServing: true } as never, {} as never, systemClock, heap);
-  expect(await reader.read(cursorOf(2 * KEYS))).toBe(2 * KEYS);
-  const answers = await Promise.allSettled(
-    [0.5, 0.4].map((share) => Promise.resolve(reader.read(cursorOf(share * KEYS)))),
-  );
-  expect(answers.map(({ status }) => status)).toEqual(['fulfilled', 'fulfilled']);
-  const refused = Promise.allSettled(Array.from({ length: 50 }, () => Promise.resolve(reader.read(cursorOf(KEYS)))));
-  expect((await refused).filter(({ status }) => status === 'rejected').length).toBeGreaterThan(40);
-  expect(await reader.read(cursorOf(KEYS))).toBe(KEYS);
-  expect(reader.inProgress).toBe(0);
+  const reads = await Promise.allSettled(Array.from({ length: 50 }, async () => reader.read(cursorOf(KEYS, 1_000))));
+  expect(reads.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
+  await expect(reader.read(cursorOf(2 * KEYS, 1_000))).rejects.toMatchObject({ code: 'RESPONSE_TOO_LARGE' });
+  expect([reader.inProgress, heap.reservedBytes]).toEqual([0, 0]);
 });

@@ -206,7 +206,7 @@ describe('a request', () => {
     // The client rounds the timeout to whole milliseconds.
     expect(deadline).toBeGreaterThan(sentAt + 60_000 - 2);
     expect(deadline).toBeLessThan(performance.now() + 60_000 + 2);
-    expect(unlimited?.options).toEqual({ caller: 0 });
+    expect(unlimited?.options).not.toHaveProperty('deadline');
   });
 
   it('that works for long is aborted when its caller is gone', async () => {

@@ -89,7 +89,7 @@ export async function serveMember({
     options: { ...TEST_OPTIONS, heartbeatMs: 20, electionMs, checkInvariants: false },
   });
   const stats = new Stats(systemClock);
-  const kv = new KvMember(node, store, systemClock, 0xc1n);
+  const kv = new KvMember(node, store, systemClock, 0xc1n, options.heap && { heap: options.heap });
   const leases = new NodeLeaseMember({
     node,
     clock: systemClock,

@@ -1,6 +1,7 @@
+import { GrantDescribeResponse } from '@quorate/proto/quorate/v1/coordination.js';
 import { describe, expect, it } from 'vitest';
 import type { QueueReply } from '../../../../server/member/grant-member.js';
-import { describeToWire } from '../../../../server/rpc/coordination/grant-response.js';
+import { encodeDescribe } from '../../../../server/rpc/coordination/grant-response.js';
 import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
 import { acquire } from '../../state/grant-commands.js';
 
@@ -26,7 +27,7 @@ function queue(holders: number, waiters: number): QueueReply {
 }
 
 const waitsOf = (...queues: readonly QueueReply[]) => {
-  const { waits, moreWaits } = describeToWire({ header, queues, more: false, timeMs: 0 });
+  const { waits, moreWaits } = GrantDescribeResponse.decode(encodeDescribe({ header, queues, more: false, timeMs: 0 }));
   return { count: waits.length, moreWaits, first: waits[0] };
 };
 

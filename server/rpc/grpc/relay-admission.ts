@@ -1,0 +1,41 @@
+/** Reserves heap for a request before it is relayed to grpc-js, such as plain HTTP over HTTP/2. */
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { RequestMemory } from '../../lib/request-memory.js';
+import { errorTrailers, wireStatusOf } from '../call/errors.js';
+import { hasGrpcContentType } from '../framing/headers.js';
+import type { RequestHeaders } from '../http2/hpack-decoder.js';
+import { encodeHeaders } from '../http2/hpack-encoder.js';
+import type { DataReader, Http2Stream } from '../http2/stream.js';
+import { trailersOnly } from './trailers.js';
+
+/** Both ends of a Node.js HTTP/2 stream, and the request and response objects of its handler. */
+const RELAYED_BYTES = 16 * 1024;
+const TOO_MANY_REQUESTS = 429;
+
+/** Calls `relay` if the request fits into the heap. Otherwise it responds with TOO_MANY_REQUESTS. */
+export function admitRelayed(
+  stream: Http2Stream,
+  headers: RequestHeaders,
+  heap: HeapAccount,
+  relay: () => DataReader | undefined,
+): DataReader | undefined {
+  const memory = new RequestMemory(heap);
+  try {
+    memory.admit(RELAYED_BYTES);
+  } catch (error) {
+    const failure = wireStatusOf(error);
+    const plain = (): Buffer => encodeHeaders({ ':status': TOO_MANY_REQUESTS, ...errorTrailers(failure) });
+    stream.respond(hasGrpcContentType(headers) ? trailersOnly(failure) : plain(), true);
+    return undefined;
+  }
+  const reader = relay();
+  return {
+    data: (bytes) => reader?.data(bytes),
+    ended: () => reader?.ended(),
+    drained: () => reader?.drained(),
+    closed() {
+      memory.close();
+      reader?.closed();
+    },
+  };
+}

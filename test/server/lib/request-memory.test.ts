@@ -1,0 +1,75 @@
+import { describe, expect, it } from 'vitest';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
+import { RequestMemory } from '../../../server/lib/request-memory.js';
+
+const MIB = 1024 * 1024;
+const withCode = (code: string): Error => expect.objectContaining({ code }) as Error;
+
+/** Returns a heap of which 100 MiB are free: 60 for large requests, and 75 for small ones. */
+function nearlyFull() {
+  const heap = new HeapAccount(1_000 * MIB);
+  const state = { heapBytes: 880 * MIB - heap.budget.baseBytes, deletableKeys: 0 };
+  heap.track(() => state);
+  return { heap, state };
+}
+
+describe('RequestMemory', () => {
+  it('distinguishes a response that can never fit from one that can be retried', () => {
+    const { heap } = nearlyFull();
+    const [first, second] = [new RequestMemory(heap), new RequestMemory(heap)];
+    expect(() => first.reserve(61 * MIB)).toThrow(withCode('RESPONSE_TOO_LARGE'));
+    first.reserve(40 * MIB);
+    expect(() => second.reserve(40 * MIB)).toThrow(withCode('TOO_MANY_REQUESTS'));
+    first.close();
+    second.reserve(40 * MIB);
+  });
+
+  it('keeps room for small requests that do not wait', () => {
+    const { heap } = nearlyFull();
+    new RequestMemory(heap).admitUpTo(1_000 * MIB);
+    const fits = [new RequestMemory(heap, 'low'), new RequestMemory(heap)].map((memory) => memory.tryAdmit(4_000));
+    expect(fits).toEqual([false, true]);
+  });
+
+  it('admits small requests while watchers have reserved all free heap', () => {
+    const { heap } = nearlyFull();
+    heap.reserve(heap.reservableBytes);
+    expect(new RequestMemory(heap).tryAdmit(4_000)).toBe(true);
+  });
+
+  it('releases everything once, and stops work that outlives the request', () => {
+    const { heap } = nearlyFull();
+    const memory = new RequestMemory(heap);
+    memory.admit(MIB);
+    memory.hold(500 * MIB);
+    memory.close();
+    memory.release(MIB);
+    memory.hold(MIB);
+    expect(() => memory.reserve(0)).toThrow(withCode('CANCELED'));
+    expect(heap.reservedBytes).toBe(0);
+  });
+
+  it('gets the heap of deleted data only after a garbage collection has freed it', () => {
+    const { heap, state } = nearlyFull();
+    heap.measured(880 * MIB);
+    state.heapBytes = 200 * MIB;
+    const reserve = (): void => new RequestMemory(heap).reserve(200 * MIB);
+    expect(reserve).toThrow(withCode('TOO_MANY_REQUESTS'));
+    heap.measured(870 * MIB);
+    expect(reserve).toThrow(withCode('TOO_MANY_REQUESTS'));
+    heap.measured(220 * MIB);
+    reserve();
+  });
+});
+
+it('counts code that is loaded on first use before, while and after it is loaded', () => {
+  const { heap } = nearlyFull();
+  const onLoaded = heap.expectCode(5 * MIB);
+  heap.measured(900 * MIB);
+  expect(heap.retainedBytes).toBe(905 * MIB);
+  onLoaded();
+  onLoaded();
+  expect(heap.retainedBytes).toBe(905 * MIB);
+  heap.measured(904 * MIB);
+  expect(heap.retainedBytes).toBe(904 * MIB);
+});

@@ -1,0 +1,193 @@
+/** A member with a tiny heap budget refuses the requests that would exceed it, and releases what each has reserved. */
+import { connect } from 'node:http2';
+import { TxnRequest } from '@quorate/proto/etcd/kv.js';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
+import { RequestMemory } from '../../../server/lib/request-memory.js';
+import { putOf } from '../../../server/member/concurrency/key-queue.js';
+import { type ClientPort, openPort } from '../http/client-port.js';
+import { MemoryClient, openFrame, putting, reading, request, requestsFrame } from './session-client.js';
+
+/** Large requests may reserve about 1.8 MB of this heap together. */
+const HEAP_BYTES = 4 * 1024 * 1024;
+const ALL = { key: btoa('k'), range_end: btoa('l') };
+
+let heap: HeapAccount;
+let port: ClientPort;
+
+beforeEach(async () => {
+  heap = new HeapAccount(HEAP_BYTES);
+  port = await openPort({ heap });
+});
+
+afterEach(async () => {
+  await vi.waitFor(() => expect(heap.reservedBytes).toBe(0), 10_000);
+  await port.close();
+});
+
+/** Writes keys without a reservation, and returns the revision. */
+async function fill(keys: number, value: string, lease = 0n): Promise<number> {
+  const success = Array.from({ length: keys }, (_, place) => putOf(`k${place}`, value, lease));
+  return (await port.kv.txn({ kind: 'txn', compares: [], success, failure: [] })).header.revision;
+}
+
+/** Calls the JSON gateway. Returns the error code, or the response. */
+async function post(path: string, body: object): Promise<unknown> {
+  const response = await port.ask(`/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
+  return response.headers['grpc-metadata-quorate-code'] ?? JSON.parse(response.body);
+}
+
+function call(path: string, message: Uint8Array): Promise<string | undefined> {
+  return new Promise((resolve) =>
+    port.server.inProcess.unary(path, message, {}, ({ quorateCode }) => resolve(quorateCode)),
+  );
+}
+
+/** Reserves the heap of large requests, as concurrent requests would, and with `isAll` that of small ones too. */
+function occupy(isAll = false): RequestMemory {
+  const memory = new RequestMemory(heap);
+  memory.hold(heap.requestBytesMax(isAll ? 'high' : 'low'));
+  return memory;
+}
+
+const times = <T>(length: number, item: T): T[] => Array.from({ length }, () => item);
+
+describe('ranges', () => {
+  it('refuses old values that do not fit, and serves their keys or a page of them', async () => {
+    const revision = await fill(40, 'v'.repeat(100_000));
+    await fill(40, '');
+    expect(await post('kv/range', { ...ALL, revision })).toBe('RESPONSE_TOO_LARGE');
+    expect(await post('kv/range', { ...ALL, revision, keys_only: true })).toHaveProperty('kvs.length', 40);
+    expect(await post('kv/range', { ...ALL, revision, limit: 5 })).toHaveProperty('kvs.length', 5);
+  });
+
+  it.each([1_000, 5_000])('counts all ranges of a transaction together, with %i keys each', async (keys) => {
+    await fill(keys, '');
+    const op = { request_range: { ...ALL, keys_only: true } };
+    expect(await post('kv/txn', { success: times(2, op) })).toHaveProperty('responses.length', 2);
+    expect(await post('kv/txn', { success: times(100, op) })).toMatch(/RESPONSE_TOO_LARGE|TOO_MANY_REQUESTS/);
+    await vi.waitFor(() => expect(port.kv.openReads).toBe(0), 10_000);
+  });
+
+  it('reports an applied write whose ranges do not fit as OUTCOME_UNKNOWN', async () => {
+    await fill(1_000, '');
+    const success = [
+      { request_put: { key: btoa('a') } },
+      ...times(100, { request_range: { ...ALL, keys_only: true } }),
+    ];
+    expect(await post('kv/txn', { success })).toBe('OUTCOME_UNKNOWN');
+    expect(await post('kv/range', { key: btoa('a') })).toHaveProperty('count', '1');
+  });
+
+  it('returns the previous values of a delete, whatever their size', async () => {
+    await fill(40, 'v'.repeat(100_000));
+    expect(await post('kv/deleterange', { ...ALL, prev_kv: true })).toHaveProperty('prev_kvs.length', 40);
+  });
+});
+
+describe('requests', () => {
+  it('refuses a short transaction whose operations do not fit once decoded', async () => {
+    const range = { request: { $case: 'requestRange', value: { key: Buffer.from('k') } } } as const;
+    const inner = { request: { $case: 'requestTxn', value: { success: times(60, range) } } } as const;
+    const txnOf = (lists: number) => TxnRequest.encode(TxnRequest.fromPartial({ success: times(lists, inner) }));
+    expect(await call('/etcdserverpb.KV/Txn', txnOf(60).finish())).toBe('TOO_MANY_REQUESTS');
+    expect(await call('/etcdserverpb.KV/Txn', txnOf(6).finish())).toBeUndefined();
+  });
+
+  it('refuses JSON that does not fit once parsed', async () => {
+    expect(await post('kv/range', { ...ALL, unknown: times(10_000, {}) })).toBe('TOO_MANY_REQUESTS');
+  });
+
+  it('refuses a large body, and serves a small one, while other requests use the heap', async () => {
+    const others = occupy();
+    const put = (body: string) => port.ask('/kv/a', { method: 'PUT', body });
+    expect(await put('v'.repeat(500_000))).toMatchObject({ status: 429 });
+    expect(await put('v')).toMatchObject({ status: 204 });
+    others.close();
+    expect(await put('v'.repeat(500_000))).toMatchObject({ status: 204 });
+  });
+
+  it('refuses a request over HTTP/2 when not even small requests fit', async () => {
+    const others = occupy(true);
+    const session = connect(port.url);
+    const headers = await new Promise((resolve) => session.request({ ':path': '/kv/a' }).on('response', resolve));
+    expect(headers).toMatchObject({ ':status': 429, 'quorate-code': 'TOO_MANY_REQUESTS' });
+    session.destroy();
+    others.close();
+  });
+
+  it('refuses a stream when the heap is full, and frees the heap of a closed one', async () => {
+    const { retainedBytes } = heap;
+    const codes: (string | undefined)[] = [];
+    const handler = {
+      onMessage: () => undefined,
+      onEnd: (end: { quorateCode?: string | undefined }) => codes.push(end.quorateCode),
+    };
+    const streams = times(1_000, 0).map(() =>
+      port.server.inProcess.stream('/etcdserverpb.Lease/LeaseKeepAlive', {}, handler),
+    );
+    await vi.waitFor(() => expect(codes).toContain('TOO_MANY_REQUESTS'), 10_000);
+    for (const stream of streams) stream.cancel();
+    await vi.waitFor(() => expect(heap.retainedBytes).toBe(retainedBytes), 10_000);
+  });
+});
+
+describe('lists', () => {
+  it('reserves heap for the keys of a lease and for the list of leases', async () => {
+    await Promise.all(times(400, 0).map((_, id) => port.leases.grant({ id: BigInt(id + 1), ttl: 600n })));
+    await fill(5_000, '', 1n);
+    const lists = () => Promise.all([post('lease/timetolive', { ID: 1, keys: true }), post('lease/leases', {})]);
+    const others = occupy();
+    expect(await lists()).toEqual(['TOO_MANY_REQUESTS', 'TOO_MANY_REQUESTS']);
+    others.close();
+    expect(await lists()).toMatchObject([{ keys: { length: 5_000 } }, { leases: { length: 400 } }]);
+  });
+
+  it('lists a value that needs escaping, with a character that spans two slices', async () => {
+    const value = `\u0001${'😀'.repeat(40_000)}"`;
+    await port.ask('/kv/a', { method: 'PUT', body: value });
+    expect(JSON.parse((await port.ask('/kv/?list')).body)).toMatchObject({
+      entries: [{ key: 'a', value, version: 1 }],
+    });
+  });
+});
+
+describe('sessions', () => {
+  async function exchange(frame: Buffer, isDone: (client: MemoryClient) => boolean): Promise<MemoryClient> {
+    const client = new MemoryClient(port.server.sessions);
+    client.exchange.receive(openFrame());
+    await vi.waitFor(() => expect(client.heard.welcome).toBeDefined(), 10_000);
+    client.exchange.receive(frame);
+    await vi.waitFor(() => expect(isDone(client)).toBe(true), 10_000);
+    client.exchange.close();
+    return client;
+  }
+
+  it('executes the requests of a batch that fit, and refuses the rest as not applied', async () => {
+    const puts = [1, 2, 3].map((number) => request(number, putting(`k${number}`, 'v'.repeat(400_000)), number));
+    const { heard } = await exchange(requestsFrame(puts), (client) => client.heard.replies.length === 3);
+    expect([1, 2, 3].map((number) => heard.failureOf(number))).toEqual([
+      undefined,
+      undefined,
+      'TOO_MANY_REQUESTS NOT_APPLIED again',
+    ]);
+  });
+
+  it('ends the stream if not even the refusals of a batch fit', async () => {
+    const reads = times(20_000, 0).map((_, place) => request(place + 1, reading('k')));
+    const { heard } = await exchange(requestsFrame(reads), (client) => client.heard.isEnded);
+    expect(heard.goodbye?.failure?.code).toBe('TOO_MANY_REQUESTS');
+  });
+
+  it('counts the results that wait for a client that does not read', async () => {
+    await fill(1_000, '');
+    const read = reading('k', undefined, { rangeEnd: Buffer.from('l'), keysOnly: true });
+    const client = new MemoryClient(port.server.sessions);
+    client.takesMore = false;
+    client.exchange.receive(openFrame());
+    client.exchange.receive(requestsFrame(times(100, 0).map((_, place) => request(place + 1, read))));
+    await vi.waitFor(() => expect(heap.reservedBytes).toBeGreaterThan(1_500_000), 10_000);
+    expect(heap.reservedBytes).toBeLessThanOrEqual(heap.requestBytesMax('high'));
+    client.exchange.close();
+  });
+});
