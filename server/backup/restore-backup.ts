@@ -5,6 +5,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { type FileHandle, rm } from 'node:fs/promises';
 import { ConfigError, type ServerConfig } from '../config/config.js';
+import { heapLimitBytes } from '../host/heap-limit.js';
 import type { Clock } from '../lib/clock.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 import { LeasedKeys } from '../state/lease/leased-keys.js';
@@ -22,6 +23,7 @@ import {
 import { openBackupFile } from '../storage/etcd-snapshot/backup-file.js';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import type { RestoredState } from '../storage/etcd-snapshot/restored-state.js';
+import { HeapEstimate } from './heap-estimate.js';
 import { replaceData } from './replace-data.js';
 import type { RestoreArgs } from './restore-args.js';
 import { restoreMember, type RestoreMemberOptions } from './restore-member.js';
@@ -62,12 +64,14 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     const location = directory.engineLocation(name);
     const identity = { clusterId: newId(), memberId: newId() };
     const leased = new LeasedKeys();
+    const heap = new HeapEstimate();
     const restored = await restoreMember({
       newEngine: () => createEngine(name, location, { isBulkLoad: true }),
       identityFile: directory.identityFile,
       identity,
       clear: () => rm(location, { recursive: true, force: true }),
       backup,
+      onWrite: (write) => heap.add(write),
       verify,
       pendingRestore,
       members: membersOf(config, identity),
@@ -78,7 +82,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       ...(bumpRevision !== undefined && { bumpRevision }),
     });
     return [
-      ...summaryOf(restored, config, identity),
+      ...summaryOf(restored, heap, config, identity),
       ...(pendingRestore === undefined ? [] : pendingSummary(pendingRestore)),
     ];
   } finally {
@@ -133,12 +137,14 @@ function membersOf({ name, initialCluster, initialAdvertisePeerUrls }: ServerCon
 
 function summaryOf(
   { revision, found, warnings }: RestoredState,
+  heap: HeapEstimate,
   { name, dataDir }: ServerConfig,
   { clusterId, memberId }: MemberIdentity,
 ): readonly string[] {
   const { revisions, leases, users, locks } = found;
   return [
     `restored revision ${found.revision}: ${revisions} key revisions, ${leases} leases, ${users} users, ${locks} locks`,
+    ...heap.describe(heapLimitBytes()),
     ...warnings,
     `${dataDir} holds member ${hexId(memberId)} "${name}" of the new cluster ${hexId(clusterId)}, which continues after revision ${revision}`,
     `start it with the same --name and --data-dir; other members join it with empty data directories, or after the same restore`,

@@ -2,7 +2,7 @@
  * Creates the data directory of a new cluster's first member from a backup. The identity file has the phase `restoring`
  * until everything is durable, so that no member starts from a partial restore.
  */
-import type { MemberRecord } from '../state/model/result.js';
+import type { MemberRecord, StateWrite } from '../state/model/result.js';
 import { stateOp } from '../storage/codec/record-ops.js';
 import { type Engine, EngineError, type EngineOp } from '../storage/engine/engine.js';
 import { bytesOfOp } from '../storage/engine/slices.js';
@@ -43,6 +43,8 @@ export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'>
   readonly clear: () => Promise<void>;
   /** Set if other members may have restored the backup too. */
   readonly pendingRestore?: PendingRestore | undefined;
+  /** Receives each record that is restored. */
+  readonly onWrite?: (write: StateWrite) => void;
   /** Checks the restored data in the reopened engine. If it rejects, the restore fails. */
   readonly verify?: ((engine: Engine) => Promise<void>) | undefined;
 }
@@ -134,7 +136,9 @@ async function restoreInto(engine: Engine, options: RestoreMemberOptions): Promi
   const batch: EngineOp[] = [];
   let bytes = 0;
   const restored = await restoreState(backup, { ...options, startIndex }, async (writes) => {
-    for (const op of writes.map((write) => stateOp(FIRST_GENERATION, write))) {
+    for (const write of writes) {
+      options.onWrite?.(write);
+      const op = stateOp(FIRST_GENERATION, write);
       batch.push(op);
       bytes += bytesOfOp(op);
     }

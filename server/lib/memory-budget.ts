@@ -22,6 +22,10 @@ export const HEAP_USABLE = 0.98;
 /** A member does not load a state that needs more than this share. Every accepted state needs less. */
 export const HEAP_LOADABLE = 0.92;
 
+/** A heap that is less full than this, relative to the alarm, clears the alarm and has room for some history. */
+const SHARE_WITH_ROOM = 0.85;
+const BASE_BYTES = 16 * MIB;
+
 /** Why the heap grows. A full heap refuses `data` first and `access` last, so that an operator can still connect. */
 export type HeapUse = 'data' | 'coordination' | 'access';
 
@@ -65,6 +69,16 @@ export function guaranteedRoomFor(use: HeapUse, load: HeapLoad, ownBytes: number
   return Math.max(room, Math.min(guaranteedBytes - ownBytes, room + 3 * guaranteedBytes));
 }
 
+/**
+ * Returns the smallest heap limit with which a member loads a state, and has room for writes once the history is compacted.
+ * `deletableKeys` is the most keys that one request could delete.
+ */
+export function heapLimitFor(liveBytes: number, historyBytes: number, deletableKeys: number): number {
+  const retainedBytes = BASE_BYTES + liveBytes;
+  const fullAt = shareOf({ limitBytes: 1, retainedBytes, deletingBytes: deletableKeys * DELETING_KEY_BYTES });
+  return Math.max(fullAt / SHARE_WITH_ROOM, (retainedBytes + historyBytes) / HEAP_FULL);
+}
+
 export type MemoryBudget = ReturnType<typeof memoryBudget>;
 
 /** Returns the limits of a member whose old generation may take `heapBytes`. */
@@ -73,7 +87,7 @@ export function memoryBudget(heapBytes: number) {
   return {
     heapBytes,
     /** What a member without data takes: its code, and buffers of a fixed size. */
-    baseBytes: part(4, 16 * MIB),
+    baseBytes: part(4, BASE_BYTES),
     /** The Raft log in memory. Its data is outside the heap, and each entry takes about 200 bytes on it. */
     logBytesMax: part(8, 256 * MIB),
     logEntriesMax: part(4 * KIB, 500_000),
