@@ -62,7 +62,7 @@ function addSpace(metrics: MetricSet, { node, space, times }: Sources): void {
   metrics.counters(
     'quorate_pressure_compactions_total',
     'Compactions that this member proposed to avoid a NOSPACE alarm.',
-    () => byLabel('resource', space.compaction?.counts ?? {}),
+    () => byLabel('kind', space.compaction?.counts ?? {}),
   );
   metrics.gauge(
     'quorate_history_seconds',

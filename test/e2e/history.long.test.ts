@@ -50,7 +50,7 @@ it('compacts for the follower with the smallest heap, and reports it in events, 
   );
   const metrics = await (await fetch(`http://${endpoint.replace('http://', '')}/metrics`)).text();
   expect(
-    Number(/^quorate_pressure_compactions_total\{resource="memory"\} (\d+)/m.exec(metrics)?.[1]),
+    Number(/^quorate_pressure_compactions_total\{kind="memory"\} (\d+)/m.exec(metrics)?.[1]),
   ).toBeGreaterThanOrEqual(compactions.length);
   const { stdout } = await promisify(execFile)(process.execPath, [
     'dist/ctl/quoratectl.cjs',
