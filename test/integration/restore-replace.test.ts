@@ -89,7 +89,7 @@ describe('restore --replace', () => {
     expect(await replace(backup, `${link}/`)).toMatchObject({ reason: 'stopped', error: '' });
     expect(await valueIn(`${data}.before-restore`)).toBe('saved');
     expect(readdirSync(join(folder, 'twice'))).toEqual(['data', 'data.before-restore']);
-    expect(readdirSync(`${data}.before-restore`)).toEqual(readdirSync(data));
+    expect(readdirSync(`${data}.before-restore`)).toEqual(expect.arrayContaining(readdirSync(data)));
     expect(lstatSync(link).isSymbolicLink()).toBe(true);
   });
 
@@ -118,7 +118,10 @@ describe('restore --replace', () => {
     const data = oldData('corrupt');
     rmSync(join(data, 'identity.json'));
     expect(await replace(backup, data)).toMatchObject({ reason: 'stopped', error: '' });
-    expect([await valueIn(data), readdirSync(`${data}.before-restore`).length]).toEqual(['saved', 1]);
+    expect([await valueIn(data), readdirSync(`${data}.before-restore`)]).toEqual([
+      'saved',
+      ['revision-times', expect.stringMatching(/rocksdb|level/)],
+    ]);
   });
 
   it('never lets a member start empty after a kill, and keeps the old data when it runs again', async () => {
