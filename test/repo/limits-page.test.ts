@@ -79,6 +79,8 @@ const expected: Record<string, () => number[]> = {
   // The second number is etcd's default.
   'Keys, values and history (quota)': () => [defaults['quota-backend-bytes'], 2],
   History: () => [],
+  'Reserve during a `NOSPACE` alarm': () =>
+    ['RESERVE_LIVE_BYTES', 'RESERVE_WRITTEN_BYTES'].map((name) => constant('state/reserve', name)),
   Alarms: () => [constant('state/alarms', 'ALARMS_MAX')],
   'Users and roles': () => [
     ...new Set([auth.USERS_MAX, auth.ROLES_MAX]),
