@@ -5,7 +5,16 @@ import { DRILLS } from '../drills/drills.js';
 import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
 import { shuffled, streamOf } from '../../testing/virtual/draws.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
-import { benchStep, drillStep, kubernetesStep, mutantStep, simulatorStep, type Step, testStep } from './steps.js';
+import {
+  benchStep,
+  drillStep,
+  kubernetesStep,
+  mutantStep,
+  simulatorStep,
+  soakStep,
+  type Step,
+  testStep,
+} from './steps.js';
 
 interface Part {
   readonly name: string;
@@ -20,6 +29,9 @@ const SEED_RANGES = [
   { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.2 },
   { ...RECIPE_SEEDS, share: 0.2 },
 ] as const;
+
+/** A shorter soak does not write enough history on two cores. */
+const SOAK_MINUTES_MIN = 20;
 
 const WORK_TESTS = ['test/client/work/postgres-feed.long.test.ts', 'test/client/work/rolling-restart.long.test.ts'];
 
@@ -38,6 +50,7 @@ export const PARTS: readonly Part[] = [
   { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
   { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
   { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },
+  { name: 'soak', share: 20, steps: ({ minutes }) => [soakStep(Math.max(SOAK_MINUTES_MIN, Math.round(minutes)))] },
   {
     name: 'drills',
     share: 10,

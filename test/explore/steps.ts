@@ -110,10 +110,26 @@ export function drillStep(name: string): Step {
     name: `drill ${name}`,
     args: () => [...TYPESCRIPT, 'test/drills/main.ts', '--only', name],
     read: (output) => ({
-      findings: [...output.matchAll(/^ +FAILED (.*)$/gm)].map(([, what = '']) => ({ what, repeat })),
+      findings: failuresIn(output, repeat),
       summary: /^ +(longest time without a successful write: .*? s);/m.exec(output)?.[1] ?? 'did not end',
     }),
   };
+}
+
+export function soakStep(minutes: number): Step {
+  const flags = ['--minutes', String(minutes)];
+  return {
+    name: `soak of ${minutes} minutes`,
+    args: () => [...TYPESCRIPT, 'test/soak/main.ts', ...flags],
+    read: (output) => ({
+      findings: failuresIn(output, `npm run soak -- ${flags.join(' ')}`),
+      summary: /^\S+ heaps of history, .*$/m.exec(output)?.[0] ?? 'did not end',
+    }),
+  };
+}
+
+function failuresIn(output: string, repeat: string): readonly Finding[] {
+  return [...output.matchAll(/^ +FAILED (.*)$/gm)].map(([, what = '']) => ({ what, repeat }));
 }
 
 export function kubernetesStep(): Step {
@@ -122,7 +138,7 @@ export function kubernetesStep(): Step {
     name: 'real Kubernetes',
     args: () => [...TYPESCRIPT, 'test/kubernetes/main.ts'],
     read: (output) => ({
-      findings: [...output.matchAll(/^ +FAILED (.*)$/gm)].map(([, what = '']) => ({ what, repeat })),
+      findings: failuresIn(output, repeat),
       summary: /^\d+ steps passed, \d+ failed$/m.exec(output)?.[0] ?? 'did not end',
     }),
   };

@@ -1,0 +1,57 @@
+/**
+ * npm run soak -- [--minutes 20]
+ *
+ * Runs an application against three members with default flags and a 128 MiB heap; see README.md. Exits with 0 on success,
+ * 1 for findings and 2 for an invalid command line.
+ */
+import { parseArgs } from 'node:util';
+import { aligned } from '../bench/report.js';
+import { type Sample, soak } from './soak.js';
+import { failuresOf, figuresOf } from './verdict.js';
+
+const HISTORY_MULTIPLE_MIN = 10;
+const CHANGE_MAX = 0.25;
+const PROGRESS_SECONDS = 60;
+
+const { values } = parseArgs({ options: { minutes: { type: 'string', default: '20' } } });
+const minutes = Number(values.minutes);
+if (!(minutes >= 1 && Number.isFinite(minutes))) {
+  console.error(`--minutes must be a number of at least 1, not "${values.minutes}"`);
+  process.exit(2);
+}
+
+let printedAt = 0;
+function printProgress({ seconds, counts, historyMultiple }: Sample): void {
+  if (seconds < printedAt + PROGRESS_SECONDS) return;
+  printedAt = seconds;
+  console.error(`${seconds.toFixed(0)} s: ${counts['orders']} orders, ${historyMultiple.toFixed(1)} heaps of history`);
+}
+
+const result = await soak({
+  heapMib: 128,
+  items: 16,
+  restarts: 18,
+  progress: ({ seconds }) => seconds / 60 / minutes,
+  onSample: printProgress,
+});
+const { counts = {}, historyMultiple = 0 } = result.samples.at(-1) ?? {};
+const findings = [...failuresOf(result)];
+const rows = figuresOf(result).map(({ name, thirds }) => {
+  const ratio = (thirds[2] ?? NaN) / (thirds[1] ?? NaN);
+  if (!(Math.abs(ratio - 1) <= CHANGE_MAX)) findings.push(`${name} has not leveled off`);
+  return [name, ...thirds.map((figure) => figure.toFixed(2)), ratio.toFixed(2)];
+});
+if (historyMultiple < HISTORY_MULTIPLE_MIN)
+  findings.push(`less than ${HISTORY_MULTIPLE_MIN} heaps of history were written: raise --minutes`);
+
+console.log(aligned([['mean', 'first third', 'middle third', 'last third', 'last/middle'], ...rows]));
+console.log(
+  Object.entries(counts)
+    .map(([name, count]) => `${count} ${name}`)
+    .join(', '),
+);
+for (const finding of findings) console.log(`  FAILED ${finding}`);
+console.log(
+  `${historyMultiple.toFixed(1)} heaps of history, ${result.restarts.length} restarts, ${findings.length} findings`,
+);
+process.exitCode = findings.length === 0 ? 0 : 1;

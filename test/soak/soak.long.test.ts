@@ -1,0 +1,13 @@
+/** The short form of `npm run soak`. It ends after a count of work, and checks no duration or size. */
+import { expect, it } from 'vitest';
+import { soak } from './soak.js';
+import { failuresOf } from './verdict.js';
+
+it('an application that writes twice the history that fits gets no error while members and workers restart', async () => {
+  const progress = ({ counts }: { counts: Readonly<Record<string, number>> }): number =>
+    (counts['orders'] ?? 0) / 12_000;
+  const result = await soak({ heapMib: 96, items: 16, restarts: 3, progress });
+  expect(failuresOf(result)).toEqual([]);
+  expect(result.restarts).toHaveLength(3);
+  expect(result.samples.at(-1)?.historyMultiple).toBeGreaterThan(2);
+});

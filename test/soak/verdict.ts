@@ -1,0 +1,67 @@
+/** Judges a soak test: whether anything failed, and whether its resource use has leveled off. */
+import type { Usage } from './processes.js';
+import type { Sample, SoakResult } from './soak.js';
+
+const WORK = [
+  'orders',
+  'jobs',
+  'messages',
+  'visits',
+  'registrations',
+  'cron runs',
+  'partition writes',
+  'leader writes',
+];
+const MB = 1e6;
+
+export interface Figure {
+  readonly name: string;
+  /** The figure in each third of the run. */
+  readonly thirds: readonly number[];
+}
+
+/** Returns the errors of the application, the alarms, and the kinds of work that stood still in the second half. */
+export function failuresOf({ samples, alarms }: SoakResult): readonly string[] {
+  const [half, last] = [samples.findLast(({ progress }) => progress < 0.5), samples.at(-1)];
+  const stalled = WORK.filter((name) => (last?.counts[name] ?? 0) <= (half?.counts[name] ?? 0));
+  return [
+    ...Object.entries(last?.failures ?? {}).map(([kind, count]) => `${count} times ${kind}`),
+    ...alarms,
+    ...stalled.map((name) => `no ${name} in the second half`),
+  ];
+}
+
+export function figuresOf({ samples, restarts }: SoakResult): readonly Figure[] {
+  const figure = (name: string, of: (third: readonly Sample[]) => number): Figure => ({
+    name,
+    thirds: thirdsOf(samples).map(of),
+  });
+  const usage = (who: string, of: (sample: Sample) => readonly Usage[], orders: (sample: Sample) => number) => [
+    figure(`${who}: heap, MB`, (third) => mean(third.flatMap(of).map(({ heapBytes }) => heapBytes / MB))),
+    figure(`${who}: RSS, MB`, (third) => mean(third.flatMap(of).map(({ rssBytes }) => rssBytes / MB))),
+    figure(`${who}: CPU time per order, ms`, (third) => {
+      const cpuMs = (sample: Sample): number => mean(of(sample).map(({ cpuSeconds }) => 1_000 * cpuSeconds));
+      return growth(third.map(cpuMs)) / growth(third.map(orders));
+    }),
+  ];
+  const allOrders = ({ counts }: Pick<Sample, 'counts'>): number => counts['orders'] ?? 0;
+  return [
+    ...usage('member', ({ members }) => members, allOrders),
+    figure('member: disk, MB', (third) => mean(third.flatMap(({ members }) => members.map((m) => m.diskBytes / MB)))),
+    { name: 'member: restart, ms', thirds: thirdsOf(restarts).map((third) => mean(third.map(({ ms }) => ms))) },
+    ...usage('lasting worker', ({ workers }) => workers.slice(0, 1), allOrders),
+    ...usage('restarted worker', ({ workers }) => workers.slice(1), allOrders),
+  ];
+}
+
+function thirdsOf<T extends { readonly progress: number }>(all: readonly T[]): readonly (readonly T[])[] {
+  return [0, 1, 2].map((third) => all.filter(({ progress }) => Math.min(2, Math.floor(3 * progress)) === third));
+}
+
+function mean(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0) / numbers.length;
+}
+
+function growth(numbers: readonly number[]): number {
+  return (numbers.at(-1) ?? NaN) - (numbers[0] ?? NaN);
+}
