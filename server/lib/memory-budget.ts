@@ -99,6 +99,12 @@ export function memoryBudget(heapBytes: number) {
     /** A watcher takes about 500 bytes, so watchers can use a quarter of the heap, and their keys a sixteenth. */
     watchersMax: part(2 * KIB, 1_000_000),
     watchedKeyBytesMax: part(16, 256 * MIB),
+    /** Watch events in the buffers of all streams, in the cache of recent events, and of one revision or slice. */
+    watchBufferBytesMax: part(32, 256 * MIB),
+    watchCacheBytesMax: part(64, 32 * MIB),
+    watchRevisionBytesMax: part(32, 64 * MIB),
+    /** Large responses for watchers that accept no fragments. They are outside the heap. */
+    watchResponseBytesMax: part(2, 2047 * MIB),
     /** The heap that all requests in progress may reserve together, if retained data leaves that much. */
     reservedBytesMax: Math.floor(heapBytes / 2),
   } as const;

@@ -22,7 +22,7 @@ import type { StreamReader, WatchStream } from '../watch/watch-stream.js';
 
 export type { WatchBatch, WatchFault, WatchOutput, WatchRefusal, WatchSpec } from '../watch/watch-output.js';
 export { isWatchFault } from '../watch/watch-output.js';
-export type { StreamReader, WatchStream } from '../watch/watch-stream.js';
+export type { StreamReader, StreamWatcher, WatchStream } from '../watch/watch-stream.js';
 
 export interface Header {
   readonly clusterId: bigint;

@@ -331,6 +331,11 @@ export class StateMachine {
     return { ok: true, cursor: new RangeCursor(this.#store, query, point, maxKeys) };
   }
 
+  /** Returns the stored size of the version of `key` at position `at`, without reading it, or 0 if there is none. */
+  bytesAt(key: ByteString, at: Revision): number {
+    return this.#store.keys.get(key)?.bytesAt(at) ?? 0;
+  }
+
   hasKey(key: ByteString): boolean {
     return this.#store.live(key) !== undefined;
   }

@@ -172,13 +172,13 @@ export class EngineMemberStore implements MemberStore {
     });
   }
 
-  async scanRevisions(upTo: number, from?: number): Promise<StateRecords> {
+  async scanRevisions(upTo: number, from?: number, sub = 0): Promise<StateRecords> {
     if (this.#isSaving) await this.#saved();
     const bound = Math.min(upTo, Number.MAX_SAFE_INTEGER - 1);
     if (from !== undefined) {
-      const iterator = this.#engine.iterate(keys.revisionRange(this.#generation, from, Math.max(bound, from - 1)));
+      const iterator = this.#engine.iterate(keys.revisionRange(this.#generation, from, Math.max(bound, from - 1), sub));
       const head = this.#engine.iterate(keys.stateHeadRange(this.#generation));
-      return StateScan.open({ iterator, head, from, upTo: bound });
+      return StateScan.open({ iterator, head, from: { main: from, sub }, upTo: bound });
     }
     const iterator = this.#engine.iterate(keys.stateRangeUpTo(this.#generation, bound));
     return StateScan.open({ iterator, upTo: bound });

@@ -127,9 +127,9 @@ export interface MemberStore {
   readRevisions(revisions: readonly Revision[]): Promise<readonly (StoredRevision | undefined)[]>;
   /**
    * Opens a cursor over the key history up to and including MVCC revision `upTo`, as of this call. With `from` (at
-   * least 1), the scan seeks directly to that revision.
+   * least 1), the scan seeks directly to that revision, and within it to the sub-revision `sub`.
    */
-  scanRevisions(upTo: number, from?: number): Promise<StateRecords>;
+  scanRevisions(upTo: number, from?: number, sub?: number): Promise<StateRecords>;
   openSnapshot(): Promise<SnapshotReader>;
   /** Opens a backup. It scans the whole state once before it resolves, to compute the layout of the file. */
   openBackup(): Promise<BackupReader>;

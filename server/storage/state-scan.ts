@@ -104,7 +104,9 @@ export class StateScan implements StateRecords {
     this.#upTo = Math.min(source.upTo, head.applied.revision);
     this.#ahead = ahead;
     // Treat all revisions before `from` as read, so that they are not reported as missing.
-    if (source.from !== undefined) this.#last = { main: source.from - 1, sub: 0 };
+    if (source.from === undefined) return;
+    const { main, sub } = source.from;
+    this.#last = sub === 0 ? { main: main - 1, sub } : { main, sub: sub - 1 };
   }
 
   /**
@@ -226,7 +228,7 @@ interface ScanSource {
   /** Starts at the first key of the stored state or, if `from` is set, at that revision of the key history. */
   readonly iterator: EngineIterator;
   /** The first MVCC revision in the iterator's range. */
-  readonly from?: number;
+  readonly from?: Revision;
   /** The last MVCC revision to read. */
   readonly upTo: number;
 

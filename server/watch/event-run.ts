@@ -12,6 +12,8 @@ export class EventRun {
   readonly #bytes: number;
   readonly #bytesWithPrevKv: number;
   #next: EventRun | undefined;
+  /** The number of output queues and longer lists that hold this list. */
+  #holders = 0;
   #events: readonly Event[] | undefined;
 
   constructor(last: Event, before?: EventRun) {
@@ -26,6 +28,46 @@ export class EventRun {
   with(event: Event): EventRun {
     if (this.#next?.last !== event) this.#next = new EventRun(event, this);
     return this.#next;
+  }
+
+  /** Whether `with(event)` returns a cached object. */
+  isFollowedBy(event: Event): boolean {
+    return this.#next?.last === event;
+  }
+
+  /** The heap that this list keeps alive. It includes previous values even if the watcher does not receive them. */
+  get heapBytes(): number {
+    return this.#bytesWithPrevKv + this.count * EVENT_OBJECTS_BYTES;
+  }
+
+  /** Records that an output queue holds `first`. Returns the heap of the events that no queue held before. */
+  static hold(first: EventRun): number {
+    let run: EventRun | undefined = first;
+    for (; run !== undefined; run = run.#before) {
+      run.#holders += 1;
+      if (run.#holders > 1) break;
+    }
+    return first.heapBytes - (run?.heapBytes ?? 0);
+  }
+
+  /** Reverses `hold`. Returns the heap of the events that no queue holds any more. */
+  static release(first: EventRun): number {
+    let run: EventRun | undefined = first;
+    for (; run !== undefined; run = run.#before) {
+      run.#holders -= 1;
+      if (run.#holders > 0) break;
+    }
+    first.unlink();
+    return first.heapBytes - (run?.heapBytes ?? 0);
+  }
+
+  /** Removes this list from the cache of `with` unless it is held, so that a shorter list does not keep it alive. */
+  unlink(): void {
+    if (this.#holders > 0 || this.#before === undefined || this.#before.#next !== this) return;
+    for (let run: EventRun | undefined = this.#before; run !== undefined; run = run.#before) {
+      run.#next = undefined;
+      if (run.#holders > 0 || run.#before === undefined || run.#before.#next !== run) return;
+    }
   }
 
   /** Returns an event list with this list's events followed by those of `later`. */
@@ -55,7 +97,10 @@ export class EventRun {
 /** The estimated overhead of one buffered event, including its share of the enclosing message. */
 const EVENT_OVERHEAD_BYTES = 96;
 
-export function bytesOf({ kv, prevKv }: Event, withPrevKv: boolean): number {
+/** What the objects of one event take on the heap beyond `bytesOf`. */
+export const EVENT_OBJECTS_BYTES = 300;
+
+export function bytesOf({ kv, prevKv }: Pick<Event, 'kv' | 'prevKv'>, withPrevKv: boolean): number {
   const before = withPrevKv && prevKv !== undefined ? prevKv.key.length + prevKv.value.length : 0;
   return EVENT_OVERHEAD_BYTES + kv.key.length + kv.value.length + before;
 }

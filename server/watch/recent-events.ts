@@ -1,7 +1,8 @@
 /** Caches the newest events, in whole revisions without gaps, so that most lagging watchers need no disk read. */
 import type { Event } from '../state/model/result.js';
 import type { WatchLimits } from './watch-limits.js';
-import { bytesOf } from './event-run.js';
+import type { EventMemory } from './event-memory.js';
+import { bytesOf, EVENT_OBJECTS_BYTES } from './event-run.js';
 
 interface Entry {
   readonly events: readonly Event[];
@@ -10,6 +11,7 @@ interface Entry {
 
 export class RecentEvents {
   readonly #limits: WatchLimits;
+  readonly #memory: EventMemory;
   /** The events of revision `#first + i` are at index `#start + i`. */
   #entries: (Entry | undefined)[] = [];
   #start = 0;
@@ -17,7 +19,8 @@ export class RecentEvents {
   #bytes = 0;
 
   /** `first` is the next revision to be added. */
-  constructor(first: number, limits: WatchLimits) {
+  constructor(first: number, limits: WatchLimits, memory: EventMemory) {
+    this.#memory = memory;
     this.#first = first;
     this.#limits = limits;
   }
@@ -32,6 +35,7 @@ export class RecentEvents {
     const bytes = events.reduce((sum, event) => sum + bytesOf(event, true), 0);
     this.#entries.push({ events, bytes });
     this.#bytes += bytes;
+    this.#memory.add(bytes + events.length * EVENT_OBJECTS_BYTES);
     while (this.#isOverfull) this.#dropFirst();
   }
 
@@ -40,18 +44,22 @@ export class RecentEvents {
     if (this.#entries.length > 0) this.#entries = [];
     this.#start = 0;
     this.#bytes = 0;
+    this.#memory.remove(this.#memory.bytes);
     this.#first = first;
   }
 
-  /** Returns a bounded batch of cached events starting at revision `from`. `to` is the last revision included. */
-  slice(from: number): { readonly events: readonly Event[]; readonly to: number } {
+  /**
+   * Returns cached events from revision `from` on, of at most `bytesMax`. `to` is the last revision included, and is
+   * below `from` if the first revision is larger.
+   */
+  slice(from: number, bytesMax: number): { readonly events: readonly Event[]; readonly to: number } {
     const events: Event[] = [];
     let bytes = 0;
     let to = from - 1;
     for (let at = this.#start + (from - this.#first); at < this.#entries.length; at += 1) {
       const entry = this.#entries[at];
       const isFull = to - from + 1 >= this.#limits.sliceRevisionsMax || bytes >= this.#limits.sliceBytesMax;
-      if (entry === undefined || isFull) break;
+      if (entry === undefined || isFull || bytes + entry.bytes > bytesMax) break;
       for (const event of entry.events) events.push(event);
       bytes += entry.bytes;
       to += 1;
@@ -61,11 +69,14 @@ export class RecentEvents {
 
   get #isOverfull(): boolean {
     const count = this.#entries.length - this.#start;
-    return count > 0 && (count > this.#limits.recentRevisionsMax || this.#bytes > this.#limits.recentBytesMax);
+    const { recentRevisionsMax, recentBytesMax } = this.#limits;
+    return count > 0 && (count > recentRevisionsMax || this.#bytes > recentBytesMax || !this.#memory.hasRoom);
   }
 
   #dropFirst(): void {
-    this.#bytes -= this.#entries[this.#start]?.bytes ?? 0;
+    const { bytes = 0, events } = this.#entries[this.#start] ?? {};
+    this.#bytes -= bytes;
+    this.#memory.remove(bytes + (events?.length ?? 0) * EVENT_OBJECTS_BYTES);
     this.#entries[this.#start] = undefined;
     this.#start += 1;
     this.#first += 1;

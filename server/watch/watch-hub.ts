@@ -1,7 +1,7 @@
 /**
  * Distributes the events of applied entries to watchers, without any clock or I/O. A watcher is "behind" (etcd:
  * unsynced) if its stream was full, it starts at a past revision, or a snapshot replaced the state. WatchFeeder then
- * supplies its history in slices (bounded runs of whole revisions) until it has caught up.
+ * supplies its history in slices (whole revisions, or a part of a large one) until it has caught up.
  *
  * Invariant: a watcher's matching events are queued exactly once, in order: up to the current revision if it is synced,
  * and below its `next` revision if it is behind.
@@ -9,10 +9,13 @@
 import { assert } from '../lib/assert.js';
 import { HeapAccount } from '../lib/heap-account.js';
 import type { Event } from '../state/model/result.js';
+import { Audience, type HistorySlice } from './audience.js';
+import { Collector } from './collector.js';
+import { EventMemory } from './event-memory.js';
 import { EventRun } from './event-run.js';
 import { RecentEvents } from './recent-events.js';
 import { WatchIndex } from './watch-index.js';
-import { WATCH_LIMITS, type WatchLimits } from './watch-limits.js';
+import { budgetLimits, WATCH_LIMITS, type WatchLimits } from './watch-limits.js';
 import {
   type WatchAuthorizer,
   type StreamHost,
@@ -27,7 +30,7 @@ export interface HubOptions {
   /** Called when a stream has output or a watcher needs history. See takeReadable() and nextBehind(). */
   readonly wake: () => void;
   readonly limits?: Partial<WatchLimits>;
-  /** Limits the watchers. Default: the budget of a large heap. */
+  /** Limits the watchers and their events. Default: the budget of a large heap. */
   readonly heap?: HeapAccount;
 }
 
@@ -52,6 +55,8 @@ export class WatchHub {
   readonly #heap: HeapAccount;
   readonly #index = new WatchIndex<StreamWatcher>();
   readonly #recent: RecentEvents;
+  readonly #buffers: EventMemory;
+  readonly #collector: Collector;
   readonly #streams = new Set<WatchStream>();
   /** The streams that have watchers that are behind. */
   readonly #behind = new Set<WatchStream>();
@@ -63,8 +68,6 @@ export class WatchHub {
    * later revision than this.
    */
   #fedTo = 0;
-  /** The number of history batches sent to lagging watchers so far, which also identifies the current batch. */
-  #feeds = 0;
   #watchers = 0;
   #keyBytes = 0;
 
@@ -72,9 +75,10 @@ export class WatchHub {
     this.#revision = revision;
     this.#wake = wake;
     this.#heap = heap;
-    const { watchersMax, watchedKeyBytesMax } = heap.budget;
-    this.limits = { ...WATCH_LIMITS, watchersMax, watchedKeyBytesMax, ...limits };
-    this.#recent = new RecentEvents(revision + 1, this.limits);
+    this.limits = { ...WATCH_LIMITS, ...budgetLimits(heap.budget), ...limits };
+    this.#recent = new RecentEvents(revision + 1, this.limits, new EventMemory(heap, this.limits.cacheBytesMax));
+    this.#buffers = new EventMemory(heap, this.limits.bufferBytesMax);
+    this.#collector = new Collector(this.limits.revisionBytesMax);
     this.#host = this.#hostOfStreams();
   }
 
@@ -83,6 +87,18 @@ export class WatchHub {
   }
   get watchers(): number {
     return this.#watchers;
+  }
+  /** The heap that the output queues of all streams take. */
+  get bufferedBytes(): number {
+    return this.#buffers.bytes;
+  }
+  /**
+   * The most heap that one batch or slice of several events may take now. While the buffers are full, a batch must leave
+   * its queue in one part, because a client may stop reading after the first.
+   */
+  get batchBytesMax(): number {
+    const { revisionBytesMax, partBytesMax } = this.limits;
+    return this.#buffers.hasRoom ? revisionBytesMax : Math.min(revisionBytesMax, partBytesMax);
   }
   /** The number of watchers that are still catching up. */
   get watchersBehind(): number {
@@ -171,8 +187,7 @@ export class WatchHub {
     let lowest = Infinity;
     let lowestAfter = Infinity;
     for (const stream of this.#behind) {
-      if (!stream.takesHistory) continue;
-      for (const { next } of stream.behind) {
+      for (const { next } of stream.receivers) {
         lowest = Math.min(lowest, next);
         if (next > this.#fedTo) lowestAfter = Math.min(lowestAfter, next);
       }
@@ -181,51 +196,65 @@ export class WatchHub {
     return lowest === Infinity ? undefined : lowest;
   }
 
-  /** Sends cached events from revision `from` to lagging watchers. Returns false if they must be read from disk. */
-  feedRecent(from: number): boolean {
-    if (from < this.#recent.first) return false;
-    const { events, to } = this.#recent.slice(from);
-    this.feed(from, to, events);
+  /**
+   * Returns the lagging watchers that a slice from revision `from` serves. Watchers that have received a part of that
+   * revision come first, because they block their streams.
+   */
+  audienceAt(from: number): Audience {
+    const end = from + this.limits.sliceRevisionsMax;
+    const bySub = new Map<number, Set<StreamWatcher>>();
+    for (const stream of this.#behind) {
+      const sub = stream.partial?.nextSub ?? 0;
+      for (const watcher of stream.receivers) {
+        if (watcher.next < from || watcher.next >= (sub === 0 ? end : from + 1)) continue;
+        bySub.set(sub, (bySub.get(sub) ?? new Set()).add(watcher));
+      }
+    }
+    // The lowest position goes first, so that its watchers can join those that are further into the revision.
+    const sub = [...bySub.keys()].reduce(
+      (lowest, one) => (lowest === 0 || (one > 0 && one < lowest) ? one : lowest),
+      0,
+    );
+    return new Audience({ main: from, sub }, bySub.get(sub) ?? new Set(), this.#index);
+  }
+
+  /** Sends cached events to lagging watchers. Returns false if they must be read from disk. */
+  feedRecent(audience: Audience): boolean {
+    const { main, sub } = audience.from;
+    if (main < this.#recent.first || sub > 0) return false;
+    const slice = this.#recent.slice(main, this.batchBytesMax);
+    if (slice.to < main) return false;
+    this.feed(audience, slice);
     return true;
   }
 
-  /** Whether any lagging watcher whose next revision is between `from` and `to` requested prevKv. */
-  wantsPrevKv(from: number, to: number): boolean {
-    for (const stream of this.#behind) {
-      for (const { next, spec } of stream.behind) if (spec.prevKv && next >= from && next <= to) return true;
-    }
-    return false;
-  }
-
-  /**
-   * Sends history to the lagging watchers whose next revision is between `from` and `to`. `events` must be all events
-   * of those revisions, in order. A watcher may receive only a part and remain behind.
-   */
-  feed(from: number, to: number, events: readonly Event[]): void {
-    this.#feeds += 1;
+  /** Sends a slice of history to the watchers for which it was read. A watcher may receive less, and remain behind. */
+  feed(audience: Audience, slice: HistorySlice): void {
+    const { nextSub } = slice;
+    const isPart = nextSub !== undefined || audience.from.sub > 0;
     for (const stream of this.#behind) stream.historyBytes = stream.roomForHistory;
-    const fedTo = this.#collect(from, to, events);
-    this.#fedTo = fedTo + 1;
-    for (const stream of this.#behind) {
-      for (const watcher of stream.behind) {
-        const { collected } = watcher;
-        watcher.collected = undefined;
-        const isInSlice = watcher.next >= from && watcher.next <= fedTo && watcher.skippedSlice !== this.#feeds;
-        if (!isInSlice || (collected !== undefined && !stream.hasRoom)) continue;
-        if (collected !== undefined) stream.enqueueEvents(watcher, collected);
-        watcher.next = fedTo + 1;
-        if (watcher.next > this.#revision) this.#stopLagging(watcher);
-      }
+    const fedTo = this.#collect(audience, slice);
+    this.#fedTo = nextSub === undefined ? fedTo + 1 : fedTo;
+    for (const watcher of audience.watchers) {
+      const { collected } = watcher;
+      watcher.collected = undefined;
+      if (!audience.includes(watcher, fedTo) || this.#collector.isSkipped(watcher)) continue;
+      const isQueued = isPart ? queuePart(watcher, collected, nextSub) : queueEvents(watcher, collected);
+      collected?.unlink();
+      if (!isQueued || nextSub !== undefined) continue;
+      watcher.next = fedTo + 1;
+      if (watcher.next > this.#revision) this.#stopLagging(watcher);
     }
   }
 
   /**
-   * Adds the `events` of revisions `from` to `to` to the batches of the lagging watchers that need them. Returns the
-   * last revision processed. That is below `to` if it stopped early, after `sliceVisitsMax` event-watcher matches.
+   * Adds the events of a slice to the batches of the watchers that need them. Returns the last revision processed. That
+   * is below the end of the slice if it stopped early, after `sliceVisitsMax` event-watcher matches.
    */
-  #collect(from: number, to: number, events: readonly Event[]): number {
+  #collect(audience: Audience, { events, to }: HistorySlice): number {
+    this.#collector.begin();
     let visits = 0;
-    let revision = from;
+    let revision = audience.from.main;
     for (const event of events) {
       const { main } = event.revision;
       if (main > revision && visits > this.limits.sliceVisitsMax) return main - 1;
@@ -233,8 +262,7 @@ export class WatchHub {
       const single = new EventRun(event);
       this.#index.forEachOf(event.kv.key, (watcher) => {
         visits += 1;
-        const isInSlice = watcher.isBehind && watcher.next >= from && watcher.next <= main;
-        if (isInSlice && watcher.wants(event)) this.#collectFor(watcher, single);
+        if (audience.includes(watcher, main) && watcher.wants(event)) this.#collectFor(watcher, single);
       });
     }
     return to;
@@ -246,13 +274,10 @@ export class WatchHub {
    */
   #collectFor(watcher: StreamWatcher, single: EventRun): void {
     const { stream, spec } = watcher;
-    if (watcher.skippedSlice === this.#feeds) return;
-    if (watcher.collected === undefined && stream.historyBytes <= 0) {
-      watcher.skippedSlice = this.#feeds;
-      return;
-    }
+    if (this.#collector.isSkipped(watcher)) return;
+    if (watcher.collected === undefined && stream.historyBytes <= 0) return this.#collector.skip(watcher);
     stream.historyBytes -= single.bytes(spec.prevKv);
-    collect(watcher, single);
+    this.#collector.add(watcher, single);
   }
 
   #publishRevision(events: readonly Event[]): void {
@@ -268,12 +293,17 @@ export class WatchHub {
     const visible = withPrevKvBeforeRevision(events);
     this.#recent.add(visible);
     const recipients: StreamWatcher[] = [];
+    const collector = this.#collector;
+    const { batchBytesMax } = this;
+    collector.begin();
     for (const event of visible) {
       const single = new EventRun(event);
       this.#index.forEachOf(event.kv.key, (watcher) => {
         if (watcher.isBehind || watcher.next > revision || !watcher.wants(event)) return;
+        if (collector.isSkipped(watcher)) return;
         if (watcher.collected === undefined) recipients.push(watcher);
-        collect(watcher, single);
+        else if (watcher.collected.heapBytes + single.heapBytes > batchBytesMax) return collector.skip(watcher);
+        collector.add(watcher, single);
       });
     }
     for (const watcher of recipients) {
@@ -281,6 +311,7 @@ export class WatchHub {
       watcher.collected = undefined;
       if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);
       else this.#fallBehind(watcher, revision);
+      collected?.unlink();
     }
   }
 
@@ -308,6 +339,7 @@ export class WatchHub {
         return revisionNow();
       },
       limits: this.limits,
+      memory: this.#buffers,
       admit: (watcher) => this.#admit(watcher),
       dismiss: (watcher) => this.#dismiss(watcher),
       filled: (stream) => {
@@ -348,12 +380,20 @@ function keyBytesOf({ spec }: StreamWatcher): number {
   return spec.key.length + spec.rangeEnd.length;
 }
 
-/**
- * Appends an event to a watcher's pending batch. `single` is a list of just that event, shared by all watchers that
- * receive it.
- */
-function collect(watcher: StreamWatcher, single: EventRun): void {
-  watcher.collected = watcher.collected?.with(single.last) ?? single;
+/** Queues whole revisions for a lagging watcher, if it has events in them. Returns false if its stream has no room. */
+function queueEvents(watcher: StreamWatcher, run: EventRun | undefined): boolean {
+  if (run === undefined) return true;
+  if (!watcher.stream.hasRoom) return false;
+  watcher.stream.enqueueEvents(watcher, run);
+  return true;
+}
+
+/** Queues a part of a large revision for a lagging watcher. Returns false if its stream has no room. */
+function queuePart(watcher: StreamWatcher, run: EventRun | undefined, nextSub: number | undefined): boolean {
+  const { stream } = watcher;
+  if (!stream.takesHistory || (stream.partial?.watcher ?? watcher) !== watcher) return false;
+  stream.enqueuePart(watcher, run, nextSub);
+  return true;
 }
 
 /**

@@ -1,4 +1,21 @@
-import { USUAL_BUDGET } from '../lib/memory-budget.js';
+import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.js';
+
+/** Returns the limits that depend on the size of the heap. */
+export function budgetLimits(budget: MemoryBudget) {
+  return {
+    /** Limits on all watchers of a member, beyond which new ones are rejected. */
+    watchersMax: budget.watchersMax,
+    watchedKeyBytesMax: budget.watchedKeyBytesMax,
+    /** The heap of the output queues of all streams. An event that several streams share counts once. */
+    bufferBytesMax: budget.watchBufferBytesMax,
+    /** The heap of the cache of recent events. */
+    cacheBytesMax: budget.watchCacheBytesMax,
+    /** A revision whose events need more heap is read from disk in parts, even for a watcher that was synced. */
+    revisionBytesMax: budget.watchRevisionBytesMax,
+    /** The memory outside the heap for large responses to watchers that accept no fragments. */
+    responseBytesMax: budget.watchResponseBytesMax,
+  };
+}
 
 export const WATCH_LIMITS = {
   /**
@@ -7,12 +24,19 @@ export const WATCH_LIMITS = {
    */
   streamBatchesMax: 4_096,
   streamBytesMax: 2 * 1024 * 1024,
+  /**
+   * What a stream whose client is reading may queue although the member's buffers are full. One write to the
+   * connection takes all of it.
+   */
+  streamBytesMin: 32 * 1024,
+  /** A larger batch leaves the output queue in parts of this size. */
+  partBytesMax: 2 * 1024 * 1024,
   /** Queued batches of one watcher are merged up to this many events and bytes. */
   mergedEventsMax: 512,
   mergedBytesMax: 64 * 1024,
   /** Maximum revisions that lagging watchers receive in one catch-up step, as in etcd. */
   sliceRevisionsMax: 1_000,
-  /** Maximum event bytes in one catch-up step. The last revision may exceed it, as revisions are never split. */
+  /** Maximum event bytes in one catch-up step. The last revision may exceed it, up to `revisionBytesMax`. */
   sliceBytesMax: 1024 * 1024,
   /**
    * One catch-up step for lagging watchers ends with the revision that exceeds this many event-watcher pairs, so keys
@@ -22,9 +46,7 @@ export const WATCH_LIMITS = {
   /** The size of the cache of recent events, from which lagging watchers catch up without disk reads. */
   recentRevisionsMax: 16_384,
   recentBytesMax: 8 * 1024 * 1024,
-  /** Limits on all watchers of a member, beyond which new ones are rejected. A smaller heap has lower ones. */
-  watchersMax: USUAL_BUDGET.watchersMax,
-  watchedKeyBytesMax: USUAL_BUDGET.watchedKeyBytesMax,
+  ...budgetLimits(USUAL_BUDGET),
 } as const;
 
 export type WatchLimits = { readonly [Name in keyof typeof WATCH_LIMITS]: number };

@@ -28,7 +28,7 @@ const FAULTS = ['emptyRange', 'negativeStart', 'duplicateId', 'tooManyWatchers']
 /** A reason for rejecting a watch that has nothing to do with permissions. */
 export type WatchFault = (typeof FAULTS)[number];
 
-/** Why a watch was rejected or canceled. An ErrorCode means that authorization failed. */
+/** Why a watch was rejected or canceled. An ErrorCode means that authorization failed, or a response was too large. */
 export type WatchRefusal = WatchFault | ErrorCode;
 
 export function isWatchFault(reason: WatchRefusal): reason is WatchFault {
@@ -49,17 +49,24 @@ export type WatchOutput =
       readonly revision: number;
       readonly compactRevision: number;
       readonly reason?: WatchRefusal;
+      /** The size and the limit that caused `reason`. */
+      readonly detail?: string;
     };
 
 /**
- * Events for one watcher, in ascending revision order. The events of a revision are never split across batches.
+ * Events for one watcher, in ascending revision order. The events of a revision are split only with `hasMore`.
  * Watchers that receive the same events share one `events` array.
  */
 export interface WatchBatch {
   readonly kind: 'events';
   readonly watchId: bigint;
   readonly spec: WatchSpec;
-  /** The revision of the last event. */
+  /** The revision of the last event, or of the last event of the last part. */
   readonly revision: number;
   readonly events: readonly Event[];
+  /**
+   * Set on all parts of a large batch but the last, which may be empty. The stream's next output is the next part, or
+   * the cancellation of this watcher.
+   */
+  readonly hasMore?: true;
 }

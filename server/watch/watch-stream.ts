@@ -6,13 +6,16 @@ import type { ErrorCode } from '../lib/quorate-error.js';
 import type { KeyRange } from '../state/model/key-range.js';
 import { ALL_WATCHERS, type WatchBatch, type WatchOutput, type WatchRefusal, type WatchSpec } from './watch-output.js';
 import type { WatchLimits } from './watch-limits.js';
-import type { EventRun } from './event-run.js';
+import type { EventMemory } from './event-memory.js';
+import { bytesOf, EventRun } from './event-run.js';
 import { type WaitingBatch, Watcher } from './watcher.js';
 
 /** The operations that a watch stream calls on the WatchHub that owns it. */
 export interface StreamHost {
   readonly revision: number;
   readonly limits: WatchLimits;
+  /** Counts the output queues of all streams. */
+  readonly memory: EventMemory;
   /** Registers a watcher. Returns false if the member's watcher or memory limits are reached. */
   admit(watcher: StreamWatcher): boolean;
   dismiss(watcher: StreamWatcher): void;
@@ -37,15 +40,32 @@ export interface StreamReader {
   readable(): void;
   /** Signals that the member has closed the stream. */
   ended(): void;
+  /** Returns true while the reader takes no output. It must call take() when that ends. Default: false. */
+  isBlocked?(): boolean;
 }
 
 /** The estimated size of one queued output, excluding its events. */
 const OUTPUT_OVERHEAD_BYTES = 64;
+/** The heap that one queued output takes, excluding its events. */
+const ENTRY_HEAP_BYTES = 160;
 
 /** An item in the output queue: either a control response (created, progress, ...) or a batch of events. */
-type Entry =
-  | { readonly output: WatchOutput; readonly watcher?: never; readonly bytes: number }
-  | (WaitingBatch & { readonly watcher: StreamWatcher });
+type Entry = { readonly output: WatchOutput; readonly watcher?: never; readonly bytes: number } | BatchEntry;
+
+/** `hasMore` is set if the next entry continues the batch's revision. */
+type BatchEntry = WaitingBatch & { readonly watcher: StreamWatcher; readonly hasMore: boolean };
+
+/** Replaces a taken entry in the output queue, so that its events can be garbage collected. */
+const TAKEN: Entry = { output: { kind: 'progress', watchId: ALL_WATCHERS, revision: 0 }, bytes: 0 };
+
+/** A revision of which only the first parts are queued. Nothing else may be queued before its last part. */
+interface PartialRevision {
+  readonly watcher: StreamWatcher;
+  /** The sub-revision at which the next part starts. */
+  nextSub: number;
+  /** The control responses that follow the last part. */
+  readonly postponed: WatchOutput[];
+}
 
 export class WatchStream {
   readonly reader: StreamReader;
@@ -59,6 +79,9 @@ export class WatchStream {
   #nextId = 0n;
   #queue: Entry[] = [];
   #taken = 0;
+  /** How many events of the oldest entry were taken in earlier parts. */
+  #takenEvents = 0;
+  #partial: PartialRevision | undefined;
   #bytes = 0;
   /** The number of control responses (outputs other than events) queued so far. */
   #controlCount = 0;
@@ -84,22 +107,49 @@ export class WatchStream {
     for (const { next } of this.behind) lag = Math.max(lag, this.#host.revision + 1 - next);
     return lag;
   }
+  get limits(): WatchLimits {
+    return this.#host.limits;
+  }
   get isOpen(): boolean {
     return this.#isOpen;
   }
   get queued(): { readonly outputs: number; readonly bytes: number } {
-    return { outputs: this.#queue.length - this.#taken, bytes: this.#bytes };
+    return { outputs: this.#queue.length - this.#taken + (this.#partial?.postponed.length ?? 0), bytes: this.#bytes };
+  }
+  get partial(): Readonly<Omit<PartialRevision, 'postponed'>> | undefined {
+    return this.#partial;
+  }
+  /** Whether the output queues of all streams together are full. */
+  get isMemberFull(): boolean {
+    return !this.#host.memory.hasRoom;
+  }
+  /** The watcher for which take() would return a batch with `hasMore`, if any. */
+  get nextPartFor(): StreamWatcher | undefined {
+    const entry = this.#queue[this.#taken];
+    if (entry?.watcher === undefined) return undefined;
+    return entry.hasMore || this.#endOfPart(entry) < entry.run.count ? entry.watcher : undefined;
   }
 
   get hasRoom(): boolean {
-    const { streamBatchesMax, streamBytesMax } = this.#host.limits;
-    const hasRoom = this.#queue.length - this.#taken < streamBatchesMax && this.#bytes < streamBytesMax;
+    return this.#partial === undefined && this.#hasCapacity;
+  }
+  get #hasCapacity(): boolean {
+    const { streamBatchesMax, streamBytesMax, streamBytesMin } = this.#host.limits;
+    const hasRoom =
+      this.#queue.length - this.#taken < streamBatchesMax &&
+      this.#bytes < streamBytesMax &&
+      (this.#host.memory.hasRoom || (this.#bytes < streamBytesMin && this.reader.isBlocked?.() !== true));
     if (!hasRoom) this.#isStalled = true;
     return hasRoom;
   }
   /** Whether the output queue has room for past events, with which the stream's lagging watchers catch up. */
   get takesHistory(): boolean {
-    return this.hasRoom && !this.#isStalled;
+    return this.#hasCapacity && !this.#isStalled;
+  }
+  /** The lagging watchers that can receive past events now. */
+  get receivers(): Iterable<StreamWatcher> {
+    if (!this.takesHistory) return [];
+    return this.#partial === undefined ? this.behind : [this.#partial.watcher];
   }
 
   /** The number of bytes of past events that the stream can queue now for its watchers that are catching up. */
@@ -162,21 +212,52 @@ export class WatchStream {
     }
   }
 
-  /** Removes and returns the oldest queued output. */
+  /** Removes and returns the oldest queued output, or its next part if it is large. */
   take(): WatchOutput | undefined {
     const entry = this.#queue[this.#taken];
-    if (entry === undefined) return undefined;
-    this.#taken += 1;
-    this.#bytes -= entry.bytes;
-    if (this.#taken === this.#queue.length || (this.#taken >= 256 && this.#taken * 2 >= this.#queue.length)) {
-      this.#queue.splice(0, this.#taken);
-      this.#taken = 0;
-    }
+    const output = entry?.watcher === undefined ? entry?.output : this.#takeEvents(entry);
+    if (entry !== undefined && this.#takenEvents === 0) this.#shift(entry);
     if (this.#isStalled && this.#isHalfEmpty) {
       this.#isStalled = false;
       if (this.behind.size > 0) this.#host.madeRoom(this);
     }
-    return entry.watcher === undefined ? entry.output : batchOf(entry.watcher, entry);
+    return output;
+  }
+
+  #shift(entry: Entry): void {
+    this.#drop(entry);
+    this.#queue[this.#taken] = TAKEN;
+    this.#taken += 1;
+    if (this.#taken === this.#queue.length || (this.#taken >= 256 && this.#taken * 2 >= this.#queue.length)) {
+      this.#queue.splice(0, this.#taken);
+      this.#taken = 0;
+    }
+  }
+
+  /** Returns a batch, or its next part. Later events can no longer be appended to the batch. */
+  #takeEvents(entry: BatchEntry): WatchBatch {
+    const { watcher, run } = entry;
+    if (watcher.waiting === entry) watcher.waiting = undefined;
+    const start = this.#takenEvents;
+    const end = this.#endOfPart(entry);
+    this.#takenEvents = end === run.count ? 0 : end;
+    const events = end - start === run.count ? run.events : run.events.slice(start, end);
+    const { id: watchId, spec } = watcher;
+    const batch = { kind: 'events', watchId, spec, revision: run.last.revision.main, events } as const;
+    return entry.hasMore || end < run.count ? { ...batch, hasMore: true } : batch;
+  }
+
+  /** Returns the index after the last event of the oldest entry's next part. A part has at least one event. */
+  #endOfPart({ watcher, run, bytes }: BatchEntry): number {
+    const { partBytesMax } = this.#host.limits;
+    if (bytes - OUTPUT_OVERHEAD_BYTES <= partBytesMax) return run.count;
+    let partBytes = 0;
+    for (let end = this.#takenEvents; ; end += 1) {
+      const event = run.events[end];
+      if (event === undefined) return end;
+      partBytes += bytesOf(event, watcher.spec.prevKv);
+      if (partBytes > partBytesMax && end > this.#takenEvents) return end;
+    }
   }
 
   /** Removes all watchers and discards the queued events and responses. Idempotent. */
@@ -184,9 +265,10 @@ export class WatchStream {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     for (const watcher of this.#watchers.values()) this.#remove(watcher);
+    this.#endPartial();
+    for (const entry of this.#queue.slice(this.#taken)) this.#drop(entry);
     this.#queue = [];
     this.#taken = 0;
-    this.#bytes = 0;
     this.#host.closed(this);
   }
 
@@ -204,14 +286,53 @@ export class WatchStream {
     const bytes = run.bytes(watcher.spec.prevKv);
     const { waiting } = watcher;
     if (waiting !== undefined && this.#canMerge(waiting, run, bytes)) {
+      const before = waiting.run;
       waiting.run = waiting.run.withAll(run);
+      this.#host.memory.add(EventRun.hold(waiting.run) - EventRun.release(before));
       waiting.bytes += bytes;
       this.#bytes += bytes;
     } else {
-      const batch = { watcher, run, bytes: bytes + OUTPUT_OVERHEAD_BYTES, controlCount: this.#controlCount };
-      watcher.waiting = batch;
-      this.#push(batch);
+      watcher.waiting = this.#pushBatch(watcher, run, false);
     }
+    this.#host.filled(this);
+  }
+
+  /**
+   * Queues a part of the revision `watcher.next`. `nextSub` is where the next part starts, or undefined for the last
+   * part. `run` is undefined if the part has no events for the watcher.
+   */
+  enqueuePart(watcher: StreamWatcher, run: EventRun | undefined, nextSub: number | undefined): void {
+    const { id: watchId, spec, next: revision } = watcher;
+    watcher.isQuiet = false;
+    watcher.waiting = undefined;
+    if (run !== undefined) this.#pushBatch(watcher, run, nextSub !== undefined);
+    else if (nextSub === undefined) {
+      this.#push({ output: { kind: 'events', watchId, spec, revision, events: [] }, bytes: OUTPUT_OVERHEAD_BYTES });
+    }
+    if (nextSub === undefined) this.#endPartial();
+    else this.#partial = { watcher, nextSub, postponed: this.#partial?.postponed ?? [] };
+    this.#host.filled(this);
+  }
+
+  /**
+   * Cancels the watcher whose batch is being taken in parts, because the reader cannot send the batch. The watcher's
+   * queued events are discarded, and the cancellation is the next output.
+   */
+  abandon(watcher: StreamWatcher, reason: ErrorCode, detail: string): void {
+    const watchId = watcher.id;
+    const rest = this.#queue.slice(this.#taken);
+    const output = { kind: 'canceled', watchId, revision: 0, compactRevision: 0, reason, detail } as const;
+    this.#queue = [];
+    this.#taken = 0;
+    this.#takenEvents = 0;
+    this.#push({ output, bytes: OUTPUT_OVERHEAD_BYTES });
+    for (const entry of rest) {
+      const isEmptyPart = entry.watcher === undefined && entry.output.kind === 'events';
+      if (entry.watcher === watcher || (isEmptyPart && entry.output.watchId === watchId)) this.#drop(entry);
+      else this.#queue.push(entry);
+    }
+    if (this.#watchers.get(watchId) === watcher) this.#remove(watcher);
+    if (this.#partial?.watcher === watcher) this.#endPartial();
     this.#host.filled(this);
   }
 
@@ -223,14 +344,43 @@ export class WatchStream {
 
   #enqueueControl(output: WatchOutput): void {
     if (!this.#isOpen) return;
+    const partial = this.#partial;
+    if (partial !== undefined && (output.kind !== 'canceled' || output.watchId !== partial.watcher.id)) {
+      partial.postponed.push(output);
+      this.#host.memory.add(ENTRY_HEAP_BYTES);
+      return;
+    }
     this.#controlCount += 1;
     this.#push({ output, bytes: OUTPUT_OVERHEAD_BYTES });
+    this.#endPartial();
     this.#host.filled(this);
+  }
+
+  #endPartial(): void {
+    if (this.#partial === undefined) return;
+    const { postponed } = this.#partial;
+    this.#partial = undefined;
+    this.#host.memory.remove(postponed.length * ENTRY_HEAP_BYTES);
+    for (const output of postponed) this.#enqueueControl(output);
+  }
+
+  #pushBatch(watcher: StreamWatcher, run: EventRun, hasMore: boolean): BatchEntry {
+    const bytes = run.bytes(watcher.spec.prevKv) + OUTPUT_OVERHEAD_BYTES;
+    const batch = { watcher, run, bytes, controlCount: this.#controlCount, hasMore };
+    this.#push(batch);
+    return batch;
   }
 
   #push(entry: Entry): void {
     this.#queue.push(entry);
     this.#bytes += entry.bytes;
+    this.#host.memory.add(ENTRY_HEAP_BYTES + (entry.watcher === undefined ? 0 : EventRun.hold(entry.run)));
+  }
+
+  /** Stops counting an entry that leaves the output queue. */
+  #drop(entry: Entry): void {
+    this.#bytes -= entry.bytes;
+    this.#host.memory.remove(ENTRY_HEAP_BYTES + (entry.watcher === undefined ? 0 : EventRun.release(entry.run)));
   }
 
   #canMerge(waiting: WaitingBatch, run: EventRun, bytes: number): boolean {
@@ -262,11 +412,4 @@ export class WatchStream {
     const { streamBatchesMax, streamBytesMax } = this.#host.limits;
     return (this.#queue.length - this.#taken) * 2 <= streamBatchesMax && this.#bytes * 2 <= streamBytesMax;
   }
-}
-
-/** Converts a watcher's dequeued events to a WatchBatch. Later events can no longer be appended to `batch`. */
-function batchOf(watcher: StreamWatcher, batch: WaitingBatch): WatchBatch {
-  if (watcher.waiting === batch) watcher.waiting = undefined;
-  const { last, events } = batch.run;
-  return { kind: 'events', watchId: watcher.id, spec: watcher.spec, revision: last.revision.main, events };
 }

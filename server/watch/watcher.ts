@@ -31,8 +31,8 @@ export class Watcher<Stream> {
   collected: EventRun | undefined;
   /** The watcher's newest batch that is still in the output queue. The stream maintains this field. */
   waiting: WaitingBatch | undefined;
-  /** The number of the last catch-up step that skipped this watcher because its stream had no room. */
-  skippedSlice = 0;
+  /** The last round of the Collector that skipped this watcher. */
+  skippedRound = 0;
 
   constructor(id: bigint, spec: WatchSpec, stream: Stream, revision: number) {
     this.id = id;
@@ -42,7 +42,7 @@ export class Watcher<Stream> {
     this.isBehind = this.next <= revision;
   }
 
-  wants(event: Event): boolean {
+  wants(event: Pick<Event, 'type'>): boolean {
     return event.type === 'put' ? !this.spec.noPut : !this.spec.noDelete;
   }
 

@@ -4,15 +4,21 @@
  */
 import { InvariantError } from '../../lib/assert.js';
 import type { Clock } from '../../lib/clock.js';
+import { HeapAccount } from '../../lib/heap-account.js';
 import { NOBODY } from '../../state/model/caller.js';
 import type { MemberStore } from '../../storage/member-store.js';
+import type { Audience } from '../../watch/audience.js';
 import { type HubOptions, WatchHub } from '../../watch/watch-hub.js';
 import type { StreamReader, WatchStream } from '../../watch/watch-stream.js';
 import { LIMITS } from '../../node/limits.js';
 import type { RaftNode } from '../../node/raft-node.js';
 import { WatchHistory } from './watch-history.js';
 
+/** A slice of history may take this much heap however full the heap is, so that watchers keep catching up. */
+const SLICE_BYTES_MIN = 64 * 1024;
+
 export class WatchFeeder {
+  readonly #heap: HeapAccount;
   readonly #node: RaftNode;
   readonly #clock: Clock;
   readonly hub: WatchHub;
@@ -24,7 +30,9 @@ export class WatchFeeder {
   constructor(node: RaftNode, store: MemberStore, clock: Clock, options: Pick<HubOptions, 'limits' | 'heap'> = {}) {
     this.#node = node;
     this.#clock = clock;
-    this.hub = new WatchHub({ revision: node.machine.revision, wake: () => this.#schedule(), ...options });
+    const heap = options.heap ?? new HeapAccount();
+    this.#heap = heap;
+    this.hub = new WatchHub({ revision: node.machine.revision, wake: () => this.#schedule(), ...options, heap });
     this.#history = new WatchHistory(node, store, this.hub.limits);
     node.onEvents(
       (events) => this.hub.publish(events),
@@ -67,29 +75,45 @@ export class WatchFeeder {
       this.hub.cancelCompacted(this.#node.machine.compactedRevision);
       const from = this.hub.nextBehind();
       if (from === undefined) return;
-      if (!this.hub.feedRecent(from)) {
-        void this.#read(from);
+      const audience = this.hub.audienceAt(from);
+      if (!this.hub.feedRecent(audience)) {
+        void this.#read(audience);
         return;
       }
     } while (this.#clock.now() < endAt);
     this.#schedule();
   }
 
-  /** Reads a batch of past events from disk, starting at revision `from`, and passes it to the lagging watchers. */
-  async #read(from: number): Promise<void> {
+  /** Reads a batch of past events from disk, and passes it to the lagging watchers. */
+  async #read(audience: Audience): Promise<void> {
     // History cannot be read during a snapshot install. Lagging watchers resume when the install ends.
     if (!this.#node.isServing) return;
     this.#isReading = true;
+    const heap = this.#heap;
+    // Leave half of the reservable heap to requests.
+    const freeBytes = Math.max(SLICE_BYTES_MIN, Math.floor((heap.reservableBytes - heap.reservedBytes) / 2));
+    const bytesMax = Math.min(this.hub.batchBytesMax, freeBytes);
+    heap.hold(bytesMax);
     try {
-      const slice = await this.#history.read(from, (to) => this.hub.wantsPrevKv(from, to));
-      if (slice !== undefined) this.hub.feed(from, slice.to, slice.events);
+      await this.#feed(audience, bytesMax);
     } catch (error) {
       if (error instanceof InvariantError) throw error;
-      if (this.#node.isServing) this.#end(from);
+      if (this.#node.isServing) this.#end(audience.from.main);
     } finally {
+      heap.release(bytesMax);
       this.#isReading = false;
     }
     if (this.#node.isServing) this.#schedule();
+  }
+
+  /** Reads and feeds one slice. If the first revision is too large for all watchers together, it serves fewer. */
+  async #feed(audience: Audience, bytesMax: number): Promise<void> {
+    const slice = await this.#history.read(audience, bytesMax);
+    if (slice === undefined) return undefined;
+    const fewer = slice.nextSub !== undefined && audience.from.sub === 0 ? audience.halved() : undefined;
+    if (fewer === undefined) return this.hub.feed(audience, slice);
+    // After a compaction of the revision, the next catch-up step cancels its watchers.
+    return audience.from.main < this.#node.machine.compactedRevision ? undefined : this.#feed(fewer, bytesMax);
   }
 
   /**

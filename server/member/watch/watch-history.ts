@@ -1,4 +1,7 @@
-/** Reads history from the store and turns it back into watch events, in slices: bounded runs of whole revisions. */
+/**
+ * Reads history from the store and turns it back into watch events, in slices of limited size. A slice holds whole
+ * revisions, or a part of one revision that is too large.
+ */
 import { tombstone } from '../../state/mvcc/revision-writer.js';
 import { afterAllOf } from '../../state/mvcc/revision.js';
 import { keyQuery } from '../../state/key-query.js';
@@ -6,20 +9,16 @@ import type { RangeCursor } from '../../state/mvcc/range-cursor.js';
 import type { Event, KeyValue } from '../../state/model/result.js';
 import type { StateMachine } from '../../state/state-machine.js';
 import type { MemberStore, StoredRevision } from '../../storage/member-store.js';
-import { bytesOf } from '../../watch/event-run.js';
+import type { Audience, HistorySlice } from '../../watch/audience.js';
+import { bytesOf, EVENT_OBJECTS_BYTES } from '../../watch/event-run.js';
 import type { WatchLimits } from '../../watch/watch-limits.js';
 import { LIMITS } from '../../node/limits.js';
 import type { RaftNode } from '../../node/raft-node.js';
 
-export interface HistorySlice {
-  /** All events from the requested revision up to and including `to`. */
-  readonly events: readonly Event[];
-  readonly to: number;
-}
-
-interface RecordSlice {
+interface RecordSlice extends Omit<HistorySlice, 'events'> {
   readonly records: readonly StoredRevision[];
-  readonly to: number;
+  /** The records whose previous value a watcher receives. */
+  readonly withPrevKv: ReadonlySet<StoredRevision>;
 }
 
 type HistoryNode = Pick<RaftNode, 'machine' | 'isServing' | 'written'>;
@@ -39,21 +38,21 @@ export class WatchHistory {
   }
 
   /**
-   * Reads a limited number of watch events, starting at revision `from`, which must lie between the compacted and the
-   * current revision. `wantsPrevKv` returns whether any watcher needs previous values. Resolves with undefined if a
-   * snapshot replaced the state meanwhile.
+   * Reads the next events of `audience`, whose position must lie between the compacted and the current revision. They
+   * take at most `bytesMax` of heap, unless there is only one. Resolves with undefined if a snapshot replaced the state
+   * meanwhile.
    */
-  async read(from: number, wantsPrevKv: (to: number) => boolean): Promise<HistorySlice | undefined> {
+  async read(audience: Audience, bytesMax: number): Promise<HistorySlice | undefined> {
     const { machine } = this.#node;
+    const { main: from, sub } = audience.from;
     // Pin the revision, so that a concurrent compaction does not delete the records being read.
     const pin = machine.pin({ main: from, sub: 0 });
     try {
-      const upTo = Math.min(machine.revision, from + this.#limits.sliceRevisionsMax - 1);
+      const upTo = sub > 0 ? from : Math.min(machine.revision, from + this.#limits.sliceRevisionsMax - 1);
       await this.#node.written();
-      const slice = await this.#readRecords(from, upTo);
+      const slice = await this.#readRecords(machine, audience, upTo, bytesMax);
       if (!this.#isCurrent(machine)) return undefined;
-      if (wantsPrevKv(slice.to)) return await this.#withPrevKvs(machine, slice);
-      return { events: slice.records.map((record) => eventOf(record, undefined)), to: slice.to };
+      return await this.#eventsOf(machine, slice);
     } finally {
       pin.release();
     }
@@ -63,19 +62,36 @@ export class WatchHistory {
     return this.#node.machine === machine && this.#node.isServing;
   }
 
-  async #readRecords(from: number, upTo: number): Promise<RecordSlice> {
+  /** Selects the records of a slice. The index knows the size of each previous value, so none is loaded yet. */
+  async #readRecords(machine: StateMachine, audience: Audience, upTo: number, bytesMax: number): Promise<RecordSlice> {
+    const { sliceBytesMax, sliceVisitsMax } = this.#limits;
+    const { from } = audience;
     const records: StoredRevision[] = [];
-    const scan = await this.#store.scanRevisions(upTo, from);
+    const withPrevKv = new Set<StoredRevision>();
+    let [last, readBytes, heapBytes] = [from.main, 0, 0];
+    const scan = await this.#store.scanRevisions(upTo, from.main, from.sub);
     try {
-      let bytes = 0;
       for (;;) {
-        const slice = await scan.nextRevisions(READ_RECORDS);
-        if (slice.length === 0) return { records, to: upTo };
-        for (const record of slice) {
-          const last = records.at(-1)?.revision.main ?? record.revision.main;
-          if (bytes >= this.#limits.sliceBytesMax && record.revision.main !== last) return { records, to: last };
+        const found = await scan.nextRevisions(READ_RECORDS);
+        if (found.length === 0) return { records, withPrevKv, to: upTo };
+        for (const record of found) {
+          const { kv, revision } = record;
+          const isFull = readBytes >= sliceBytesMax || audience.visits > sliceVisitsMax;
+          if (isFull && revision.main !== last) return { records, withPrevKv, to: last };
+          last = revision.main;
+          readBytes += kv.key.length + kv.value.length;
+          const need = audience.needOf(record.tombstone ? 'delete' : 'put', kv.key, last);
+          if (need === 'nothing') continue;
+          const hasPrevKv = need === 'prevKv' && hasPrevious(machine, record);
+          const prevBytes = hasPrevKv ? machine.bytesAt(kv.key, afterAllOf(last - 1)) : 0;
+          readBytes += prevBytes;
+          heapBytes += EVENT_OBJECTS_BYTES + bytesOf({ kv, prevKv: undefined }, false) + prevBytes;
+          if (heapBytes > bytesMax && records.length > 0) {
+            if (last === from.main) return { records, withPrevKv, to: last, nextSub: revision.sub };
+            return { records: records.filter((one) => one.revision.main < revision.main), withPrevKv, to: last - 1 };
+          }
           records.push(record);
-          bytes += record.kv.key.length + record.kv.value.length;
+          if (hasPrevKv) withPrevKv.add(record);
         }
       }
     } finally {
@@ -83,29 +99,19 @@ export class WatchHistory {
     }
   }
 
-  /**
-   * Builds events with previous values, loading a few at a time because one revision can change any number of keys. It
-   * returns fewer revisions if the values are large. Resolves with undefined if a snapshot replaced `machine`
-   * meanwhile.
-   */
-  async #withPrevKvs(machine: StateMachine, { records, to }: RecordSlice): Promise<HistorySlice | undefined> {
-    const events: Event[] = [];
-    let bytes = 0;
-    for (let at = 0; at < records.length; at += LIMITS.fetchedVersions) {
-      const next = records[at]?.revision.main ?? to;
-      if (bytes >= this.#limits.sliceBytesMax && next !== events[0]?.revision.main) {
-        return { events: events.filter(({ revision }) => revision.main < next), to: next - 1 };
-      }
-      const part = records.slice(at, at + LIMITS.fetchedVersions);
-      const before = await this.#readBefore(machine, part);
+  /** Builds the events and loads their previous values. Resolves with undefined if a snapshot replaced `machine`. */
+  async #eventsOf(
+    machine: StateMachine,
+    { records, withPrevKv, ...end }: RecordSlice,
+  ): Promise<HistorySlice | undefined> {
+    const wanted = records.filter((record) => withPrevKv.has(record));
+    const prevKvs = new Map<StoredRevision, KeyValue | undefined>();
+    for (let at = 0; at < wanted.length; at += LIMITS.fetchedVersions) {
+      const before = await this.#readBefore(machine, wanted.slice(at, at + LIMITS.fetchedVersions));
       if (before === undefined) return undefined;
-      for (const record of part) {
-        const event = eventOf(record, before.get(record));
-        events.push(event);
-        bytes += bytesOf(event, true);
-      }
+      for (const [record, kv] of before) prevKvs.set(record, kv);
     }
-    return { events, to };
+    return { events: records.map((record) => eventOf(record, prevKvs.get(record))), ...end };
   }
 
   /**
@@ -117,7 +123,7 @@ export class WatchHistory {
     try {
       for (const record of records) {
         const before = record.revision.main - 1;
-        if (isCreation(record) || before < machine.compactedRevision) continue;
+        if (!hasPrevious(machine, record)) continue;
         const opened = machine.openRange(keyQuery(record.kv.key), afterAllOf(before));
         if (opened.ok) cursors.set(record, opened.cursor);
       }
@@ -150,8 +156,9 @@ function finished(cursor: RangeCursor): RangeCursor {
   return cursor;
 }
 
-function isCreation({ tombstone: isDelete, kv, revision }: StoredRevision): boolean {
-  return !isDelete && kv.createRevision === revision.main;
+/** Whether the record's key existed before the record's revision, and that version is not compacted. */
+function hasPrevious(machine: StateMachine, { tombstone: isDelete, kv, revision }: StoredRevision): boolean {
+  return (isDelete || kv.createRevision !== revision.main) && revision.main - 1 >= machine.compactedRevision;
 }
 
 function eventOf({ tombstone: isDelete, kv, revision, cause }: StoredRevision, prevKv: KeyValue | undefined): Event {

@@ -26,7 +26,12 @@ export async function* watchOutputs(
   };
   if (signal?.aborted === true) throw abortError(signal);
   signal?.addEventListener('abort', aborted);
-  const reader = { readable: () => wake.resolve(), ended: () => fail(new QuorateError('STOPPED')) };
+  let isWaiting = false;
+  const reader = {
+    readable: () => wake.resolve(),
+    ended: () => fail(new QuorateError('STOPPED')),
+    isBlocked: () => !isWaiting,
+  };
   const stream = watches.watch(reader, caller);
   try {
     for (const spec of specs) stream.create(spec);
@@ -34,6 +39,7 @@ export async function* watchOutputs(
       wake = createDeferred();
       if (failure !== undefined) throw failure;
       const output = stream.take();
+      isWaiting = output === undefined;
       if (output === undefined) await wake.promise;
       else if ('reason' in output && output.reason !== undefined) throw errorOf(output.reason);
       else yield output;

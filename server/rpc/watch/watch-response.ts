@@ -23,14 +23,14 @@ const refusalTexts: Readonly<Record<WatchFault, string>> = {
 };
 
 /** Returns the `cancel_reason`. Auth errors use Go's gRPC error format, because etcd clients compare the whole text. */
-function reasonText(reason: WatchRefusal): string {
+function reasonText(reason: WatchRefusal, detail = ''): string {
   if (isWatchFault(reason)) return refusalTexts[reason];
   const { status: code, text } = wireErrors[reason];
   const name = status[code].replace(
     /_?([A-Z])([A-Z]*)/g,
     (_, first: string, rest: string) => first + rest.toLowerCase(),
   );
-  return `rpc error: code = ${name} desc = ${text}`;
+  return `rpc error: code = ${name} desc = ${text}${detail === '' ? '' : `: ${detail}`}`;
 }
 
 const NO_WATCHER = -1n;
@@ -70,12 +70,17 @@ export class WatchEncoder {
         return [[header, idField(output.watchId)]];
       case 'canceled': {
         const compactRevision = BigInt(output.compactRevision);
-        const cancelReason = output.reason === undefined ? '' : reasonText(output.reason);
+        const cancelReason = output.reason === undefined ? '' : reasonText(output.reason, output.detail);
         return [[header, encodeFields({ watchId: output.watchId, canceled: true, compactRevision, cancelReason })]];
       }
       case 'events':
-        return output.spec.fragment ? this.#fragments(output, header) : [this.#whole(output, header)];
+        return this.#messagesOf(output, header);
     }
+  }
+
+  /** Returns one message with the events of all parts of a large batch. `parts` are results of `eventsOf`. */
+  join({ watchId, revision }: WatchBatch, parts: readonly Buffer[]): Message {
+    return [this.#headerField(revision), idField(watchId), ...parts];
   }
 
   /** Returns true if this batch of events was already encoded for another watcher and is cached. */
@@ -83,23 +88,31 @@ export class WatchEncoder {
     return this.#listsFor(spec).has(events);
   }
 
-  #whole({ watchId, spec, events }: WatchBatch, header: Buffer): Message {
+  /** Returns the encoded events of a batch. */
+  eventsOf({ spec, events }: WatchBatch): Buffer {
     const [only] = events;
-    if (only !== undefined && events.length === 1) return [header, idField(watchId), eventBytes(only, spec.prevKv)];
+    if (only !== undefined && events.length === 1) return eventBytes(only, spec.prevKv);
     const lists = this.#listsFor(spec);
     let bytes = lists.get(events);
     if (bytes === undefined) {
       bytes = Buffer.concat(events.map((event) => eventBytes(event, spec.prevKv)));
       lists.set(events, bytes);
     }
-    return [header, idField(watchId), bytes];
+    return bytes;
   }
 
-  #fragments({ watchId, spec, events }: WatchBatch, header: Buffer): readonly Message[] {
+  #messagesOf(batch: WatchBatch, header: Buffer): readonly Message[] {
+    const { watchId, spec, events, hasMore = false } = batch;
     const id = idField(watchId);
+    const bytes = this.eventsOf(batch);
+    const bytesMax = this.#options.fragmentBytes - HEAD_BYTES;
+    if (!spec.fragment || (!hasMore && bytes.length < bytesMax)) return [[header, id, bytes]];
     const encodedEvents = events.map((event) => eventBytes(event, spec.prevKv));
-    const fragments = fragmentsOf(encodedEvents, this.#options.fragmentBytes - HEAD_BYTES);
-    return fragments.map((part, index) => [header, id, ...(index < fragments.length - 1 ? [moreField] : []), ...part]);
+    const fragments = fragmentsOf(encodedEvents, bytesMax);
+    return fragments.map((part, index) => {
+      const isLast = index === fragments.length - 1 && !hasMore;
+      return [header, id, ...(isLast ? [] : [moreField]), ...part];
+    });
   }
 
   #listsFor({ prevKv }: WatchSpec): WeakMap<readonly Event[], Buffer> {

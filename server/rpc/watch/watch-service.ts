@@ -2,10 +2,11 @@
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import type { StreamCalls } from '../call/registry.js';
 import type { StreamGuard } from '../call/stream-guard.js';
+import { LargeResponses } from './large-responses.js';
 import { WatchEncoder } from './watch-response.js';
 import { WatchCall, type WatchCallParts } from './watch-call.js';
 
-export interface WatchServiceOptions extends Omit<WatchCallParts, 'caller' | 'encoder' | 'over'> {
+export interface WatchServiceOptions extends Omit<WatchCallParts, 'caller' | 'encoder' | 'large' | 'over'> {
   readonly streams: StreamCalls;
   readonly guard: StreamGuard;
   /** Responses are split at this size for watchers that allow fragments. */
@@ -25,11 +26,13 @@ export class WatchCalls extends Set<WatchCall> {
 
 export function serveWatches({ streams, guard, fragmentBytes, watchCalls, ...parts }: WatchServiceOptions): void {
   const encoder = new WatchEncoder({ headerAt: (revision) => parts.source.header(revision), fragmentBytes });
+  const large = new LargeResponses();
   streams.serve(WatchDefinition, WatchDefinition.methods.watch, (stream) => {
     let unsubscribe = (): void => undefined;
     const call: WatchCall = new WatchCall(stream, {
       ...parts,
       encoder,
+      large,
       caller: guard.callerOf(stream),
       over: () => {
         watchCalls?.delete(call);

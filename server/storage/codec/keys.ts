@@ -232,8 +232,8 @@ export function stateHeadRange(generation: number): KeyRange {
 }
 
 /** Returns the key range of all changes in the MVCC revisions `from` to `upTo`, inclusive. */
-export function revisionRange(generation: number, from: number, upTo: number): KeyRange {
-  return { gte: firstKeyOf(generation, from), lt: firstKeyOf(generation, upTo + 1) };
+export function revisionRange(generation: number, from: number, upTo: number, sub = 0): KeyRange {
+  return { gte: stateKey(generation, revisionSubkey({ main: from, sub })), lt: firstKeyOf(generation, upTo + 1) };
 }
 
 function firstKeyOf(generation: number, main: number): Buffer {

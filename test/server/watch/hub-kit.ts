@@ -61,15 +61,15 @@ export class HubKit {
     this.hub.cancelCompacted(this.machine.compactedRevision);
     const from = this.hub.nextBehind();
     if (from === undefined) return false;
-    if (this.hub.feedRecent(from)) return true;
+    const audience = this.hub.audienceAt(from);
+    if (this.hub.feedRecent(audience)) return true;
     const to = Math.min(from + sliceRevisions - 1, this.machine.revision);
-    const isWanted = this.hub.wantsPrevKv(from, to);
-    const slice = this.events.filter(({ revision }) => revision.main >= from && revision.main <= to);
-    this.hub.feed(
-      from,
-      to,
-      slice.map((event) => this.#fromDisk(event, isWanted)),
-    );
+    const events = this.events.flatMap((event) => {
+      const { type, kv, revision } = event;
+      const need = revision.main > to ? 'nothing' : audience.needOf(type, kv.key, revision.main);
+      return need === 'nothing' ? [] : [this.#fromDisk(event, need === 'prevKv')];
+    });
+    this.hub.feed(audience, { events, to });
     return true;
   }
 

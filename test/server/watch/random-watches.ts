@@ -3,7 +3,7 @@
  * compactions and snapshot installs. It records each watcher's output for the watch checker.
  */
 import { type Random, seededRandom } from '../../../server/lib/random.js';
-import type { WatchLimits } from '../../../server/watch/watch-limits.js';
+import { WATCH_LIMITS, type WatchLimits } from '../../../server/watch/watch-limits.js';
 import type { WatchOutput, WatchSpec } from '../../../server/watch/watch-output.js';
 import type { WatchStream } from '../../../server/watch/watch-stream.js';
 import type { WatchHistory, WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
@@ -15,6 +15,7 @@ const ENDS = ['', '', '\0', 'b', 'c', 'c', '\xff', '\xff\xff'];
 
 /** Limits so small that the programs hit all of them constantly. */
 const TIGHT: WatchLimits = {
+  ...WATCH_LIMITS,
   streamBatchesMax: 3,
   streamBytesMax: 1_500,
   mergedEventsMax: 3,

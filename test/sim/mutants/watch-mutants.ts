@@ -95,9 +95,8 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (!isInSlice || (collected !== undefined && !stream.hasRoom)) continue;\n        if (collected !== undefined) stream.enqueueEvents(watcher, collected);',
-        replace:
-          'if (!isInSlice) continue;\n        if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);',
+        find: 'if (!watcher.stream.hasRoom) return false;',
+        replace: 'if (!watcher.stream.hasRoom) return true;',
       },
     ],
   },
@@ -173,11 +172,11 @@ const streamMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-stream.ts',
-        find: '    this.#push({ output, bytes: OUTPUT_OVERHEAD_BYTES });',
+        find: '    this.#push({ output, bytes: OUTPUT_OVERHEAD_BYTES });\n    this.#endPartial();',
         replace:
-          "    const place = output.kind === 'progress' ? this.#taken : this.#queue.length;\n" +
-          '    this.#queue.splice(place, 0, { output, bytes: OUTPUT_OVERHEAD_BYTES });\n' +
-          '    this.#bytes += OUTPUT_OVERHEAD_BYTES;',
+          '    this.#push({ output, bytes: OUTPUT_OVERHEAD_BYTES });\n' +
+          "    if (output.kind === 'progress') this.#queue.splice(this.#taken, 0, ...this.#queue.splice(-1));\n" +
+          '    this.#endPartial();',
       },
     ],
   },
@@ -351,8 +350,8 @@ const historyMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'member/watch/watch-history.ts',
-        find: 'if (bytes >= this.#limits.sliceBytesMax && record.revision.main !== last) return { records, to: last };',
-        replace: 'if (bytes >= this.#limits.sliceBytesMax) return { records, to: last };',
+        find: 'if (isFull && revision.main !== last) return { records, withPrevKv, to: last };',
+        replace: 'if (isFull) return { records, withPrevKv, to: last };',
       },
     ],
   },
@@ -375,9 +374,9 @@ const historyMutants: readonly Mutant[] = [
       'History is read without previous values if the first watcher does not want them, even if another watcher does.',
     replacements: [
       {
-        file: 'watch/watch-hub.ts',
-        find: 'if (spec.prevKv && next >= from && next <= to) return true;',
-        replace: 'if (next >= from && next <= to) return spec.prevKv;',
+        file: 'watch/audience.ts',
+        find: "if (need === 'prevKv' || ",
+        replace: "if (need !== 'nothing' || ",
       },
     ],
   },
@@ -438,8 +437,8 @@ const grpcMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'rpc/watch/watch-response.ts',
-        find: '(index < fragments.length - 1 ? [moreField] : [])',
-        replace: '(index < fragments.length - 2 ? [moreField] : [])',
+        find: 'index === fragments.length - 1 && !hasMore',
+        replace: 'index >= fragments.length - 2 && !hasMore',
       },
     ],
   },

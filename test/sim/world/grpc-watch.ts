@@ -18,6 +18,7 @@ import { IGNORING_READER, type MessageStream } from '../../../server/rpc/call/me
 import type { MessageBundle } from '../../../server/rpc/framing/message-bundle.js';
 import { FRAME_HEADER_BYTES } from '../../../server/rpc/framing/message-frame.js';
 import { WatchEncoder } from '../../../server/rpc/watch/watch-response.js';
+import { LargeResponses } from '../../../server/rpc/watch/large-responses.js';
 import { WatchCall } from '../../../server/rpc/watch/watch-call.js';
 import type { DeleteCause, Event, KeyValue } from '../../../server/state/model/result.js';
 import { noCredentials } from '../../server/rpc/open-auth.js';
@@ -50,6 +51,7 @@ export class GrpcWatch implements ServedWatch {
       stats: { refused: () => undefined },
       progressIntervalMs,
       encoder,
+      large: new LargeResponses(),
       over,
     });
     this.#call.reader = this.#watchCall;

@@ -43,9 +43,9 @@ async function restart(cluster: NodeCluster): Promise<RunningMember> {
 function holdScans({ store }: RunningMember): () => void {
   const gate = createDeferred<void>();
   const scan = store.scanRevisions.bind(store);
-  store.scanRevisions = async (upTo, from) => {
+  store.scanRevisions = async (...range) => {
     await gate.promise;
-    return scan(upTo, from);
+    return scan(...range);
   };
   return () => gate.resolve();
 }

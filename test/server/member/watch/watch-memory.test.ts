@@ -1,0 +1,226 @@
+import { describe, expect, it } from 'vitest';
+import { compact } from '../../node/requests.js';
+import { HEAP_BYTES, SmallHeap, StallingClient, VALUE_BYTES } from './small-heap.js';
+
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
+
+/** Returns a member with 100 keys, whose values are four times the limit of a revision. */
+async function loaded(limits?: Parameters<typeof SmallHeap.start>[0]) {
+  const small = await SmallHeap.start(limits);
+  return { small, keys: await small.load(100) };
+}
+
+describe('catch-up from history', () => {
+  it('loads only the previous values that a watcher receives', async () => {
+    const { small, keys } = await loaded();
+    const from = await small.deleteAll();
+    const one = new StallingClient(small).watch('data/0007', { from, prevKv: true });
+    const all = new StallingClient(small).watch('data/', { from });
+    await small.settle();
+    expect([one.keys(), all.keys()]).toEqual([['data/0007'], keys]);
+    expect(sum(small.loaded)).toBe(1);
+  });
+
+  it('reserves the heap of a slice while it reads, and releases it', async () => {
+    const { small } = await loaded();
+    const from = await small.deleteAll();
+    new StallingClient(small).watch('data/', { from, prevKv: true, fragment: true });
+    const read = small.member.store.readRevisions.bind(small.member.store);
+    const spare: number[] = [];
+    small.member.store.readRevisions = (revisions) => {
+      spare.push(small.heap.reservedBytes - revisions.length * VALUE_BYTES);
+      return read(revisions);
+    };
+    await small.settle();
+    expect(sum(small.loaded)).toBe(100);
+    expect(Math.min(...spare)).toBeGreaterThanOrEqual(0);
+    expect(small.heap.reservedBytes).toBe(0);
+  });
+
+  it('gives watchers of single keys whole responses, although the revision is too large for all together', async () => {
+    const { small, keys } = await loaded();
+    const from = await small.deleteAll();
+    const client = new StallingClient(small);
+    for (const key of keys) client.watch(key, { from, prevKv: true, fragment: true });
+    await small.settle();
+    expect(keys.flatMap((_, at) => client.keys(BigInt(at)))).toEqual(keys);
+    expect(client.responses.filter(({ fragment }) => fragment)).toEqual([]);
+  });
+
+  it('continues on a heap that is full', async () => {
+    const { small, keys } = await loaded();
+    const client = new StallingClient(small).watch('data/', { prevKv: true, fragment: true });
+    small.heap.track(() => ({ heapBytes: HEAP_BYTES, deletableKeys: 0 }));
+    small.heap.hold(HEAP_BYTES);
+    await small.deleteAll();
+    await small.settle();
+    expect(client.keys()).toEqual(keys);
+    expect(Math.max(...small.loaded) * VALUE_BYTES).toBeLessThan(64 * 1024);
+  });
+});
+
+describe.each(['live', 'past'])('a %s revision above the memory limit', (when) => {
+  async function watched(fragment: boolean, { isReading = true, responseBytesMax = HEAP_BYTES / 2 } = {}) {
+    const { small, keys } = await loaded({ responseBytesMax, streamBytesMax: 100_000 });
+    const client = new StallingClient(small);
+    const from = small.member.node.machine.revision + 1;
+    if (when === 'past') await small.deleteAll();
+    client.watch('data/', { from, prevKv: true, fragment }).watch('other');
+    client.isReading = isReading;
+    if (when === 'live') await small.deleteAll();
+    await small.settle();
+    return { small, keys, client };
+  }
+
+  it('arrives in fragments, with no other response between them', async () => {
+    const { small, keys, client } = await watched(true, { isReading: false });
+    expect(sum(small.loaded)).toBeLessThan(30);
+    client.watch('third');
+    await small.put('other');
+    client.resume();
+    await small.settle();
+    expect(client.outline().slice(2)).toEqual(['fragments 0', 'events 0', 'created 2', 'events 1']);
+    expect(client.keys()).toEqual(keys);
+    const sizes = client.responses.flatMap(({ events }) => events.map(({ prevKv }) => prevKv?.value.length ?? 0));
+    expect(sum(sizes)).toBe(100 * VALUE_BYTES);
+    expect(small.feeder.hub.bufferedBytes).toBe(0);
+  });
+
+  it('arrives in one response if the watcher accepts no fragments', async () => {
+    const { small, keys, client } = await watched(false);
+    expect(client.outline().slice(2)).toEqual(['events 0']);
+    expect(client.keys()).toEqual(keys);
+    expect(small.large.bytes).toBe(0);
+  });
+
+  it('cancels a watcher without fragments if the response is too large, and no other watcher', async () => {
+    const { small, client } = await watched(false, { responseBytesMax: 500_000 });
+    await small.put('data/later');
+    await small.put('other');
+    await small.settle();
+    expect(client.outline().slice(2)).toEqual(['canceled 0', 'events 1']);
+    expect(client.responses[2]?.cancelReason).toMatch(
+      /ResourceExhausted desc = quorate: response is too large: revision 102 has 5\d{5} bytes .* at most 500000/,
+    );
+    expect([small.large.bytes, small.feeder.hub.bufferedBytes]).toEqual([0, 0]);
+  });
+
+  it('ends with a cancellation if it is compacted between its fragments', async () => {
+    const { small, client } = await watched(true, { isReading: false });
+    client.watch('third');
+    await small.put('other');
+    await small.cluster.run(small.member.kv.compact(compact(103), false));
+    client.resume();
+    await small.settle();
+    expect(client.outline().slice(2)).toEqual(['fragments 0', 'canceled 0', 'created 2', 'events 1']);
+  });
+
+  it('frees its memory when the stream closes between its fragments', async () => {
+    const { small, client } = await watched(true, { isReading: false });
+    client.watch('third').call.closed();
+    expect([small.feeder.hub.bufferedBytes, small.feeder.hub.isEmpty]).toEqual([0, true]);
+  });
+});
+
+describe('large responses without fragments', () => {
+  /** Returns a member on which a client has left one response unread, and a second client waits for memory. */
+  async function waiting() {
+    const { small, keys } = await loaded({ responseBytesMax: 1_500_000 });
+    const stalled = new StallingClient(small).watch('data/', { prevKv: true });
+    await small.settle();
+    stalled.isReading = false;
+    const from = await small.deleteAll();
+    await small.settle();
+    const second = new StallingClient(small).watch('data/', { from, prevKv: true });
+    await small.settle();
+    expect([stalled.keys(), second.keys()]).toEqual([keys, []]);
+    return { small, keys, stalled, second };
+  }
+
+  it('wait until another client has read its response', async () => {
+    const { small, keys, stalled, second } = await waiting();
+    stalled.resume();
+    await small.settle();
+    expect(second.keys()).toEqual(keys);
+  });
+
+  it('end with a retryable cancellation if the other client never reads', async () => {
+    const { small, second } = await waiting();
+    await small.cluster.clock.advance(30_000);
+    await small.settle();
+    expect(second.outline()).toEqual(['created 0', 'canceled 0']);
+    expect(second.responses[1]?.cancelReason).toContain('etcdserver: too many requests');
+  });
+});
+
+describe('the buffers of all streams', () => {
+  /** Returns a member with 20 clients that stopped reading, each with 10 large changes of its own key. */
+  async function stalled() {
+    const small = await SmallHeap.start();
+    const clients = Array.from({ length: 20 }, (_, at) => new StallingClient(small).watch(`k${at}`));
+    for (const client of clients) client.isReading = false;
+    for (let at = 0; at < 200; at += 1) await small.put(`k${at % 20}`, 'x'.repeat(VALUE_BYTES));
+    return { small, clients };
+  }
+
+  it('stay within one limit, count in the heap account, and lose no event', async () => {
+    const { small, clients } = await stalled();
+    const { hub } = small.feeder;
+    expect(hub.load().bytes).toBeLessThan(hub.limits.bufferBytesMax);
+    const retainedBytes = small.heap.retainedBytes;
+    for (const client of clients) client.resume();
+    await small.settle();
+    expect(clients.map((client) => client.keys().length)).toEqual(clients.map(() => 10));
+    expect(retainedBytes - small.heap.retainedBytes).toBeGreaterThanOrEqual(hub.limits.bufferBytesMax);
+  });
+
+  it('do not hold up a client that reads when they are full', async () => {
+    const { small } = await stalled();
+    const reading = new StallingClient(small).watch('k0', { from: 1 });
+    await small.put('k0');
+    await small.settle();
+    expect(reading.keys()).toHaveLength(11);
+  });
+
+  it('limit the requests of a client that does not read when they are full', async () => {
+    const { small } = await stalled();
+    const client = new StallingClient(small);
+    client.isReading = false;
+    let sent = 0;
+    for (; !client.isPaused; sent += 1) client.watch('k0', { from: -1 });
+    expect(sent).toBe(64);
+    await small.settle();
+    client.resume();
+    await small.settle();
+    expect([client.isPaused, client.responses.length]).toEqual([false, 64]);
+  });
+
+  it('count an event once, however many streams hold it', async () => {
+    const small = await SmallHeap.start();
+    for (let at = 0; at < 20; at += 1) new StallingClient(small).watch('k').isReading = false;
+    await small.settle();
+    await small.put('k', 'x'.repeat(VALUE_BYTES));
+    expect(small.feeder.hub.load().outputs).toBe(20);
+    expect(small.feeder.hub.bufferedBytes).toBeLessThan(2 * VALUE_BYTES);
+  });
+
+  it('count the previous values that the events keep alive for a watcher without prevKv', async () => {
+    const small = await SmallHeap.start();
+    await small.load(10);
+    new StallingClient(small).watch('data/').isReading = false;
+    await small.settle();
+    await small.deleteAll();
+    expect(small.feeder.hub.bufferedBytes).toBeGreaterThan(10 * VALUE_BYTES);
+  });
+});
+
+describe('the cache of recent events', () => {
+  it('counts in the heap account, up to its share of the heap', async () => {
+    const small = await SmallHeap.start();
+    new StallingClient(small).watch('other');
+    const before = small.heap.retainedBytes;
+    await small.load(100);
+    expect(small.heap.retainedBytes - before).toBeGreaterThan(0);
+    expect(small.heap.retainedBytes - before).toBeLessThanOrEqual(HEAP_BYTES / 64);
+  });
+});
