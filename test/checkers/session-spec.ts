@@ -56,12 +56,14 @@ const LOST_REPLIES: ReadonlySet<string> = new Set(['REPLY_TOO_LARGE', 'REPLY_TOO
 
 export class SessionSpec {
   readonly #sessions = new Map<number, Session>();
+  /** The sessions that were deleted when their clients closed them. */
+  readonly #freed = new Set<number>();
   #lastId: number;
   #timeMs = 0;
   #freesClosed = false;
   /** The lowest value so far of cluster time minus the fastest clock's time. */
   #leastAheadMs = 0;
-  readonly counts = { opened: 0, expired: 0, writes: 0, again: 0, refused: 0, windowsFilled: 0 };
+  readonly counts = { opened: 0, expired: 0, writes: 0, again: 0, refused: 0, afterFreed: 0, windowsFilled: 0 };
 
   /** `lastId` is the last session ID that a previous cluster issued. */
   constructor(lastId = 0) {
@@ -137,6 +139,7 @@ export class SessionSpec {
       return { takesEffect: true, complaints };
     }
     this.counts[turn.kind] += 1;
+    if (stamp.settled !== CLOSED && this.#freed.has(stamp.session)) this.counts.afterFreed += 1;
     if (applied.events.length > 0) complaints.push(wrong('session-once', `it emitted ${applied.events.length} events`));
     if (turn.kind === 'again') {
       if (applied.isReplay !== true) complaints.push(wrong('session-once', 'not treated as a duplicate'));
@@ -156,7 +159,10 @@ export class SessionSpec {
     if (session === undefined) return { kind: 'refused', code: 'SESSION_EXPIRED' };
     session.contactMs = this.#timeMs;
     session.settled = Math.max(session.settled, settled);
-    if (settled === CLOSED && this.#freesClosed) this.#sessions.delete(id);
+    if (settled === CLOSED && this.#freesClosed) {
+      this.#sessions.delete(id);
+      this.#freed.add(id);
+    }
     if (sequence <= session.settled) return { kind: 'refused', code: 'SEQUENCE_SETTLED' };
     const kept = session.kept.get(sequence);
     if (kept !== undefined) return { kind: 'again', ...kept };

@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
+import { FULL_STORE_SEEDS } from '../sim/plan/draw-full-store.js';
 import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
 import { shuffled, streamOf } from '../../testing/virtual/draws.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
@@ -23,11 +24,12 @@ interface Part {
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** Seeds with every kind of client, with only key-value clients and disk loss, and with recipes. See test/sim/README.md. */
+/** Seeds with every kind of client, with only key-value clients and disk loss, with recipes, and with a full store. */
 const SEED_RANGES = [
-  { from: 4_000_000_000, to: 4_250_000_000, share: 0.6 },
-  { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.2 },
+  { from: 4_000_000_000, to: 4_250_000_000, share: 0.5 },
+  { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.15 },
   { ...RECIPE_SEEDS, share: 0.2 },
+  { ...FULL_STORE_SEEDS, share: 0.15 },
 ] as const;
 
 /** A shorter soak does not write enough history on two cores. */

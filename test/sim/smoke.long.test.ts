@@ -1,20 +1,45 @@
 /** The simulator seeds of the gate. sim.long.test.ts has the full suite. */
 import { expect, it } from 'vitest';
+import { FULL_STORE_SEEDS } from './plan/draw-full-store.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { RECIPE_SEEDS } from './plan/draw-recipes.js';
 import { failureText } from './runner/report-lines.js';
 import { runMany, simulatorProgram } from './runner/run-many.js';
 import type { SeedResult } from './runner/seed-result.js';
 
-it('the simulated cluster passes seeds with many faults, with many clients, and with recipes', async () => {
-  const seeds = [
-    ...[13, 16, 24, 34, 37, 41, 809, 2_734].map((offset) => 2_000_000_000 + offset),
-    ...[0, 5_000_000].map((offset) => RECIPE_SEEDS.from + offset),
-  ];
+/** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
+const FULL_STORE_FLOORS = {
+  'alarms ended': 5,
+  'compactions under pressure': 50,
+  'compactions past a cursor': 10,
+  'work feed resync after a compaction': 1,
+  'full store settled during an alarm': 2,
+  'reserve writes of data': 20,
+  'reserve writes beyond the part for data': 1,
+  'dead letters deleted during an alarm': 1,
+  'session writes after the session was freed': 1,
+} as const;
+
+async function passedRuns(seeds: readonly number[]): Promise<readonly SeedResult[]> {
   const results: SeedResult[] = [];
   const program = await simulatorProgram();
   await runMany({ plans: seeds.map(drawPlan), workers: 1, program, onResult: (result) => results.push(result) > 0 });
   const failed = results.filter(({ violation }) => violation !== undefined);
   expect(failed.map((result) => failureText(result, `npm run sim -- --trace --seed ${result.plan.seed}`))).toEqual([]);
-  expect(results).toHaveLength(seeds.length);
+  return results;
+}
+
+it('the simulated cluster passes seeds with many faults, with many clients, and with recipes', async () => {
+  const seeds = [
+    ...[13, 16, 24, 34, 37, 41, 809, 2_734].map((offset) => 2_000_000_000 + offset),
+    ...[0, 5_000_000].map((offset) => RECIPE_SEEDS.from + offset),
+  ];
+  expect(await passedRuns(seeds)).toHaveLength(seeds.length);
+});
+
+it('the recipes fill the quota and the heap, and drain them without an operator', async () => {
+  const results = await passedRuns([106, 165, 170, 181, 188].map((offset) => FULL_STORE_SEEDS.from + offset));
+  const sumOf = (name: string): number => results.reduce((sum, { counts }) => sum + (counts[name] ?? 0), 0);
+  const below = Object.entries(FULL_STORE_FLOORS).filter(([name, floor]) => sumOf(name) < floor);
+  expect(below.map(([name, floor]) => `${name}: ${sumOf(name)} of ${floor}`)).toEqual([]);
 });

@@ -29,13 +29,14 @@ export class SessionChecks implements SessionRecords {
   }
 
   get counts(): Readonly<Record<string, number>> {
-    const { opened, expired, writes, again, refused, windowsFilled } = this.#spec.counts;
+    const { opened, expired, writes, again, refused, afterFreed, windowsFilled } = this.#spec.counts;
     return {
       'sessions opened': opened,
       'sessions expired': expired,
       'session writes': writes,
       'session writes that came again': again,
       'session writes refused': refused,
+      'session writes after the session was freed': afterFreed,
       'session windows filled': windowsFilled,
     };
   }

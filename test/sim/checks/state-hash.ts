@@ -89,7 +89,10 @@ export function hashOfGrants(grants: GrantView): number {
 export function describeAlarms(alarms: AlarmView): string {
   return alarms
     .all()
-    .map(({ member, type, isOwn }) => `${member} ${type} ${isOwn}`)
+    .map(
+      ({ member, type, isOwn, reserve }) =>
+        `${member} ${type} ${isOwn}${reserve ? ` ${reserve.liveBytes}+${reserve.writtenBytes}` : ''}`,
+    )
     .join();
 }
 

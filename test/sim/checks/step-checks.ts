@@ -50,6 +50,7 @@ export class StepChecks {
   readonly held: HeldChecks;
   readonly cron: CronChecks;
   readonly rights: RightsChecks;
+  readonly space: SpaceChecks;
   readonly sums: MemberHashChecks;
   readonly #elections: ElectionChecks;
   readonly #logs: LogChecks;
@@ -86,7 +87,7 @@ export class StepChecks {
     this.held = new HeldChecks(report, reference, nowMs);
     this.cron = new CronChecks(reference);
     this.rights = new RightsChecks(report, reference);
-    new SpaceChecks(report, reference);
+    this.space = new SpaceChecks(report, reference);
     this.sums = new MemberHashChecks(report, reference);
     this.leases = leases && new LeaseChecks({ ...leases, report, reference, sessions, nowMs });
     if (this.leases !== undefined) new LockDelayChecks(report, reference, this.leases);

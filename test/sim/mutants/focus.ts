@@ -1,4 +1,5 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
+import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
 import type { FaultKind } from '../plan/plan-types.js';
@@ -26,6 +27,8 @@ export interface Focus {
   /** Whether `needs` chooses the cluster size and the faults, so that the search does not. See narrow-focus.ts. */
   readonly isNarrow?: boolean;
 }
+
+const FULL_STORE_FAULTS_MAX = 7;
 
 export const REPLICATION: Focus = { from: 1 };
 export const WATCHES: Focus = { from: 1, clients: 'watchClients' };
@@ -65,3 +68,14 @@ export const FEED_WITHOUT_SINK: Focus = {
   ...workWith('feed'),
   needs: ({ seed, voters }) => voters === 1 && drawWorkMix(seed).recipes.includes('feed') && !drawWorkMix(seed).hasSink,
 };
+
+/** With few members and faults, a run is short and fills the store. */
+export function fullStoreWith(needs: (store: FullStore) => boolean): Focus {
+  const isWanted: Condition = ({ seed, voters, faults }) => {
+    const store = drawFullStore(seed);
+    return store !== undefined && voters <= 3 && Object.keys(faults).length <= FULL_STORE_FAULTS_MAX && needs(store);
+  };
+  return { from: FULL_STORE_SEEDS.from, isNarrow: true, needs: isWanted };
+}
+
+export const FULL_QUOTA = fullStoreWith(({ resource }) => resource === 'quota');

@@ -1,6 +1,7 @@
 /** All mutants of the simulator, in the order in which they are reported. */
 import { CRON_MUTANTS } from './cron-mutants.js';
 import * as FOCUS from './focus.js';
+import { FULL_STORE_MUTANTS } from './full-store-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
 import { HASH_MUTANTS } from './hash-mutants.js';
 import { LEASE_MUTANTS } from './lease-mutants.js';
@@ -36,6 +37,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(WORK_MUTANTS, FOCUS.RECIPES),
   ...focused(USER_MUTANTS, FOCUS.USERS),
   ...focused(SPACE_MUTANTS, FOCUS.QUOTA),
+  ...focused(FULL_STORE_MUTANTS, FOCUS.FULL_QUOTA),
   ...focused(HASH_MUTANTS, FOCUS.REPLICATION),
 ];
 

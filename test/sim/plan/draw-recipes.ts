@@ -1,5 +1,6 @@
-/** Turns the plans of one range of seeds into short runs that have only clients of the recipes. */
+/** Turns the plans of two ranges of seeds into short runs that have only clients of the recipes. */
 import { between, pick, streamOf } from '../../../testing/virtual/draws.js';
+import { isFullStoreSeed } from './draw-full-store.js';
 import type { Plan } from './plan-types.js';
 
 export const RECIPE_SEEDS = { from: 4_270_000_000, to: 4_280_000_000 } as const;
@@ -14,7 +15,8 @@ export function isWorkSeed(seed: number): boolean {
 }
 
 export function withRecipes(plan: Plan): Plan {
-  if (plan.seed < RECIPE_SEEDS.from || plan.seed >= RECIPE_SEEDS.to) return plan;
+  const isRecipeSeed = plan.seed >= RECIPE_SEEDS.from && plan.seed < RECIPE_SEEDS.to;
+  if (!isRecipeSeed && !isFullStoreSeed(plan.seed)) return plan;
   const random = streamOf(plan.seed, 'recipe plan');
   const { diskLoss: _, ...withoutDiskLoss } = plan.faults;
   return {

@@ -7,7 +7,7 @@ import { Tally } from '../workload/tally.js';
 import type { WorkloadPorts } from '../world/workload-ports.js';
 import type { ProcessParts } from './recipe-process.js';
 
-interface Process {
+export interface Process {
   start(): void;
   quiet(): void;
   end(isKilled: boolean): Promise<void>;

@@ -1,19 +1,27 @@
 /**
  * The workloads of the recipes. In one, SDK processes add, take IDs and permits, run functions once and mirror a prefix.
- * In the other, they share a registry, partitions, a queue and a feed. The checks compare what they saw with the log.
+ * In another, they share a registry, partitions, a queue and a feed. The third does that with too little space. The checks
+ * compare what the processes saw with the log.
  */
+import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
 import { isWorkSeed, MIRROR_SEEDS_FROM } from '../plan/draw-recipes.js';
+import type { Plan } from '../plan/plan-types.js';
 import { between, pick, pickSome } from '../workload/draw.js';
-import type { MakeWorkload } from '../world/workload-ports.js';
-import { ProcessPool } from './process-pool.js';
+import type { MakeWorkload, Workload, WorkloadPorts } from '../world/workload-ports.js';
+import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.js';
+import { type Process, ProcessPool } from './process-pool.js';
 import { RecipeChecks } from './recipe-checks.js';
-import { ACTIONS, type Mix, RecipeProcess } from './recipe-process.js';
-import { WorkChecks } from './work-checks.js';
+import { ACTIONS, type Mix, type ProcessParts, RecipeProcess } from './recipe-process.js';
+import { DEPTH_MAX, WorkChecks } from './work-checks.js';
 import { drawWorkMix, WorkProcess } from './work-process.js';
 
 const LIVES_MS = [5_000, 15_000, 60_000] as const;
 
-export const makeRecipeWorkload: MakeWorkload = (plan, ports) => (isWorkSeed(plan.seed) ? work : data)(plan, ports);
+export const makeRecipeWorkload: MakeWorkload = (plan, ports) => {
+  const store = drawFullStore(plan.seed);
+  if (store !== undefined) return fullStore(plan, ports, store);
+  return (isWorkSeed(plan.seed) ? work : data)(plan, ports);
+};
 
 const data: MakeWorkload = (plan, ports) => {
   const { random } = ports;
@@ -52,14 +60,41 @@ const data: MakeWorkload = (plan, ports) => {
 
 const work: MakeWorkload = (plan, ports) => {
   const mix = drawWorkMix(plan.seed);
+  return workloadOf(plan, ports, DEPTH_MAX, (parts, checks) => new WorkProcess(parts, checks, mix));
+};
+
+function fullStore(plan: Plan, ports: WorkloadPorts, store: FullStore): Workload {
+  const mix = {
+    ...drawWorkMix(plan.seed),
+    ...store,
+    recipes: ['registry', 'partitions', 'feed'],
+    isStoreFull: true,
+  } as const;
+  const workload = workloadOf(plan, ports, FULL_DEPTH_MAX, (parts, checks) => new FullStoreProcess(parts, checks, mix));
+  return {
+    ...workload,
+    drainMs: DRAIN_MS,
+    get counts() {
+      return { ...workload.counts, ...ports.sessionRecords.counts, ...ports.space.counts };
+    },
+  };
+}
+
+interface SettlingProcess<One> extends Process {
+  readonly isStarted: boolean;
+  settle(others: readonly One[]): Promise<void>;
+}
+
+function workloadOf<One extends SettlingProcess<One>>(
+  plan: Plan,
+  ports: WorkloadPorts,
+  depthMax: number,
+  make: (parts: ProcessParts, checks: WorkChecks) => One,
+): Workload {
   // A lease detects a suspend by the wall clock, so that clock must also stay within the drift that the SDK tolerates.
   const isDriftFree = plan.faults.clockRate === undefined;
-  const pool: ProcessPool<WorkProcess> = new ProcessPool(
-    ports,
-    (parts) => new WorkProcess(parts, checks, mix),
-    isDriftFree,
-  );
-  const checks = new WorkChecks(ports, pool.findings);
+  const pool: ProcessPool<One> = new ProcessPool(ports, (parts) => make(parts, checks), isDriftFree);
+  const checks = new WorkChecks(ports, pool.findings, depthMax);
   return {
     start: () => pool.start(plan.recipeClients ?? 0, pick(ports.random, LIVES_MS)),
     quiet: () => pool.quiet(),
@@ -83,4 +118,4 @@ const work: MakeWorkload = (plan, ports) => {
       return pool.counts;
     },
   };
-};
+}

@@ -1,5 +1,6 @@
 /** Compares what partition workers, queue consumers and feed consumers saw with the events of the committed log. */
 import type { FeedBatch, Job, Partition } from '../../../client/index.js';
+import type { StoredJob } from '../../../client/work/queue-store.js';
 import type { Event } from '../../../server/state/model/result.js';
 import type { Findings } from '../workload/findings.js';
 import type { SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
@@ -27,12 +28,16 @@ export class WorkChecks {
   readonly jobs = new Map<number, { isAdded: boolean; token: number; completed: number; failed: number }>();
   readonly #ports: WorkloadPorts;
   readonly #findings: Findings;
+  readonly #depthMax: number;
+  /** The jobs that became dead letters for a reason, and that a client may have deleted. */
+  readonly #discarded = new Set<number>();
   /** The feed's output is complete up to this revision. */
   #fedTo = 0;
   /** The snapshot that each consumer of the feed is receiving, by its token. */
   readonly #snapshots = new Map<number, string[]>();
 
-  constructor(ports: WorkloadPorts, findings: Findings) {
+  constructor(ports: WorkloadPorts, findings: Findings, depthMax = DEPTH_MAX) {
+    this.#depthMax = depthMax;
     this.#ports = ports;
     this.#findings = findings;
   }
@@ -70,6 +75,12 @@ export class WorkChecks {
     const job = this.jobs.get(value);
     if (job !== undefined && token > job.token) job.token = token;
     else this.#findings.add('work-job-token', `job ${value} runs with token ${token} after ${job?.token}`);
+  }
+
+  /** Call it before a dead letter is deleted. */
+  discards({ payload, error }: StoredJob): void {
+    const id = Number(payload.toString());
+    if ((this.jobs.get(id)?.failed ?? 0) >= ATTEMPTS || error !== 'failed') this.#discarded.add(id);
   }
 
   /** Returns the jobs that are still in the queue, other than dead letters. */
@@ -136,14 +147,19 @@ export class WorkChecks {
       const isKept = left.some(
         (stored) => idOf(stored) === id && (failed >= ATTEMPTS || !stored.includes('"error":"failed')),
       );
-      if ((isAdded || logged.some(({ kv }) => idOf(kv.value) === id)) && completed === 0 && !isKept)
+      if (
+        (isAdded || logged.some(({ kv }) => idOf(kv.value) === id)) &&
+        completed === 0 &&
+        !isKept &&
+        !this.#discarded.has(id)
+      )
         this.#findings.add(
           'work-job-lost',
           `job ${id} is gone, although it failed ${failed} times and never succeeded`,
         );
     }
     const depths = this.#eventsOf('queue/q/depth').map(({ kv }) => Number(kv.value));
-    if ((depths.at(-1) ?? 0) !== left.length || Math.max(...depths) > DEPTH_MAX)
+    if ((depths.at(-1) ?? 0) !== left.length || Math.max(...depths) > this.#depthMax)
       this.#findings.add('work-queue-depth', `the queue has ${left.length} jobs, and its depth was ${depths.join()}`);
   }
 

@@ -28,6 +28,8 @@ export interface WorkMix {
   readonly ttl: number;
   readonly rebalanceDelay: number;
   readonly hasSink: boolean;
+  /** Whether writes may fail with NO_SPACE. The members then compact the history, and the clients do not. */
+  readonly isStoreFull?: boolean;
 }
 
 export function drawWorkMix(seed: number): WorkMix {
@@ -77,7 +79,7 @@ export class WorkProcess {
     const all = [...others, this];
     this.quiet();
     this.start();
-    await this.#parts.client.kv.put('last', '', { timeout: Infinity });
+    if (this.#mix.isStoreFull !== true) await this.#parts.client.kv.put('last', '', { timeout: Infinity });
     const problemOf = {
       registry: async () => (await Promise.all(all.map((process) => process.#wrongInstances()))).find(Boolean),
       partitions: () => this.#checks.unsettledPartitions(all.map((process) => process.#parts.process)),
@@ -186,6 +188,7 @@ export class WorkProcess {
     const take = (batch: FeedBatch, after?: number): void => {
       this.#checks.fed(batch, after);
       tally.add(`work feed ${batch.kind}`);
+      if (batch.kind === 'resync' && batch.revision > 0) tally.add('work feed resync after a compaction');
     };
     const claim = async (token: number): Promise<void> => {
       await this.#pause(random.below(200));
@@ -246,11 +249,12 @@ export class WorkProcess {
       .txn()
       .then(...ops)
       .commit(options);
-    if (chance(random, 10)) await client.kv.compact(revision, options);
+    if (this.#mix.isStoreFull !== true && chance(random, 10)) await client.kv.compact(revision, options);
   }
 
   #expect(error: unknown): undefined {
     if (isExpected(error) || isQuorateError(error, 'QUEUE_FULL')) return;
+    if (this.#mix.isStoreFull === true && isQuorateError(error, 'NO_SPACE')) return;
     this.#parts.findings.add('work-error', `${this.#parts.process.name}: ${String(error)}`);
   }
 

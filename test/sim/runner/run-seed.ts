@@ -3,10 +3,12 @@
  * on every machine. A violation is returned in the result, not thrown.
  */
 import { loadParser } from '../../../client/cron/rule-parser.js';
+import { isFullStoreSeed } from '../plan/draw-full-store.js';
 import { drawPlan } from '../plan/draw-plan.js';
 import { streamOf } from '../../../testing/virtual/draws.js';
 import { drive } from '../../../testing/virtual/event-loop.js';
 import { Faults } from '../world/faults.js';
+import { startLateWrites } from '../world/late-writes.js';
 import type { Plan } from '../plan/plan-types.js';
 import { QuietPhase } from '../world/quiet-phase.js';
 import type { RunOptions, SeedResult } from './seed-result.js';
@@ -51,6 +53,7 @@ export async function runPlan(plan: Plan, options: RunOptions & SimulationOption
       },
       loginOf: (user) => world.checks.reference.auth.user(user)?.login,
     },
+    space: world.checks.space,
     sdk: world.clients,
     answers: world.checks.answers,
   });
@@ -80,6 +83,7 @@ async function simulate(world: World, workload: Workload): Promise<void> {
   for (const host of world.hosts.values()) world.start(host);
   faults.start();
   new UserChanges(world).start();
+  if (isFullStoreSeed(plan.seed)) startLateWrites(world);
   workload.start();
   await world.sleep(plan.faultyMs);
   await new QuietPhase(world).run(faults, workload);
@@ -98,6 +102,7 @@ function resultOf(world: World, workload: Workload): SeedResult {
       elections: checks.elections,
       committed: checks.committed.index,
       checkedSteps: checks.steps,
+      ...world.space.checks?.counts,
       ...workload.counts,
     },
     violation,

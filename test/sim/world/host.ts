@@ -54,7 +54,7 @@ export interface Running {
   readonly sums: WatchedHashes;
   /** Defined only in runs with disk loss, which change membership through the real admin API. */
   readonly promotions: LearnerPromotion | undefined;
-  /** Defined only in runs with a storage quota. */
+  /** Defined only in runs that limit space. */
   readonly space: SpaceAlarm | undefined;
 }
 

@@ -53,7 +53,7 @@ export class QuietPhase {
       () => this.#allStarted(),
       () => this.#leaderElected(),
       () => this.#changesEnd(),
-      () => this.#alarmsEnd(),
+      () => this.#alarmsEnd(workload),
       () => this.#allAnswer(workload),
       () => this.#leasesEnd(),
       () => this.#lockDelaysEnd(),
@@ -151,7 +151,8 @@ export class QuietPhase {
   }
 
   /** Waits until all space alarms are cleared. The quota is lifted by now, and alarms of missing members expire. */
-  async #alarmsEnd(): Promise<string | undefined> {
+  async #alarmsEnd({ drainMs }: Workload): Promise<string | undefined> {
+    if (drainMs !== undefined) return undefined;
     const { reference } = this.#world.checks;
     const isOver = await this.#world.until(() => reference.now.alarms === '', ALARM_MS_MAX / SLOWEST_CLOCK, 50);
     return isOver ? undefined : `alarms were not cleared: ${reference.now.alarms}`;
@@ -183,7 +184,8 @@ export class QuietPhase {
     workload.proveLive(this.#targets).then(() => {
       isProven = true;
     }, this.#onError);
-    const isInTime = await this.#world.until(() => isProven, PROOF_MS_MAX + this.#electionsMs(ELECTIONS_MAX));
+    const maxMs = PROOF_MS_MAX + this.#electionsMs(ELECTIONS_MAX) + (workload.drainMs ?? 0);
+    const isInTime = await this.#world.until(() => isProven, maxMs);
     return isInTime ? undefined : 'new writes and reads do not succeed through every member';
   }
 

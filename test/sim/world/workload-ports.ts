@@ -211,6 +211,8 @@ export interface WorkloadPorts {
   readonly held: HeldRecords;
   readonly cron: CronRecords;
   readonly rights: RightsRecords;
+  /** The NOSPACE alarms according to the committed log. See ../checks/space.ts. */
+  readonly space: { readonly hasAlarm: boolean; readonly counts: Readonly<Record<string, number>> };
   readonly sdk: SdkPorts;
   /** Checks the revision of each response. See ../checks/answers.ts. */
   readonly answers: {
@@ -220,6 +222,8 @@ export interface WorkloadPorts {
 }
 
 export interface Workload {
+  /** If set, the NOSPACE alarms end only when `proveLive` has drained the store, which may take this long. */
+  readonly drainMs?: number;
   start(): void;
   /** Stops issuing the random requests of the fault phase. */
   quiet(): void;

@@ -13,7 +13,6 @@ import type { NodeOptions } from '../../../server/node/options.js';
 import type { PeerMessage, PeerTransport } from '../../../server/node/ports.js';
 import { NodeLeaseMember } from '../../../server/member/lease-member.js';
 import { FirstElection } from '../../../server/membership/first-election.js';
-import { SpaceAlarm } from '../../../server/member/maintenance/space-alarm.js';
 import { LearnerPromotion } from '../../../server/membership/learner-promotion.js';
 import { RaftNode } from '../../../server/node/raft-node.js';
 import { NodeSessionMember } from '../../../server/member/session-member.js';
@@ -22,7 +21,6 @@ import { rebuildState } from '../../../server/node/apply/rebuild.js';
 import type { ConfState, NodeId } from '../../../server/raft/types.js';
 import type { MemberInfo } from '../../../server/state/model/result.js';
 import { EngineError } from '../../../server/storage/engine/engine.js';
-import type { MemberStore } from '../../../server/storage/member-store.js';
 import type { MemberBootstrap } from '../../../server/storage/open-member-store.js';
 import { newOrigin } from '../../../server/storage/state-hash.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
@@ -34,7 +32,6 @@ import { DiskConditions } from './disk-conditions.js';
 import { KvEndpoint } from './kv-endpoint.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { hasSnapshotReplay } from '../plan/draw-snapshot-replay.js';
-import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { drawFirstNumber } from '../plan/draw-first-number.js';
 import { drawDeletionSliceKeys } from '../plan/draw-deletion-slices.js';
 import { drawWatchLimits } from '../plan/draw-watch-limits.js';
@@ -43,6 +40,7 @@ import { FaultCounts } from './fault-counts.js';
 import { GrantEndpoint } from './grant-endpoint.js';
 import { GrantWaits } from '../checks/grant-waits.js';
 import { LeaseEndpoint } from './lease-endpoint.js';
+import { MemberSpace } from './member-space.js';
 import { discoverMembers } from './discover-members.js';
 import type { CrashMoment, DiscoveredMembers, Incarnation, Running, Host } from './host.js';
 import { SimProcess } from '../../../testing/virtual/process.js';
@@ -103,6 +101,7 @@ export class World {
   readonly conditions: DiskConditions;
   readonly hosts = new Map<NodeId, Host>();
   readonly releases: Releases;
+  readonly space: MemberSpace;
   readonly counts = { boots: 0, snapshotsInstalled: 0, fatals: 0 };
   /** True during the fault phase. */
   isFaulty = true;
@@ -161,6 +160,7 @@ export class World {
       completed: (replay) => this.#replaySnapshotLater(replay),
     });
     this.releases = new Releases(this);
+    this.space = new MemberSpace(this);
     for (const id of voters) this.addHost(id);
   }
 
@@ -418,7 +418,9 @@ export class World {
     if (incarnation.features.known === 0) store.hashes.restart(loaded.applied, { origin: newOrigin(loaded), sum: 0 });
     const transport = this.#transport(incarnation);
     const rebuild = () => rebuildState(store);
+    const heap = this.space.newHeap();
     const node = new RaftNode({
+      heap,
       store,
       loaded,
       machine: await rebuild(),
@@ -487,7 +489,7 @@ export class World {
     const hasRepairs = this.plan.faults.diskLoss !== undefined;
     const promotions = hasRepairs ? new LearnerPromotion(node, kv.admin, process) : undefined;
     promotions?.start();
-    const space = this.#watchSpace(kv, node, store, process);
+    const space = this.space.start(kv, { node, store, heap, clock: process, logger: this.#logger(id) });
     if (hasRepairs) {
       const { heartbeatMs } = this.plan;
       new FirstElection({
@@ -526,22 +528,6 @@ export class World {
     // Publish client URLs only in runs with SDK clients, so that the runs of other seeds stay unchanged.
     const urls = this.plan.sessionClients + leaseHolders(this.plan) === 0 ? [] : [`http://${addressOfMember(id)}`];
     if (isFirst || hasRepairs) void kv.admin.publish(`m${id}`, urls);
-  }
-
-  /** Starts the space alarm in runs with a quota. The quota is lifted when the fault phase ends. */
-  #watchSpace(kv: KvMember, node: RaftNode, store: MemberStore, clock: SimProcess): SpaceAlarm | undefined {
-    const bytes = drawQuotaBytes(this.plan.seed);
-    if (bytes === 0) return undefined;
-    const isFaulty = (): boolean => this.isFaulty;
-    const parts = { node, store, member: kv.admin, clock, logger: this.#logger(node.id) };
-    const space = new SpaceAlarm({
-      ...parts,
-      get quotaBytes() {
-        return isFaulty() ? bytes : 0;
-      },
-    });
-    space.start();
-    return space;
   }
 
   /** Returns the member's endpoint for SDK streams, or undefined if it is down, starting or stopping. */
