@@ -124,7 +124,8 @@ const GO_STATUS = /^rpc error: code = \w+ desc = /;
 
 /** Classifies an etcd error text that has no status, such as a watch's cancel reason. Undefined if it is unknown. */
 export function faultOfText(text: string): Pick<Fault, 'code' | 'retryable'> | undefined {
-  const code = texts[text.replace(GO_STATUS, '')];
+  const message = text.replace(GO_STATUS, '');
+  const code = message.startsWith('quorate: response is too large') ? 'RESPONSE_TOO_LARGE' : texts[message];
   return code === undefined ? undefined : { code, retryable: errorCodes[code].retryable };
 }
 

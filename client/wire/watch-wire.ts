@@ -44,6 +44,7 @@ export function watchCreateMessage(namespace: Namespace, { range, from, prevKv }
         startRevision: BigInt(from ?? 0),
         progressNotify: true,
         prevKv,
+        fragment: true,
       },
     },
   });
@@ -73,6 +74,8 @@ export interface DecodedWatchResponse {
   /** If positive, the watcher was canceled by a compaction, and this is the oldest available revision. */
   readonly compactRevision: Revision;
   readonly cancelReason: string;
+  /** True if the watcher's next response continues these events. */
+  readonly fragment: boolean;
   readonly events: readonly WatchEvent[];
 }
 
@@ -84,6 +87,7 @@ export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): D
   let canceled = false;
   let compactRevision = 0;
   let cancelReason = '';
+  let fragment = false;
   while (!reader.isAtEnd) {
     const tag = reader.tag();
     switch (tag) {
@@ -105,6 +109,9 @@ export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): D
       case 50:
         cancelReason = reader.text();
         break;
+      case 56:
+        fragment = reader.boolean();
+        break;
       case 90:
         events.push(readEvent(reader));
         break;
@@ -120,6 +127,7 @@ export function readWatchResponse(bytes: Uint8Array, namespaceLength: number): D
     canceled,
     compactRevision: compactRevision as Revision,
     cancelReason,
+    fragment,
     events,
   };
 }

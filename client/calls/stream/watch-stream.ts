@@ -17,6 +17,7 @@ import {
   watchCancelMessage,
   watchCreateMessage,
   watchProgressMessage,
+  type WatchEvent,
   type WatchSpec,
 } from '../../wire/watch-wire.js';
 import { faultOfText } from '../call-faults.js';
@@ -50,6 +51,8 @@ export class WatchStream {
   /** Maps each watch to its watcher ID on the current stream, or to undefined if it has no watcher there. */
   readonly #feeds = new Map<WatchFeed, bigint | undefined>();
   readonly #byId = new Map<bigint, WatchFeed>();
+  /** The events of each watcher's incomplete response, by watcher ID. The reader gets them with the last fragment. */
+  readonly #fragments = new Map<bigint, WatchEvent[]>();
   /** The watches whose create request has no response yet. Members respond in this order. */
   #pending = new Queue<WatchFeed>();
   readonly #refused = new Map<WatchFeed, Timer>();
@@ -128,6 +131,7 @@ export class WatchStream {
     this.#refused.clear();
     this.#pending = new Queue();
     this.#byId.clear();
+    this.#fragments.clear();
     for (const feed of this.#feeds.keys()) this.#feeds.set(feed, undefined);
   }
 
@@ -172,6 +176,7 @@ export class WatchStream {
 
   #cancel(id: bigint): void {
     this.#byId.delete(id);
+    this.#fragments.delete(id);
     this.#stream?.send(watchCancelMessage(id));
   }
 
@@ -224,10 +229,24 @@ export class WatchStream {
     // Responses for a canceled watcher may still arrive, and are ignored.
     const feed = this.#byId.get(response.watchId);
     if (feed === undefined) return;
-    if (response.events.length > 0 || !response.canceled) feed.take(response.events, response.revision);
+    const events = this.#joined(response);
+    if (events === undefined) return;
+    if (events.length > 0 || !response.canceled) feed.take(events, response.revision);
     this.#options.history.saw(feed.deliveredRevision);
     if (response.canceled) this.#onCanceled(feed, response);
     else if (feed.isFull) this.#release(feed);
+  }
+
+  /** Returns the events of a response and its earlier fragments, or undefined if more fragments follow. */
+  #joined({ watchId, events, fragment, canceled }: DecodedWatchResponse): readonly WatchEvent[] | undefined {
+    if (!fragment && !this.#fragments.has(watchId)) return events;
+    // A watcher that is canceled between fragments must not deliver a part of a revision.
+    if (canceled) return [];
+    const all = this.#fragments.get(watchId) ?? [];
+    for (const event of events) all.push(event);
+    if (fragment) this.#fragments.set(watchId, all);
+    else this.#fragments.delete(watchId);
+    return fragment ? undefined : all;
   }
 
   #onCreated(response: DecodedWatchResponse): void {
@@ -260,6 +279,7 @@ export class WatchStream {
 
   #onCanceled(feed: WatchFeed, { watchId, compactRevision, cancelReason }: DecodedWatchResponse): void {
     this.#byId.delete(watchId);
+    this.#fragments.delete(watchId);
     this.#feeds.set(feed, undefined);
     if (compactRevision > 0) {
       feed.compacted(compactRevision);

@@ -282,7 +282,7 @@ describe('watches', () => {
         startRevision: 7n,
         prevKv: true,
         progressNotify: true,
-        fragment: false,
+        fragment: true,
       },
     });
   });

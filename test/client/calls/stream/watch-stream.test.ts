@@ -414,3 +414,46 @@ it('a watch does not resync when only its member lags behind its start revision'
   const kinds = [(await setup.feed.next())?.kind, (await setup.feed.next())?.kind];
   expect([kinds, setup.warnings, setup.asked]).toEqual([['began', 'events'], [], '+21']);
 });
+
+describe('a response in fragments', () => {
+  /** Returns a watch that has received the first fragment of revision 8. */
+  async function afterFragment(): Promise<Setup> {
+    const setup = new Setup();
+    setup.created(7);
+    await setup.next();
+    const events = [{ kv: { key: Buffer.from('ns/first'), modRevision: 8n } }];
+    setup.deliver({ header: { revision: 8n }, fragment: true, events });
+    return setup;
+  }
+
+  it('is delivered as one batch, even if its last fragment is empty', async () => {
+    const [full, empty] = [await afterFragment(), await afterFragment()];
+    full.events(8);
+    empty.deliver({ header: { revision: 8n } });
+    expect([await full.next(), await empty.next()]).toEqual(['first k8', 'first']);
+  });
+
+  it('is requested again from its start if the stream breaks', async () => {
+    const setup = await afterFragment();
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    expect(setup.asked).toBe('+8');
+    setup.created(7);
+    setup.events(8);
+    expect(await setup.next()).toBe('k8');
+  });
+
+  it('is discarded if a compaction cancels the watcher', async () => {
+    const setup = await afterFragment();
+    setup.deliver({ canceled: true, compactRevision: 9n });
+    expect(await setup.next()).toBe('compacted 9');
+  });
+
+  it('fails the watch without a retry if the member reports that it is too large', async () => {
+    const setup = await afterFragment();
+    const cancelReason =
+      'rpc error: code = ResourceExhausted desc = quorate: response is too large: 9 bytes, at most 8';
+    setup.deliver({ canceled: true, cancelReason });
+    await expect(setup.next()).rejects.toMatchObject({ code: 'RESPONSE_TOO_LARGE' });
+  });
+});
