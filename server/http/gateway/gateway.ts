@@ -152,9 +152,10 @@ export class Gateway {
   #open(exchange: Exchange, method: GatewayMethod): LocalStream {
     const { request, response } = exchange;
     const stream = openJsonStream(method, callerOf(request, this.#parts.inProcess), {
+      suffix: '\n',
       write(json) {
         if (!response.headersSent) response.writeHead(200, OK_HEADERS);
-        return writeChunk(exchange, `${json}\n`);
+        return writeChunk(exchange, json);
       },
       end: (status) => endStream(exchange, status),
     });
@@ -176,7 +177,7 @@ function timeoutIn({ headers: { 'grpc-timeout': header } }: IncomingMessage): nu
  * Writes `text` as its own HTTP chunk, because gateway clients parse each chunk as one message. Node.js 24 merges the
  * writes of one tick into a single chunk, unless the socket is already corked.
  */
-function writeChunk({ request, response }: Exchange, text: string): boolean {
+function writeChunk({ request, response }: Exchange, text: Buffer): boolean {
   const socket = request.httpVersionMajor === 1 ? response.socket : null;
   if (socket?.writableCorked === 0) {
     socket.cork();

@@ -97,15 +97,6 @@ export class JsonText {
   }
 }
 
-/** Converts a whole message to JSON at once, for stream messages, which must be written in one piece. */
-export function jsonOf(type: DescMessage, bytes: Uint8Array): string {
-  const text = new JsonText(type, bytes);
-  const pieces: string[] = [];
-  // Joining small pieces costs less than the garbage collection of one long string built by concatenation.
-  for (let piece = text.next(PIECE); piece !== undefined; piece = text.next(PIECE)) pieces.push(piece);
-  return pieces.join('');
-}
-
 function textOf(type: DescMessage): MessageText {
   const text = known.get(type) ?? new Map(type.fields.map((field) => [field.number, fieldText(field)]));
   known.set(type, text);

@@ -59,8 +59,9 @@ function tokenIn({ headers }: IncomingMessage): Readonly<Record<string, string>>
 function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller, heap: HeapAccount): void {
   let isFull = false;
   const stream = openJsonStream(method, caller, {
-    write(json) {
-      socket.send(json, () => {
+    suffix: '',
+    write(json, isLast) {
+      socket.send(json, { binary: false, fin: isLast }, () => {
         if (!isFull || socket.bufferedAmount >= UNSENT_BYTES_MAX) return;
         isFull = false;
         stream.resume();

@@ -10,7 +10,7 @@ import { type LocalStream, statusFromCancelReason } from '../../rpc/call/in-proc
 import type { Exchange } from '../reply.js';
 import type { Failure } from '../statuses.js';
 import { type Calls, replyWithFailure } from './calls.js';
-import { endOfPrefix, keyJson } from './key-json.js';
+import { endOfPrefix, jsonBytes, keyJson } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const HEARTBEAT_MS = 15_000;
@@ -77,14 +77,16 @@ class KeyWatch {
   }
 
   #watch(startRevision: bigint): void {
-    this.#request({ $case: 'createRequest', value: WatchCreateRequest.create({ ...this.#range, startRevision }) });
+    const value = WatchCreateRequest.create({ ...this.#range, startRevision, fragment: true });
+    this.#request({ $case: 'createRequest', value });
   }
 
   #request(requestUnion: WatchRequest['requestUnion']): void {
     this.#stream.send(WatchRequest.encode({ requestUnion }).finish());
   }
 
-  #onResponse({ header, created, canceled, compactRevision, cancelReason, events }: WatchResponse, start: Start): void {
+  #onResponse(response: WatchResponse, start: Start): void {
+    const { header, created, canceled, compactRevision, cancelReason, events, fragment } = response;
     const { from, needsResync } = start;
     const revision = header?.revision ?? 0n;
     let hasRoom = true;
@@ -99,7 +101,7 @@ class KeyWatch {
       this.#begin();
       hasRoom = needsResync ? this.#sendCompacted(from) : this.#mark(from === 0n ? revision : from - 1n);
     } else if (events.length === 0) hasRoom = this.#mark(revision);
-    else hasRoom = this.#sendEvents(events);
+    else hasRoom = this.#sendEvents(events, fragment);
     if (!hasRoom) this.#stream.pause();
   }
 
@@ -107,23 +109,23 @@ class KeyWatch {
     return this.#send('compacted', { compact_revision: Number(firstRevision) }, firstRevision - 1n);
   }
 
-  #sendEvents(events: readonly Event[]): boolean {
-    let hasRoom = true;
-    for (const [at, { type, kv }] of events.entries()) {
-      if (kv === undefined) continue;
+  /** Writes the events as one Buffer, so that they wait for a slow client outside the heap. */
+  #sendEvents(events: readonly Event[], isFragment: boolean): boolean {
+    const texts = events.flatMap(({ type, kv }, at) => {
+      if (kv === undefined) return [];
       // Only a revision's last event has an ID, so a client that disconnects mid-transaction receives all of it again.
-      const isLast = events[at + 1]?.kv?.modRevision !== kv.modRevision;
+      const next = events[at + 1];
+      const isLast = next === undefined ? !isFragment : next.kv?.modRevision !== kv.modRevision;
       const id = isLast ? kv.modRevision : undefined;
-      hasRoom =
-        type === Event_EventType.PUT ? this.#send('put', keyJson(kv), id) : this.#send('delete', deletionJson(kv), id);
-    }
-    return hasRoom;
+      const isPut = type === Event_EventType.PUT;
+      return Buffer.concat(isPut ? eventParts('put', keyJson(kv), id) : eventParts('delete', deletionJson(kv), id));
+    });
+    return this.#exchange.response.write(Buffer.concat(texts));
   }
 
-  /** Sends an event. Returns false on backpressure. `id` is the revision after which a reconnecting client resumes. */
+  /** Sends an event. Returns false on backpressure. */
   #send(event: string, data: object, id?: bigint): boolean {
-    const idLine = id === undefined ? '' : `id: ${id}\n`;
-    return this.#write(`event: ${event}\n${idLine}data: ${JSON.stringify(data)}`);
+    return this.#exchange.response.write(Buffer.concat(eventParts(event, data, id)));
   }
 
   /** Sends only an event ID, which advances the client's resume position. */
@@ -145,12 +147,14 @@ class KeyWatch {
 
   #scheduleHeartbeat(): void {
     this.#timer = this.#clock.setTimer(() => {
+      this.#scheduleHeartbeat();
+      // The heartbeats of a client that does not read would be queued without limit.
+      if (this.#exchange.response.writableNeedDrain) return;
       // Clients ignore an SSE comment, but it keeps the connection active.
       this.#write(':');
       // A progress notification advances the SSE event ID, the revision from which the client resumes. Without it, the
       // ID of an idle watch would grow old and its revision could be compacted.
       this.#request({ $case: 'progressRequest', value: {} });
-      this.#scheduleHeartbeat();
     }, HEARTBEAT_MS);
   }
 
@@ -163,6 +167,14 @@ class KeyWatch {
       this.#exchange.response.end();
     }
   }
+}
+
+const END_OF_EVENT = Buffer.from('\n\n');
+
+/** Returns the parts of one server-sent event. `id` is the revision after which a reconnecting client resumes. */
+function eventParts(event: string, data: object, id: bigint | undefined): readonly Buffer[] {
+  const idLine = id === undefined ? '' : `id: ${id}\n`;
+  return [Buffer.from(`event: ${event}\n${idLine}data: `), jsonBytes(data), END_OF_EVENT];
 }
 
 function deletionJson(kv: NonNullable<Event['kv']>): object {

@@ -300,7 +300,8 @@ class InProcessStream implements MessageStream {
     }
     if (this.#isClosed || this.#responses.length > 0) return;
     if (this.#ending !== undefined) this.close(this.#ending.failure);
-    else if (this.#isBlocked) {
+    // A paused client still holds the last response, which stays counted until `drained`.
+    else if (this.#isBlocked && !this.#isClientPaused) {
       this.#isBlocked = false;
       this.#reader?.drained();
     }

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BadJson, messageFromJson } from '../../../server/http/gateway/json-request.js';
 import { JsonSplitter } from '../../../server/http/gateway/json-splitter.js';
-import { JsonText, jsonOf } from '../../../server/http/gateway/json-text.js';
+import { JsonText } from '../../../server/http/gateway/json-text.js';
 import { servedServices } from '../../../server/rpc/client-services.js';
 import { gatewayMethods } from '../../../server/http/gateway/methods.js';
 
@@ -174,7 +174,6 @@ describe('an answer', () => {
         const pieces: string[] = [];
         for (let piece = text.next(length); piece !== undefined; piece = text.next(length)) pieces.push(piece);
         expect(JSON.parse(pieces.join(''))).toEqual(toJson(type, any as never, { useProtoFieldName: true }));
-        expect(jsonOf(type, bytes)).toBe(pieces.join(''));
       }),
       { numRuns: 30 },
     );

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import type { DescMessage } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { jsonOf } from '../../../server/http/gateway/json-text.js';
+import { JsonText } from '../../../server/http/gateway/json-text.js';
 import { gatewayMethods } from '../../../server/http/gateway/methods.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
 import { type Answered, type ClientPort, openPort } from './client-port.js';
@@ -44,7 +44,7 @@ it('has a JSON form for every field of every response', () => {
   const visit = (type: DescMessage): void => {
     if (seen.has(type)) return;
     seen.add(type);
-    expect(jsonOf(type, new Uint8Array())).toMatch(/^\{/);
+    expect(new JsonText(type, new Uint8Array()).next(1)).toMatch(/^\{/);
     for (const { message } of type.fields) if (message !== undefined) visit(message);
   };
   for (const { response } of gatewayMethods().values()) visit(response);

@@ -1,0 +1,84 @@
+/** Watches over HTTP whose response is too large to convert to JSON at once. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { createInterface } from 'node:readline';
+import { WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { WebSocket } from 'ws';
+import type { Caller } from '../../../server/http/caller.js';
+import { openJsonStream, WHOLE_BYTES_MAX } from '../../../server/http/gateway/json-stream.js';
+import { type GatewayMethod, gatewayMethods } from '../../../server/http/gateway/methods.js';
+import type { LocalStreamHandler } from '../../../server/rpc/call/in-process.js';
+import { del, put, txn } from '../node/requests.js';
+import { type ClientPort, openPort } from './client-port.js';
+
+const VALUE_BYTES = 1_000_000;
+const KEYS = Array.from({ length: Math.ceil(WHOLE_BYTES_MAX / VALUE_BYTES) }, (_, at) => `k${at}`);
+const CREATE = JSON.stringify({
+  create_request: { key: btoa('k'), range_end: btoa('l'), start_revision: 3, prev_kv: true },
+});
+
+let port: ClientPort;
+beforeAll(async () => {
+  port = await openPort();
+  await port.kv.txn(txn({ success: KEYS.map((key) => put(key, 'x'.repeat(VALUE_BYTES))) }));
+  await port.kv.deleteRange(del('k', 'l'));
+});
+afterAll(() => port.close());
+
+async function linesOf(path: string, body?: string): Promise<AsyncIterable<string>> {
+  const sent = request(port.url + path, { method: body === undefined ? 'GET' : 'POST', agent: false }).end(body);
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  onTestFinished(() => void sent.destroy());
+  return createInterface(response).on('error', () => undefined);
+}
+
+function eventsIn(json: string): number {
+  return (JSON.parse(json) as { result: { events?: unknown[] } }).result.events?.length ?? 0;
+}
+
+it('the gateway converts a large response only as fast as the client reads, and ends the stream after it', () => {
+  let handler: LocalStreamHandler | undefined;
+  const stream = (_path: string, _metadata: unknown, given: LocalStreamHandler) => {
+    handler = given;
+    return { pause: () => undefined, resume: () => undefined };
+  };
+  const written: (number | string)[] = [];
+  const json = openJsonStream(
+    gatewayMethods().get('/v3/watch') as GatewayMethod,
+    { inProcess: { stream } } as unknown as Caller,
+    { suffix: '', write: ({ length }) => written.push(length) < 0, end: ({ name }) => void written.push(name) },
+  );
+  const events = KEYS.map(() => ({ kv: { value: Buffer.alloc(VALUE_BYTES) } }));
+  handler?.onMessage(WatchResponse.encode(WatchResponse.fromPartial({ events })).finish());
+  handler?.onEnd({ name: 'OK', text: '', wasSent: true });
+  expect(written).toHaveLength(1);
+  for (const _ of KEYS) json.resume();
+  expect(written.pop()).toBe('OK');
+  expect(Math.max(...written.map(Number))).toBeLessThan(2 * VALUE_BYTES);
+});
+
+it('the gateway sends a large response as one line', async () => {
+  const counts: number[] = [];
+  for await (const line of await linesOf('/v3/watch', CREATE)) if (counts.push(eventsIn(line)) === 2) break;
+  expect(counts).toEqual([0, KEYS.length]);
+});
+
+it('a WebSocket sends a large response as one text message', async () => {
+  const socket = new WebSocket(`ws://127.0.0.1:${port.port}/v3/watch`);
+  onTestFinished(() => socket.terminate());
+  await once(socket, 'open');
+  socket.send(CREATE);
+  await once(socket, 'message');
+  const [data, isBinary] = (await once(socket, 'message')) as [Buffer, boolean];
+  expect([eventsIn(data.toString()), isBinary]).toEqual([KEYS.length, false]);
+});
+
+it('a REST watch sends the ID of a fragmented revision only with its last event', async () => {
+  let puts = 0;
+  for await (const line of await linesOf('/watch/k?prefix&rev=2')) {
+    if (line === 'event: put') puts += 1;
+    if (line === 'id: 2') break;
+  }
+  expect(puts).toBe(KEYS.length);
+});
