@@ -1,0 +1,58 @@
+/** Generates requests for the JSON gateway, the REST API, the console and the probes. */
+import { type Generator, STAY } from './grpc-requests.js';
+import { ALL_KEYS } from './data.js';
+import type { Draw } from './kv-requests.js';
+import { httpCall } from './wire.js';
+
+const ALL = { key: ALL_KEYS.key.toString('base64'), range_end: ALL_KEYS.rangeEnd.toString('base64') };
+const VIEWS =
+  'overview members locks lock keys key schedules services partitions queues feeds leases lease clients events';
+
+const post = (path: string, body: (draw: Draw) => object): Generator => [
+  `POST ${path}`,
+  (draw) => httpCall('POST', path, JSON.stringify(body(draw))),
+];
+const get = (name: string, path: (draw: Draw) => string = () => name): Generator => [
+  `GET ${name}`,
+  (draw) => httpCall('GET', path(draw)),
+];
+const keyPath = (draw: Draw): string => `/kv/${draw.key().toString()}`;
+const revision = (draw: Draw): string => String(draw.anyRevision() || draw.revision);
+
+function nestedTxn([length = 0, ...inner]: readonly number[]): object {
+  const op = inner.length === 0 ? { request_range: { key: 'aw==' } } : { request_txn: nestedTxn(inner) };
+  return { success: Array.from({ length }, () => op) };
+}
+
+export const HTTP_REQUESTS: readonly Generator[] = [
+  post('/v3/kv/range', (draw) => ({
+    ...ALL,
+    revision: revision(draw),
+    limit: draw.pick(0, 20),
+    keys_only: draw.flag(),
+  })),
+  post('/v3/kv/put', (draw) => ({ key: draw.key().toString('base64'), value: draw.value().toString('base64') })),
+  post('/v3/kv/deleterange', (draw) => ({ ...(draw.isDestructive ? ALL : { key: 'aw==' }), prev_kv: true })),
+  post('/v3/kv/txn', (draw) => nestedTxn(draw.pick([60, 60], [40, 40, 40]))),
+  post('/v3/lease/timetolive', () => ({ ID: 1, keys: true })),
+  post('/v3/lease/leases', () => ({})),
+  ['POST /v3/maintenance/snapshot', () => ({ ...httpCall('POST', '/v3/maintenance/snapshot'), leaveAfterMs: 2_000 })],
+  get('/kv/KEY', (draw) => `${keyPath(draw)}?rev=${revision(draw)}`),
+  get('/kv/?list', (draw) => `/kv/k/?list&limit=${draw.pick(8, 1_000)}&rev=${revision(draw)}`),
+  get('/kv/?list&delimiter', (draw) => `/kv/k/?list&delimiter=${draw.pick('/', '0')}`),
+  get('/locks/NAME', () => '/locks/lock/0'),
+  ['GET /watch/KEY', () => ({ ...httpCall('GET', '/watch/k/?prefix'), ...STAY })],
+  ['PUT /kv/KEY', (draw) => httpCall('PUT', keyPath(draw), draw.value())],
+  ['POST /kv/KEY', (draw) => httpCall('POST', '/kv/log/?append', draw.value())],
+  ['DELETE /kv/KEY', (draw) => httpCall('DELETE', keyPath(draw))],
+  ['POST /locks/NAME', () => httpCall('POST', '/locks/lock/0?ttl=9000&wait=1')],
+  ...['/metrics', '/health', '/readyz', '/version'].map((path) => get(path)),
+  ...VIEWS.split(' ').map((view) =>
+    post(`/console/api/view/${view}`, (draw) => ({
+      ...(view === 'key' && { key: draw.key().toString(), tab: draw.pick('value', 'history') }),
+      ...(view === 'keys' && { search: draw.pick('', 'k/') }),
+      ...(view === 'lock' && { name: 'lock/0' }),
+      ...(view === 'lease' && { lease: '1' }),
+    })),
+  ),
+];
