@@ -4,12 +4,12 @@
  */
 const { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } = require('node:fs');
 const { createRequire } = require('node:module');
-const { dirname, join } = require('node:path');
+const path = require('node:path');
 const v8 = require('node:v8');
 const { Script } = require('node:vm');
 const { crc32 } = require('node:zlib');
 
-const CACHE_FOLDER = join(__dirname, '../../node_modules/.cache/quorate/code');
+const CACHE_FOLDER = path.join(__dirname, '../../node_modules/.cache/quorate/code');
 /** A code cache holds only the functions that have run, so the first member writes it after its startup. */
 const WARM_UP_MS = 3_000;
 
@@ -23,14 +23,21 @@ require.extensions['.cjs'] = (module, file) =>
 function runBundle(module, file) {
   const bytes = readFileSync(file);
   // V8 compares only the length of the source, so the file name must identify the content.
-  const cache = join(CACHE_FOLDER, `${process.version}-${crc32(bytes)}`);
+  const cache = path.join(CACHE_FOLDER, `${process.version}-${crc32(bytes)}`);
   const cachedData = existsSync(cache) ? readFileSync(cache) : undefined;
   // Cached code cannot use `import()`, so this module imports packages on its behalf.
   const code = bytes.toString().replace(/^#!/, '//').replaceAll('await import(', 'await importPackage(');
   const wrapped = `(function (exports, require, module, __filename, __dirname, importPackage) {${code}\n})`;
   const script = new Script(wrapped, { filename: file, cachedData });
   if (cachedData === undefined) setTimeout(saveCache, WARM_UP_MS, script, cache).unref();
-  script.runInThisContext()(module.exports, createRequire(file), module, file, dirname(file), (name) => import(name));
+  script.runInThisContext()(
+    module.exports,
+    createRequire(file),
+    module,
+    file,
+    path.dirname(file),
+    (name) => import(name),
+  );
 }
 
 /** Writes the cache atomically, because other members may be starting. */
