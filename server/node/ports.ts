@@ -51,7 +51,7 @@ export type PeerMessage =
 export interface HeapReport {
   readonly kind: 'heapReport';
   readonly limitBytes: number;
-  /** What the member retains beside the state, such as code and watchers. */
+  /** The heap in use outside the state machine, such as code and watchers. */
   readonly otherBytes: number;
 }
 

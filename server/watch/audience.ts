@@ -12,7 +12,7 @@ export interface HistorySlice {
   readonly nextSub?: number;
 }
 
-/** What the audience needs of a stored change: nothing, the event, or the event with its previous value. */
+/** The data that the watchers need of a change: nothing, the event, or the event with its previous value. */
 export type Need = 'nothing' | 'event' | 'prevKv';
 
 export class Audience {

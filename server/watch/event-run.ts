@@ -97,7 +97,7 @@ export class EventRun {
 /** The estimated overhead of one buffered event, including its share of the enclosing message. */
 const EVENT_OVERHEAD_BYTES = 96;
 
-/** What the objects of one event take on the heap beyond `bytesOf`. */
+/** The heap size of the objects of one event, in addition to `bytesOf`. */
 export const EVENT_OBJECTS_BYTES = 300;
 
 export function bytesOf({ kv, prevKv }: Pick<Event, 'kv' | 'prevKv'>, withPrevKv: boolean): number {

@@ -25,7 +25,7 @@ export const WATCH_LIMITS = {
   streamBatchesMax: 4_096,
   streamBytesMax: 2 * 1024 * 1024,
   /**
-   * What a stream whose client is reading may queue although the member's buffers are full. One write to the
+   * The bytes that an unblocked stream may queue even if the member's buffers are full. One write to the
    * connection takes all of it.
    */
   streamBytesMin: 32 * 1024,

@@ -1,4 +1,4 @@
-/** The processes of a soak test. Their counters go on across restarts. */
+/** The processes of a soak test. Their counters accumulate across restarts. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir, stat } from 'node:fs/promises';

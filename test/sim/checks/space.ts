@@ -12,7 +12,7 @@ import type { ReferenceEntry, ReferenceState } from './reference-state.js';
 const MIB = 1024 * 1024;
 /** By how much the keys may grow during an alarm, and how much may be written between two compactions. */
 const RESERVE = { records: { grown: 2 * MIB, written: 16 * MIB }, data: { grown: MIB, written: 8 * MIB } } as const;
-/** What a stored version counts in addition to its key and value. */
+/** The bytes that a stored version takes in addition to its key and value. */
 const RECORD_BYTES = 48;
 
 export class SpaceChecks {
