@@ -4,12 +4,13 @@ import { deadlineAfter } from '../core/numbers.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
+import { onSettled } from '../lib/on-settled.js';
 import type { Random } from '../lib/random.js';
 import type { CallOptions } from './caller.js';
 
 /**
  * Settles like `work`, but rejects with DEADLINE_EXCEEDED after `timeout`, or with CANCELED when `signal` is aborted.
- * The timer and the abort listener are always removed, even if `work` never settles.
+ * It keeps no timer, abort listener or error afterwards, even if `work` never settles.
  */
 export async function withTimeout<T>(
   clock: Clock,
@@ -19,9 +20,9 @@ export async function withTimeout<T>(
 ): Promise<T> {
   const ends: (() => void)[] = [];
   try {
-    return await new Promise((resolve, reject) => {
+    return await new Promise<T>((resolve, reject) => {
       // Attach the handlers first, to avoid an unhandled rejection if `onAbort` throws for an invalid signal.
-      work.then(resolve, reject);
+      ends.push(onSettled(work, { resolve, reject }));
       if (timeout !== Infinity) {
         const timer = clock.setTimer(
           () => reject(new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', detail })),

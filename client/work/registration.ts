@@ -73,7 +73,7 @@ export class Registration implements AsyncDisposable {
   #hasRegistered = false;
   /** The store's revision just before the first write. Of two registrations with one ID, the later one has the key. */
   #since = 0;
-  /** Resolves when the cluster next has the current state. */
+  /** Resolves when the cluster next has the current state, or the registration has ended. */
   #stored = createDeferred<void>();
 
   /** @internal */
@@ -154,6 +154,7 @@ export class Registration implements AsyncDisposable {
         this.#ending.abort(error);
       },
     );
+    void this.#running.then(() => this.#stored.resolve());
     if (check === undefined) checked.resolve();
     else void this.#runChecks(check, checked.resolve);
     try {
@@ -168,7 +169,7 @@ export class Registration implements AsyncDisposable {
 
   /** Also resolves when the registration has ended, because the instance then gets no traffic either. */
   #untilStored(options: CallOptions): Promise<void> {
-    const stored = Promise.race([this.#stored.promise, this.#running]);
+    const stored = this.#stored.promise;
     return withTimeout(this.#ports.clock, options, stored, `the state of ${this.#name} was not stored in time`);
   }
 
