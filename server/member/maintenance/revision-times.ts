@@ -69,7 +69,7 @@ export class RevisionTimes extends PeriodicTask {
   get historyMs(): number {
     const { node, clock } = this.#parts;
     const oldest = this.#samples.find(({ revision }) => revision >= node.machine.compactedRevision);
-    return clock.now() - (oldest?.at ?? clock.now());
+    return oldest === undefined ? 0 : clock.now() - oldest.at;
   }
 
   protected check(): void {

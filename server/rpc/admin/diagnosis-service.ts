@@ -174,6 +174,7 @@ function timingsToWire({ count, ...times }: LastMinute): Timings {
   return { count: BigInt(count), ...times };
 }
 
+/** Durations are unsigned on the wire, and a negative one would fail the whole response. */
 function wholeMs(ms: number): bigint {
-  return BigInt(Math.floor(ms));
+  return BigInt(Math.max(0, Math.floor(ms)));
 }

@@ -31,6 +31,15 @@ describe('RevisionTimes', () => {
     expect(times.historyMs).toBeGreaterThan(0.96 * HOUR);
   });
 
+  it('reports no history after a compaction past its last sample, although the clock advances', () => {
+    let now = 0;
+    const clock = Object.assign(new VirtualClock(), { now: () => (now += 1) });
+    const machine = { revision: 5, compactedRevision: -1 };
+    const times = new RevisionTimes({ node: { machine }, clock });
+    Object.assign(machine, { revision: 9, compactedRevision: 9 });
+    expect(times.historyMs).toBe(0);
+  });
+
   it('treats a sample from the future as new, and ignores one of a revision that the store lacks', () => {
     const clock = new VirtualClock();
     const loaded = [
