@@ -57,7 +57,10 @@ export async function startServices(
   const transportTap = new TransportTap(transport);
   const parts = { store, loaded, machine, transport: transportTap, clock, random, logger, observer: page.observer };
   const node = nodeOf(parts, config, heap);
-  heap.track(() => node.machine);
+  heap.track(
+    () => node.machine,
+    () => node.isDeletingMany,
+  );
   const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, heap });
   peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;
@@ -66,11 +69,12 @@ export async function startServices(
   const { space, times, tasksEnded } = maintenance;
   const diskCallMs = (): number => context.diskCalls.longestMs;
   const sources = { config, node, member, links: transport, transport: transportTap, clusterId, diskCallMs };
-  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources, space, times });
+  let gate: InitialRoot | undefined;
+  const isEnablingAuth = (): boolean => gate?.isOpen === false;
+  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources, space, times, isEnablingAuth });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
   page.attach({ node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
-  let gate: InitialRoot | undefined;
   try {
     gate = initialRootOf(config, { node, clock, clusterId, logger });
     const parts = { node, clusterId, member, diagnosis, stats, tokens, certificates, probes, gate };

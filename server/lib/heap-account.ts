@@ -44,6 +44,7 @@ const NO_STATE: HeapState = { heapBytes: 0, deletableKeys: 0 };
 export class HeapAccount implements HeapLoad {
   readonly budget: MemoryBudget;
   #state: () => HeapState = () => NO_STATE;
+  #isDeletingMany = (): boolean => false;
   #clientBytes = 0;
   #reservedBytes = 0;
   /** The part of `#reservedBytes` that belongs to a `RequestMemory`. */
@@ -64,8 +65,9 @@ export class HeapAccount implements HeapLoad {
   }
 
   /** Sets the source of the state's size, and discards the measurements that were taken without it. */
-  track(state: () => HeapState): void {
+  track(state: () => HeapState, isDeletingMany = this.#isDeletingMany): void {
     this.#state = state;
+    this.#isDeletingMany = isDeletingMany;
     this.forgetMeasurements();
   }
 
@@ -73,8 +75,11 @@ export class HeapAccount implements HeapLoad {
   measured(usedBytes: number): void {
     this.#measuredBytes = usedBytes;
     const rest = usedBytes - this.#state().heapBytes - this.#clientBytes - this.#reservedBytes;
-    this.#rests = [...this.#rests, rest].slice(-MEASUREMENTS);
-    this.#restBytes = Math.min(...this.#rests);
+    // The memory of a large delete is temporary, and `deletingBytes` has kept room for it.
+    if (!this.#isDeletingMany() || rest < this.#restBytes) {
+      this.#rests = [...this.#rests, rest].slice(-MEASUREMENTS);
+      this.#restBytes = Math.min(...this.#rests);
+    }
     this.#peakBytes = Math.max(this.#dataBytes(), Math.min(this.#peakBytes, usedBytes));
   }
 

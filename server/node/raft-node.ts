@@ -171,6 +171,9 @@ export class RaftNode implements PeerReceiver {
   get core(): CoreView {
     return this.#raft;
   }
+  get isDeletingMany(): boolean {
+    return this.#applier.isDeletingMany;
+  }
   /** Returns the lengths of the node's queues. All of them drain to zero when the load ends. */
   queues(): Readonly<Record<'proposals' | 'reads' | 'leases' | 'writes', number>> {
     const [proposals, reads, leases] = [this.#proposals.size, this.#reads.size, this.#leases.size];

@@ -20,6 +20,8 @@ export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
   readonly times: RevisionTimes;
   readonly links: GrpcPeerTransport;
   readonly certificates: PortCertificates;
+  /** Whether the member rejects clients until it has enabled authentication with the initial root password. */
+  readonly isEnablingAuth: () => boolean;
 }
 
 export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
@@ -41,7 +43,7 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
     hotPrefixes: () => member.hotPrefixes,
     problemOf: (peer) => links.problemOf(peer),
     warnings: () => {
-      const { isEnabled } = node.machine.auth;
+      const isEnabled = node.machine.auth.isEnabled || sources.isEnablingAuth();
       const unused = (config.initialRootPasswordFile ?? '') === '' || isEnabled ? [] : [ROOT_PASSWORD_UNUSED];
       return [...securityWarnings(config, isEnabled), ...unused, ...space.warnings()];
     },

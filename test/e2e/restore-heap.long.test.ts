@@ -47,4 +47,8 @@ it.each([
   const used = Number(/^quorate_space_used_ratio\{kind="memory"\} (\S+)/m.exec(metrics)?.[1]);
   expect(used).toBeGreaterThan(0.7);
   expect(used).toBeLessThan(1);
+  // The budget has a reserve for the largest delete, so its memory must not count as data.
+  await restored.kv.delete({ prefix: 'k/' });
+  await restored.kv.put('new', 'y');
+  expect(member.logTail(Infinity)).not.toContain('alarm raised');
 });

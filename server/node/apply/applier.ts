@@ -40,6 +40,8 @@ export class Applier {
   #point: AppliedPoint;
   #lastIndex: LogIndex;
   #removedRevision: number;
+  /** The index of the last entry whose deleted keys were collected in several slices. */
+  #largeDeletionIndex: LogIndex = 0;
   /**
    * The decoded commands of a log entry that waits while the keys of its large deletion are collected. They are cached
    * because the state machine finds the collected keys by the identity of the command object.
@@ -73,6 +75,11 @@ export class Applier {
     return this.#removedRevision;
   }
 
+  /** True from the first slice of a large deletion until the deletion is on disk. */
+  get isDeletingMany(): boolean {
+    return this.#parts.saveQueue.writtenPoint.index < this.#largeDeletionIndex;
+  }
+
   /**
    * Applies entries in order. Stops early if the save queue is full or the keys of a large delete are still being
    * collected. The Raft core then returns the remaining entries again.
@@ -82,7 +89,9 @@ export class Applier {
     const before = this.#point;
     for (const entry of entries) {
       const commands = this.#takeCommands(entry);
-      if (this.#mustPrepare(commands) || saveQueue.isFull) {
+      const mustPrepare = this.#mustPrepare(commands);
+      if (mustPrepare) this.#largeDeletionIndex = entry.index;
+      if (mustPrepare || saveQueue.isFull) {
         this.#waiting = { index: entry.index, commands };
         break;
       }

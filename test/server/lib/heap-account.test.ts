@@ -28,6 +28,16 @@ describe('HeapAccount', () => {
     expect(heap.retainedBytes).toBe(600 * MIB);
   });
 
+  it('does not take the memory of a large delete in progress for data', () => {
+    const { heap, state } = accountWith(500, 500_000);
+    heap.track(
+      () => state,
+      () => true,
+    );
+    heap.measured(720 * MIB);
+    expect(heap.retainedBytes).toBe(516 * MIB);
+  });
+
   it('counts the unused rest of heap pages, which a measurement misses', () => {
     const { heap } = accountWith(800);
     heap.measured(420 * MIB);
