@@ -149,8 +149,9 @@ export class QueueConsumer<Value> {
     const move = store.move({ ...attempt.job, failures, error: isDead ? message : undefined }, place);
     if (!(await this.#end(attempt, this.#endOp(attempt, false), move))) return;
     traceWork('queue.jobs', store.name, 1, isDead ? 'dead' : 'retried');
+    const advice = cause === 'noSpace' ? '. On a full store, write in one transaction with job.ackOp()' : '';
     this.#worker.warn(
-      `job ${JSON.stringify(attempt.job.id)} failed${isDead ? ' and is a dead letter' : ''}: ${message}`,
+      `job ${JSON.stringify(attempt.job.id)} failed${isDead ? ' and is a dead letter' : ''}: ${message}${advice}`,
     );
   }
 

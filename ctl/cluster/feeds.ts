@@ -1,4 +1,5 @@
 /** Reads and resets change feeds. A feed has the key `feed/NAME/cursor`, and its active consumer holds the lock `feed/NAME`. */
+import { isQuorateError } from '@quorate/client';
 import { ignoreUnimplemented } from '../core/failure.js';
 import { describeClient, readGrants } from './grants.js';
 import { readRange } from './keys.js';
@@ -7,10 +8,13 @@ import { fieldsOf, type Recipe, type Scope } from './recipes.js';
 
 export interface FeedInfo {
   readonly name: string;
-  /** `snapshot` lasts until the consumer has processed a whole snapshot. `invalid` means that the key holds no cursor. */
-  readonly state: 'synced' | 'snapshot' | 'invalid';
+  /**
+   * `snapshot` lasts until the consumer has processed a whole snapshot. A `compacted` feed has no consumer, and the
+   * revision after its cursor is compacted. `invalid` means that the key holds no cursor.
+   */
+  readonly state: 'synced' | 'snapshot' | 'compacted' | 'invalid';
   readonly prefix: string | undefined;
-  /** The last revision that the consumer has processed. Undefined unless the feed is `synced`. */
+  /** The last revision that the consumer has processed. Undefined unless the feed is `synced` or `compacted`. */
   readonly cursor: number | undefined;
   /** The revisions of the whole store after the cursor, not counting the write of the cursor itself. */
   readonly lag: number | undefined;
@@ -25,8 +29,9 @@ export const feeds: Recipe<FeedInfo> = {
   directory: 'feed/',
   keys: 'cursor',
   async read({ admin, namespace }, name) {
+    const key = singleKey(Buffer.from(`feed/${name}/cursor`));
     const [{ entries, revision: now }, grants] = await Promise.all([
-      readRange(admin, singleKey(Buffer.from(`feed/${name}/cursor`)), { namespace }),
+      readRange(admin, key, { namespace }),
       readGrants(admin, singleKey(Buffer.from(`${namespace}feed/${name}`))).catch(ignoreUnimplemented),
     ]);
     const [[entry], [lock]] = [entries, grants?.queues ?? []];
@@ -35,9 +40,13 @@ export const feeds: Recipe<FeedInfo> = {
     const { revision, synced, prefix } = entry === undefined ? {} : fieldsOf(entry.value);
     const isValid = typeof revision === 'number' && typeof prefix === 'string';
     const cursor = isValid && synced === true ? revision : undefined;
+    const isStopped = holder === undefined && cursor !== undefined && Number.isSafeInteger(cursor) && cursor < now;
+    const isPassed =
+      isStopped && (await isCompacted(readRange(admin, key, { namespace, revision: BigInt(cursor + 1) })));
+    const cursorState = isPassed ? 'compacted' : 'synced';
     return {
       name,
-      state: entry !== undefined && !isValid ? 'invalid' : cursor === undefined ? 'snapshot' : 'synced',
+      state: entry !== undefined && !isValid ? 'invalid' : cursor === undefined ? 'snapshot' : cursorState,
       prefix: isValid ? prefix : undefined,
       cursor,
       lag: cursor === undefined ? undefined : Math.max(0, now - 1 - cursor),
@@ -46,6 +55,16 @@ export const feeds: Recipe<FeedInfo> = {
     };
   },
 };
+
+async function isCompacted(read: Promise<unknown>): Promise<boolean> {
+  try {
+    await read;
+    return false;
+  } catch (error) {
+    if (isQuorateError(error, 'COMPACTED')) return true;
+    throw error;
+  }
+}
 
 export async function resetFeed(scope: Scope, name: string): Promise<void> {
   await (await scope.client()).kv.delete(`feed/${name}/cursor`);

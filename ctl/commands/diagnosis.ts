@@ -105,10 +105,12 @@ const LAST_EVENTS = 10;
 function evidence(view: ClusterView): string {
   const { members, collectedAt } = view;
   const history = retentionText(members);
-  const happened = members
+  const all = members
     .flatMap(({ name, events }) => events.map((event) => ({ ...event, by: name })))
-    .toSorted((a, b) => a.wallTimeMs - b.wallTimeMs)
-    .slice(-LAST_EVENTS);
+    .toSorted((a, b) => a.wallTimeMs - b.wallTimeMs);
+  // A full store compacts often, and those events would displace the alarm's.
+  const compaction = all.findLast(({ kind }) => kind === 'history-compacted');
+  const happened = all.filter((event) => event.kind !== compaction?.kind || event === compaction).slice(-LAST_EVENTS);
   const events = happened.map(({ wallTimeMs, by, text }) =>
     oneLine(`${new Date(wallTimeMs).toISOString()} ${by}: ${text}`),
   );

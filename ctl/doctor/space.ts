@@ -16,6 +16,10 @@ const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
 const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
 export const SPACE_WARNINGS = [/^keys and history take/, MEMORY_WARNING, DISK_WARNING];
 
+const SPACE_ADVICE =
+  'delete keys, drain queues and their dead letters (`quoratectl queues list`), or add space. ' +
+  'With a quota but no --auto-compaction-retention, or with --pressure-compaction=false, also compact the history';
+
 export function spaceFindings(members: readonly MemberView[]): readonly Finding[] {
   const found = alarms(members);
   return [
@@ -51,10 +55,10 @@ function alarms(members: readonly MemberView[]): readonly Alarm[] {
         ...(isSpace && { headline: noSpace }),
         what: isSpace ? [noSpace, ...details].join('; ') : `there is an alarm: ${error.trim()}`,
         effect: isSpace
-          ? 'the cluster refuses puts; reads, deletes, leases, locks and consumers still work'
+          ? 'the cluster refuses puts; reads, deletes, leases, locks and acknowledgements of jobs still work'
           : 'the cluster may refuse writes',
         advice: isSpace
-          ? 'delete keys and compact, or add space; the alarm clears automatically'
+          ? `${SPACE_ADVICE}. The alarm clears by itself below 90 % (for a disk, 50 %)`
           : 'check the log of the member that raised the alarm',
       };
       return { finding, isSpace, id: member?.id };
@@ -76,7 +80,7 @@ function space({ name, report }: MemberView): readonly Finding[] {
     code: 'little-space',
     what,
     effect: 'when it is full, the cluster refuses puts',
-    advice: 'delete keys and compact, or add space',
+    advice: SPACE_ADVICE,
   }));
 }
 
@@ -99,7 +103,7 @@ function useText(resource: string, usedRatio: number, report: Report): string {
   if (first === undefined) return full;
   return resource === 'disk'
     ? `${full}: ${formatSize(first)} are free, and the member needs ${formatSize(second)}`
-    : `${full}: it holds ${formatSize(first)}, and the Node.js flag --max-old-space-size allows ${formatSize(second)} including reserves`;
+    : `${full}, counting the reserves for deletes and requests: it holds ${formatSize(first)}, and its heap limit (--max-old-space-size) is ${formatSize(second)}`;
 }
 
 /** Returns the numbers in the member's warning that matches `pattern`. */
@@ -126,12 +130,13 @@ function shortHistory(members: readonly MemberView[]): Finding | undefined {
   const { historyMs = 0, retentionMs = 0 } = retentionOf(members) ?? {};
   const isPressed = members.some(({ report }) => (report?.pressureCompactions ?? 0) > 0);
   if (!isPressed || (retentionMs > 0 && historyMs >= retentionMs)) return undefined;
+  const [fullest] = members.flatMap(({ report }) => report?.space ?? []).toSorted((a, b) => b.usedRatio - a.usedRatio);
   return {
     level: retentionMs > 0 ? 'warning' : 'hint',
     code: 'short-history',
     what: `history is compacted to free space: it reaches back ${retentionText(members)}`,
     effect: 'a watch or feed that is further behind must load its keys again',
-    advice: 'to keep more history, add the space that the `history-compacted` events name',
+    advice: `to keep more history, give the members more ${fullest?.resource ?? 'space'}`,
   };
 }
 

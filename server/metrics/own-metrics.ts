@@ -33,7 +33,7 @@ export function addOwnMetrics(metrics: MetricSet, sources: Sources): void {
   );
   metrics.gauge(
     'quorate_sessions',
-    'Open sessions. Closed sessions are left out, but count against the limit until they expire.',
+    'Open sessions. Closed sessions are left out, although they count against the limit below feature level 6.',
     leaderOnly(() => node.machine.sessions.openCount),
   );
   metrics.gauge(

@@ -167,6 +167,11 @@ export const cases: Readonly<Record<string, readonly FakeMember[]>> = {
         space: [{ resource: 'memory', usedRatio: 0.88, reclaimableRatio: 0.6 }],
         ...{ historyMs: 7_200_000n, retentionMs: 86_400_000n, pressureCompactions: 12n, sessionsUsedRatio: 0.8 },
       },
+      events: [30, 20, 10].map((minutes) => ({
+        agoMs: minutes * MINUTE_MS,
+        kind: 'history-compacted',
+        text: `the history before revision ${100 - minutes} was compacted, because the memory of this member was 90 % full`,
+      })),
     },
     b: {
       look: {

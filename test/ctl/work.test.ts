@@ -181,6 +181,16 @@ it('feeds reset makes a running consumer start again with a snapshot', async () 
   await expect.poll(() => json('feeds show search')).toMatchObject(synced);
 });
 
+it('feeds show reports a stopped feed once a compaction has removed its next revision', async () => {
+  const { revision } = await client.kv.put('products/1', 'new');
+  await client.kv.put('feed/stopped/cursor', JSON.stringify({ revision, synced: true, prefix: 'products/' }));
+  await client.kv.put('products/2', 'new');
+  for (const [ahead, state] of ['synced', 'synced', 'compacted'].entries()) {
+    expect((await run(`compact ${revision + ahead} --user root:secret`)).errors).toBe('');
+    expect(await json('feeds show stopped')).toMatchObject({ state, cursor: revision });
+  }
+});
+
 it('lists show full names without --namespace, and the other commands accept them', async () => {
   await client.registry('api').register({ address: 'a:1' });
   await client.queue('mail', { value }).add('job');
