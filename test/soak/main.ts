@@ -29,7 +29,7 @@ function printProgress({ seconds, counts, historyMultiple }: Sample): void {
 
 const result = await soak({
   heapMib: 128,
-  items: 16,
+  items: 48,
   restarts: 18,
   progress: ({ seconds }) => seconds / 60 / minutes,
   onSample: printProgress,

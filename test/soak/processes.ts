@@ -83,6 +83,10 @@ export class Member {
 
   constructor(private readonly member: ClusterMember) {}
 
+  get name(): string {
+    return this.member.name;
+  }
+
   /** Rejects if the member has ended by itself. */
   async sample(): Promise<MemberSample> {
     const { member } = this;

@@ -5,8 +5,8 @@ import { failuresOf } from './verdict.js';
 
 it('an application that writes twice the history that fits gets no error while members and workers restart', async () => {
   const progress = ({ counts }: { counts: Readonly<Record<string, number>> }): number =>
-    (counts['orders'] ?? 0) / 12_000;
-  const result = await soak({ heapMib: 96, items: 16, restarts: 3, progress });
+    (counts['orders'] ?? 0) / 4_500;
+  const result = await soak({ heapMib: 96, items: 48, restarts: 3, progress });
   expect(failuresOf(result)).toEqual([]);
   expect(result.restarts).toHaveLength(3);
   expect(result.samples.at(-1)?.historyMultiple).toBeGreaterThan(2);

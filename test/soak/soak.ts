@@ -25,8 +25,8 @@ export interface SoakOptions {
 export interface Sample {
   readonly seconds: number;
   readonly progress: number;
+  /** The first member and the first worker are never restarted, so that their leaks show. */
   readonly members: readonly MemberSample[];
-  /** The first worker is never restarted, so that its leaks show. */
   readonly workers: readonly WorkerSample[];
   readonly counts: Counts;
   readonly failures: Counts;
@@ -112,10 +112,18 @@ async function observe(root: Client, members: readonly Member[], workers: readon
     const turn = restarts.length;
     // The first use of a queue raises the feature level, which needs all members.
     if (turn >= options.restarts || progress < (turn + 0.5) / options.restarts || !sample.counts['jobs']) continue;
-    const signal = turn % 2 === 0 ? 'SIGKILL' : 'SIGTERM';
-    restarts.push({ progress, ms: (await members[turn % members.length]?.restart(signal)) ?? NaN });
+    restarts.push({ progress, ms: await restartMember(root, members, turn) });
     // The work of a killed worker waits for its leases to expire, so most restarts of the worker are graceful.
     await workers.at(-1)?.restart(turn % 6 === 0 ? 'SIGKILL' : 'SIGTERM');
   }
   return { samples, restarts };
+}
+
+/** Of every six turns, one kills the leader and one stops it. Returns the restart time in milliseconds. */
+async function restartMember(root: Client, members: readonly Member[], turn: number): Promise<number> {
+  const member = members[1 + (turn % 2)];
+  const id = (await root.admin.members.list()).find(({ name }) => name === member?.name)?.id;
+  if (member === undefined || id === undefined) throw new Error('a member is missing');
+  if (turn % 3 === 0) await root.admin.members.moveLeader(id);
+  return member.restart(turn % 6 < 3 ? 'SIGKILL' : 'SIGTERM');
 }

@@ -36,21 +36,21 @@ export function figuresOf({ samples, restarts }: SoakResult): readonly Figure[] 
     name,
     thirds: thirdsOf(samples).map(of),
   });
-  const usage = (who: string, of: (sample: Sample) => readonly Usage[], orders: (sample: Sample) => number) => [
+  const usage = (who: string, of: (sample: Sample) => readonly Usage[]) => [
     figure(`${who}: heap, MB`, (third) => mean(third.flatMap(of).map(({ heapBytes }) => heapBytes / MB))),
     figure(`${who}: RSS, MB`, (third) => mean(third.flatMap(of).map(({ rssBytes }) => rssBytes / MB))),
     figure(`${who}: CPU time per order, ms`, (third) => {
       const cpuMs = (sample: Sample): number => mean(of(sample).map(({ cpuSeconds }) => 1_000 * cpuSeconds));
-      return growth(third.map(cpuMs)) / growth(third.map(orders));
+      return growth(third.map(cpuMs)) / growth(third.map(({ counts }) => counts['orders'] ?? 0));
     }),
   ];
-  const allOrders = ({ counts }: Pick<Sample, 'counts'>): number => counts['orders'] ?? 0;
   return [
-    ...usage('member', ({ members }) => members, allOrders),
-    figure('member: disk, MB', (third) => mean(third.flatMap(({ members }) => members.map((m) => m.diskBytes / MB)))),
-    { name: 'member: restart, ms', thirds: thirdsOf(restarts).map((third) => mean(third.map(({ ms }) => ms))) },
-    ...usage('lasting worker', ({ workers }) => workers.slice(0, 1), allOrders),
-    ...usage('restarted worker', ({ workers }) => workers.slice(1), allOrders),
+    ...usage('lasting member', ({ members }) => members.slice(0, 1)),
+    ...usage('restarted members', ({ members }) => members.slice(1)),
+    figure('members: disk, MB', (third) => mean(third.flatMap(({ members }) => members.map((m) => m.diskBytes / MB)))),
+    { name: 'members: restart, ms', thirds: thirdsOf(restarts).map((third) => mean(third.map(({ ms }) => ms))) },
+    ...usage('lasting worker', ({ workers }) => workers.slice(0, 1)),
+    ...usage('restarted worker', ({ workers }) => workers.slice(1)),
   ];
 }
 
