@@ -10,4 +10,4 @@ it('an application that writes twice the history that fits gets no error while m
   expect(failuresOf(result)).toEqual([]);
   expect(result.restarts).toHaveLength(3);
   expect(result.samples.at(-1)?.historyMultiple).toBeGreaterThan(2);
-});
+}, 1_200_000);
