@@ -29,6 +29,8 @@ export interface HubOptions {
   readonly revision: number;
   /** Called when a stream has output or a watcher needs history. See takeReadable() and nextBehind(). */
   readonly wake: () => void;
+  /** Called when a synced watcher falls behind because of the member's memory limits, and not because of its client. */
+  readonly hold?: (watcher: StreamWatcher) => void;
   readonly limits?: Partial<WatchLimits>;
   /** Limits the watchers and their events. Default: the budget of a large heap. */
   readonly heap?: HeapAccount;
@@ -52,6 +54,7 @@ const WATCHER_BYTES = 500;
 export class WatchHub {
   readonly limits: WatchLimits;
   readonly #wake: () => void;
+  readonly #hold: HubOptions['hold'];
   readonly #heap: HeapAccount;
   readonly #index = new WatchIndex<StreamWatcher>();
   readonly #recent: RecentEvents;
@@ -71,9 +74,10 @@ export class WatchHub {
   #watchers = 0;
   #keyBytes = 0;
 
-  constructor({ revision, wake, limits, heap = new HeapAccount() }: HubOptions) {
+  constructor({ revision, wake, hold, limits, heap = new HeapAccount() }: HubOptions) {
     this.#revision = revision;
     this.#wake = wake;
+    this.#hold = hold;
     this.#heap = heap;
     this.limits = { ...WATCH_LIMITS, ...budgetLimits(heap.budget), ...limits };
     this.#recent = new RecentEvents(revision + 1, this.limits, new EventMemory(heap, this.limits.cacheBytesMax));
@@ -169,10 +173,11 @@ export class WatchHub {
     return this.#readable.size > 0;
   }
 
-  /** Cancels every lagging watcher whose next revision has been compacted. */
+  /** Cancels every lagging watcher whose next revision has been compacted and is not held. */
   cancelCompacted(compactedRevision: number): void {
     for (const stream of this.#behind) {
       for (const watcher of stream.behind) {
+        if (watcher.isHeld) continue;
         if (watcher.next < compactedRevision) stream.compacted(watcher, compactedRevision);
       }
     }
@@ -311,6 +316,7 @@ export class WatchHub {
       watcher.collected = undefined;
       if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);
       else this.#fallBehind(watcher, revision);
+      if (watcher.isBehind && !stream.isClientSlow) this.#hold?.(watcher);
       collected?.unlink();
     }
   }
@@ -328,6 +334,7 @@ export class WatchHub {
   #stopLagging(watcher: StreamWatcher): void {
     const { stream } = watcher;
     watcher.isBehind = false;
+    watcher.isHeld = false;
     stream.behind.delete(watcher);
     if (stream.behind.size === 0) this.#behind.delete(stream);
   }

@@ -1,5 +1,11 @@
 import { type MemoryBudget, USUAL_BUDGET } from '../lib/memory-budget.js';
 
+/** A client that has read nothing for this long loses its held history, and its memory if other streams need it. */
+export const STALLED_MS_MAX = 5_000;
+export const STALL_CHECK_MS = 1_000;
+/** The longest time for which a watcher delays the removal of compacted history. */
+export const HOLD_MS_MAX = 60_000;
+
 /** Returns the limits that depend on the size of the heap. */
 export function budgetLimits(budget: MemoryBudget) {
   return {

@@ -42,6 +42,8 @@ export interface StreamReader {
   ended(): void;
   /** Returns true while the reader takes no output. It must call take() when that ends. Default: false. */
   isBlocked?(): boolean;
+  /** Returns for how long the client has had output to read and has read none of it. Default: 0. */
+  stalledMs?(): number;
 }
 
 /** The estimated size of one queued output, excluding its events. */
@@ -91,6 +93,8 @@ export class WatchStream {
    * that they catch up in large batches.
    */
   #isStalled = false;
+  /** True from when the member's memory limits delay an output until the output queue is empty. */
+  #isDelayed = false;
 
   constructor(host: StreamHost, reader: StreamReader, authorize: WatchAuthorizer = () => undefined) {
     this.#host = host;
@@ -133,11 +137,18 @@ export class WatchStream {
   get hasRoom(): boolean {
     return this.#partial === undefined && this.#hasCapacity;
   }
+  /** Whether the output queue is full only because the client reads too slowly. */
+  get isClientSlow(): boolean {
+    return this.#isQueueFull && !this.#isDelayed;
+  }
+  get #isQueueFull(): boolean {
+    const { streamBatchesMax, streamBytesMax } = this.#host.limits;
+    return this.#queue.length - this.#taken >= streamBatchesMax || this.#bytes >= streamBytesMax;
+  }
   get #hasCapacity(): boolean {
-    const { streamBatchesMax, streamBytesMax, streamBytesMin } = this.#host.limits;
+    const { streamBytesMin } = this.#host.limits;
     const hasRoom =
-      this.#queue.length - this.#taken < streamBatchesMax &&
-      this.#bytes < streamBytesMax &&
+      !this.#isQueueFull &&
       (this.#host.memory.hasRoom || (this.#bytes < streamBytesMin && this.reader.isBlocked?.() !== true));
     if (!hasRoom) this.#isStalled = true;
     return hasRoom;
@@ -217,6 +228,7 @@ export class WatchStream {
     const entry = this.#queue[this.#taken];
     const output = entry?.watcher === undefined ? entry?.output : this.#takeEvents(entry);
     if (entry !== undefined && this.#takenEvents === 0) this.#shift(entry);
+    this.#isDelayed = this.#takenEvents > 0 || (this.#isDelayed && this.#bytes > 0);
     if (this.#isStalled && this.#isHalfEmpty) {
       this.#isStalled = false;
       if (this.behind.size > 0) this.#host.madeRoom(this);
@@ -303,6 +315,7 @@ export class WatchStream {
    */
   enqueuePart(watcher: StreamWatcher, run: EventRun | undefined, nextSub: number | undefined): void {
     const { id: watchId, spec, next: revision } = watcher;
+    this.#isDelayed = true;
     watcher.isQuiet = false;
     watcher.waiting = undefined;
     if (run !== undefined) this.#pushBatch(watcher, run, nextSub !== undefined);

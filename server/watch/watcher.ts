@@ -25,6 +25,8 @@ export class Watcher<Stream> {
   next: number;
   /** The watcher is unsynced: it gets its events from history, starting at `next`, instead of as they happen. */
   isBehind: boolean;
+  /** The history from `next` on is kept for this lagging watcher, so a compaction does not cancel it. */
+  isHeld = false;
   /** No event was queued for the watcher since the last round of progress notifications. */
   isQuiet = true;
   /** The events that WatchHub has collected for this watcher and has not yet queued on the watcher's stream. */

@@ -9,9 +9,10 @@ import { NOBODY } from '../../state/model/caller.js';
 import type { MemberStore } from '../../storage/member-store.js';
 import type { Audience } from '../../watch/audience.js';
 import { type HubOptions, WatchHub } from '../../watch/watch-hub.js';
-import type { StreamReader, WatchStream } from '../../watch/watch-stream.js';
+import type { StreamReader, StreamWatcher, WatchStream } from '../../watch/watch-stream.js';
 import { LIMITS } from '../../node/limits.js';
 import type { RaftNode } from '../../node/raft-node.js';
+import { HistoryHolds } from './history-holds.js';
 import { WatchHistory } from './watch-history.js';
 
 /** A slice of history may take this much heap however full the heap is, so that watchers keep catching up. */
@@ -23,6 +24,7 @@ export class WatchFeeder {
   readonly #clock: Clock;
   readonly hub: WatchHub;
   readonly #history: WatchHistory;
+  readonly #holds: HistoryHolds;
   #isScheduled = false;
   #isReading = false;
 
@@ -32,11 +34,17 @@ export class WatchFeeder {
     this.#clock = clock;
     const heap = options.heap ?? new HeapAccount();
     this.#heap = heap;
-    this.hub = new WatchHub({ revision: node.machine.revision, wake: () => this.#schedule(), ...options, heap });
+    const wake = (): void => this.#schedule();
+    const hold = (watcher: StreamWatcher): void => this.#holds.add(watcher);
+    this.#holds = new HistoryHolds(node, clock, wake);
+    this.hub = new WatchHub({ revision: node.machine.revision, wake, hold, ...options, heap });
     this.#history = new WatchHistory(node, store, this.hub.limits);
     node.onEvents(
       (events) => this.hub.publish(events),
-      () => this.hub.reload(node.machine.revision),
+      () => {
+        this.#holds.clear();
+        this.hub.reload(node.machine.revision);
+      },
     );
     node.stateListeners.onAuth(() => {
       for (const stream of this.hub.streams) stream.checkPermissions();
@@ -72,6 +80,7 @@ export class WatchFeeder {
   #catchUp(endAt: number): void {
     if (this.#isReading) return;
     do {
+      this.#holds.update();
       this.hub.cancelCompacted(this.#node.machine.compactedRevision);
       const from = this.hub.nextBehind();
       if (from === undefined) return;
@@ -108,12 +117,13 @@ export class WatchFeeder {
 
   /** Reads and feeds one slice. If the first revision is too large for all watchers together, it serves fewer. */
   async #feed(audience: Audience, bytesMax: number): Promise<void> {
-    const slice = await this.#history.read(audience, bytesMax);
+    const slice = await this.#history.read(audience, bytesMax, this.#holds.lowest);
     if (slice === undefined) return undefined;
     const fewer = slice.nextSub !== undefined && audience.from.sub === 0 ? audience.halved() : undefined;
     if (fewer === undefined) return this.hub.feed(audience, slice);
     // After a compaction of the revision, the next catch-up step cancels its watchers.
-    return audience.from.main < this.#node.machine.compactedRevision ? undefined : this.#feed(fewer, bytesMax);
+    const keptFrom = Math.min(this.#node.machine.compactedRevision, this.#holds.lowest);
+    return audience.from.main < keptFrom ? undefined : this.#feed(fewer, bytesMax);
   }
 
   /**

@@ -21,6 +21,12 @@ interface RecordSlice extends Omit<HistorySlice, 'events'> {
   readonly withPrevKv: ReadonlySet<StoredRevision>;
 }
 
+interface SliceBounds {
+  readonly upTo: number;
+  readonly bytesMax: number;
+  readonly heldFrom: number;
+}
+
 type HistoryNode = Pick<RaftNode, 'machine' | 'isServing' | 'written'>;
 
 /** Records per read of the store. */
@@ -38,11 +44,11 @@ export class WatchHistory {
   }
 
   /**
-   * Reads the next events of `audience`, whose position must lie between the compacted and the current revision. They
-   * take at most `bytesMax` of heap, unless there is only one. Resolves with undefined if a snapshot replaced the state
-   * meanwhile.
+   * Reads the next events of `audience`, whose position must not be compacted, unless it is at or after `heldFrom`, the
+   * revision that the caller has pinned. The events take at most `bytesMax` of heap, unless there is only one. Resolves
+   * with undefined if a snapshot replaced the state meanwhile.
    */
-  async read(audience: Audience, bytesMax: number): Promise<HistorySlice | undefined> {
+  async read(audience: Audience, bytesMax: number, heldFrom: number): Promise<HistorySlice | undefined> {
     const { machine } = this.#node;
     const { main: from, sub } = audience.from;
     // Pin the revision, so that a concurrent compaction does not delete the records being read.
@@ -50,7 +56,7 @@ export class WatchHistory {
     try {
       const upTo = sub > 0 ? from : Math.min(machine.revision, from + this.#limits.sliceRevisionsMax - 1);
       await this.#node.written();
-      const slice = await this.#readRecords(machine, audience, upTo, bytesMax);
+      const slice = await this.#readRecords(machine, audience, { upTo, bytesMax, heldFrom });
       if (!this.#isCurrent(machine)) return undefined;
       return await this.#eventsOf(machine, slice);
     } finally {
@@ -63,7 +69,11 @@ export class WatchHistory {
   }
 
   /** Selects the records of a slice. The index knows the size of each previous value, so none is loaded yet. */
-  async #readRecords(machine: StateMachine, audience: Audience, upTo: number, bytesMax: number): Promise<RecordSlice> {
+  async #readRecords(
+    machine: StateMachine,
+    audience: Audience,
+    { upTo, bytesMax, heldFrom }: SliceBounds,
+  ): Promise<RecordSlice> {
     const { sliceBytesMax, sliceVisitsMax } = this.#limits;
     const { from } = audience;
     const records: StoredRevision[] = [];
@@ -82,7 +92,7 @@ export class WatchHistory {
           readBytes += kv.key.length + kv.value.length;
           const need = audience.needOf(record.tombstone ? 'delete' : 'put', kv.key, last);
           if (need === 'nothing') continue;
-          const hasPrevKv = need === 'prevKv' && hasPrevious(machine, record);
+          const hasPrevKv = need === 'prevKv' && hasPrevious(record, Math.min(machine.compactedRevision, heldFrom - 1));
           const prevBytes = hasPrevKv ? machine.bytesAt(kv.key, afterAllOf(last - 1)) : 0;
           readBytes += prevBytes;
           heapBytes += EVENT_OBJECTS_BYTES + bytesOf({ kv, prevKv: undefined }, false) + prevBytes;
@@ -115,7 +125,7 @@ export class WatchHistory {
   }
 
   /**
-   * Loads the previous version of each record's key, where one exists and is not compacted. Resolves with undefined if
+   * Loads the previous version of each record's key, which the pin of the slice protects. Resolves with undefined if
    * a snapshot replaced `machine`, and with it the data on disk, meanwhile.
    */
   async #readBefore(machine: StateMachine, records: readonly StoredRevision[]): Promise<PrevKvs | undefined> {
@@ -123,7 +133,6 @@ export class WatchHistory {
     try {
       for (const record of records) {
         const before = record.revision.main - 1;
-        if (!hasPrevious(machine, record)) continue;
         const opened = machine.openRange(keyQuery(record.kv.key), afterAllOf(before));
         if (opened.ok) cursors.set(record, opened.cursor);
       }
@@ -156,9 +165,9 @@ function finished(cursor: RangeCursor): RangeCursor {
   return cursor;
 }
 
-/** Whether the record's key existed before the record's revision, and that version is not compacted. */
-function hasPrevious(machine: StateMachine, { tombstone: isDelete, kv, revision }: StoredRevision): boolean {
-  return (isDelete || kv.createRevision !== revision.main) && revision.main - 1 >= machine.compactedRevision;
+/** Whether the record's key existed before the record's revision, and that version is still readable. */
+function hasPrevious({ tombstone: isDelete, kv, revision }: StoredRevision, readableFrom: number): boolean {
+  return (isDelete || kv.createRevision !== revision.main) && revision.main - 1 >= readableFrom;
 }
 
 function eventOf({ tombstone: isDelete, kv, revision, cause }: StoredRevision, prevKv: KeyValue | undefined): Event {

@@ -57,6 +57,8 @@ export class WatchCall implements StreamReader {
   #timer: Timer | undefined;
   /** True from a `write` that returned false until `drained`. */
   #isFull = false;
+  /** When the stream became full, or when its client was last found to have read. */
+  #lastReadAt = 0;
   #isPaused = false;
   #isEncoding = false;
   /** The response that is being joined from parts, for a watcher that accepts no fragments. */
@@ -73,6 +75,7 @@ export class WatchCall implements StreamReader {
     const reader = {
       readable: () => this.#pump(),
       isBlocked: () => this.#isBlocked || this.#largeTimer !== undefined,
+      stalledMs: () => this.#stalledMs(),
       ended: () => this.end(new QuorateError('STOPPED', 'this member cannot read its history')),
     };
     this.#stream = parts.source.watch(reader, parts.caller);
@@ -125,6 +128,10 @@ export class WatchCall implements StreamReader {
   /** A large response is completed whether or not the client reads, because other streams may wait for that. */
   get #isBlocked(): boolean {
     return this.#isEncoding || (this.#isFull && this.#large === undefined);
+  }
+
+  #stalledMs(): number {
+    return this.#isFull ? this.#parts.clock.now() - this.#lastReadAt : 0;
   }
 
   #pump(): void {
@@ -245,7 +252,9 @@ export class WatchCall implements StreamReader {
   }
 
   #write(bundle: MessageBundle): void {
-    if (!bundle.isEmpty && !this.#call.write(bundle)) this.#isFull = true;
+    if (bundle.isEmpty || this.#call.write(bundle) || this.#isFull) return;
+    this.#isFull = true;
+    this.#lastReadAt = this.#parts.clock.now();
   }
 
   #armTimer(): void {

@@ -110,6 +110,7 @@ describe.each(['live', 'past'])('a %s revision above the memory limit', (when) =
     client.watch('third');
     await small.put('other');
     await small.cluster.run(small.member.kv.compact(compact(103), false));
+    await small.cluster.clock.advance(7_000);
     client.resume();
     await small.settle();
     expect(client.outline().slice(2)).toEqual(['fragments 0', 'canceled 0', 'created 2', 'events 1']);
