@@ -103,8 +103,8 @@ export function memoryBudget(heapBytes: number) {
     watchBufferBytesMax: part(32, 256 * MIB),
     watchCacheBytesMax: part(64, 32 * MIB),
     watchRevisionBytesMax: part(32, 64 * MIB),
-    /** Large responses for watchers that accept no fragments. They are outside the heap. */
-    watchResponseBytesMax: part(2, 2047 * MIB),
+    /** Each of the two pools of large watch responses that clients have not read yet. They are outside the heap. */
+    watchUnsentBytesMax: part(8, 512 * MIB),
     /** The heap that all requests in progress may reserve together, if retained data leaves that much. */
     reservedBytesMax: Math.floor(heapBytes / 2),
   } as const;

@@ -314,7 +314,7 @@ export class WatchHub {
     for (const watcher of recipients) {
       const { collected, stream } = watcher;
       watcher.collected = undefined;
-      if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);
+      if (collected !== undefined && stream.accepts(watcher, collected)) stream.enqueueEvents(watcher, collected);
       else this.#fallBehind(watcher, revision);
       if (watcher.isBehind && !stream.isClientSlow) this.#hold?.(watcher);
       collected?.unlink();
@@ -390,7 +390,7 @@ function keyBytesOf({ spec }: StreamWatcher): number {
 /** Queues whole revisions for a lagging watcher, if it has events in them. Returns false if its stream has no room. */
 function queueEvents(watcher: StreamWatcher, run: EventRun | undefined): boolean {
   if (run === undefined) return true;
-  if (!watcher.stream.hasRoom) return false;
+  if (!watcher.stream.accepts(watcher, run)) return false;
   watcher.stream.enqueueEvents(watcher, run);
   return true;
 }
@@ -399,6 +399,7 @@ function queueEvents(watcher: StreamWatcher, run: EventRun | undefined): boolean
 function queuePart(watcher: StreamWatcher, run: EventRun | undefined, nextSub: number | undefined): boolean {
   const { stream } = watcher;
   if (!stream.takesHistory || (stream.partial?.watcher ?? watcher) !== watcher) return false;
+  if (run !== undefined && !stream.accepts(watcher, run, true)) return false;
   stream.enqueuePart(watcher, run, nextSub);
   return true;
 }

@@ -18,8 +18,8 @@ export function budgetLimits(budget: MemoryBudget) {
     cacheBytesMax: budget.watchCacheBytesMax,
     /** A revision whose events need more heap is read from disk in parts, even for a watcher that was synced. */
     revisionBytesMax: budget.watchRevisionBytesMax,
-    /** The memory outside the heap for large responses to watchers that accept no fragments. */
-    responseBytesMax: budget.watchResponseBytesMax,
+    /** The memory outside the heap for each pool of large responses. The oldest response may exceed it. */
+    unsentBytesMax: budget.watchUnsentBytesMax,
   };
 }
 
@@ -37,6 +37,10 @@ export const WATCH_LIMITS = {
   streamBytesMin: 32 * 1024,
   /** A larger batch leaves the output queue in parts of this size. */
   partBytesMax: 2 * 1024 * 1024,
+  /** A batch up to this size needs no memory from the pools of large responses, so it never waits for other streams. */
+  smallBytesMax: 128 * 1024,
+  /** The size of a response for a watcher without `fragment`. A protobuf message must be smaller than 2 GiB. */
+  responseBytesMax: 2047 * 1024 * 1024,
   /** Queued batches of one watcher are merged up to this many events and bytes. */
   mergedEventsMax: 512,
   mergedBytesMax: 64 * 1024,

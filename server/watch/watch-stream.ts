@@ -44,7 +44,12 @@ export interface StreamReader {
   isBlocked?(): boolean;
   /** Returns for how long the client has had output to read and has read none of it. Default: 0. */
   stalledMs?(): number;
+  /** Returns whether the reader has memory for a large batch now. If not, it is blocked until it has. Default: true. */
+  requestMemory?(kind: LargeKind): boolean;
 }
+
+/** How a large batch is sent: its parts are joined into one response, or each part is sent by itself. */
+export type LargeKind = 'joined' | 'single';
 
 /** The estimated size of one queued output, excluding its events. */
 const OUTPUT_OVERHEAD_BYTES = 64;
@@ -127,11 +132,35 @@ export class WatchStream {
   get isMemberFull(): boolean {
     return !this.#host.memory.hasRoom;
   }
-  /** The watcher for which take() would return a batch with `hasMore`, if any. */
-  get nextPartFor(): StreamWatcher | undefined {
+  /** Describes the next output if it is a large batch, or a part of one. */
+  get nextLarge(): { readonly watcher: StreamWatcher; readonly kind: LargeKind } | undefined {
     const entry = this.#queue[this.#taken];
     if (entry?.watcher === undefined) return undefined;
-    return entry.hasMore || this.#endOfPart(entry) < entry.run.count ? entry.watcher : undefined;
+    const kind = this.#largeKind(entry.watcher, entry.run, entry.hasMore);
+    return kind === undefined ? undefined : { watcher: entry.watcher, kind };
+  }
+
+  #largeKind({ spec }: StreamWatcher, run: EventRun, isPart: boolean): LargeKind | undefined {
+    const { partBytesMax, smallBytesMax } = this.#host.limits;
+    const bytes = run.bytes(spec.prevKv);
+    if (!spec.fragment && (isPart || (bytes > partBytesMax && run.count > 1))) return 'joined';
+    return bytes > smallBytesMax ? 'single' : undefined;
+  }
+
+  /**
+   * Returns whether a batch may be queued. While the member's buffers are full, the reader must be able to take the
+   * batch at once. Otherwise every stream that waits for memory would keep one batch on the heap.
+   */
+  accepts(watcher: StreamWatcher, run: EventRun, isPart = false): boolean {
+    if (!isPart && !this.hasRoom) return false;
+    const kind = this.#largeKind(watcher, run, isPart);
+    return kind === undefined || !this.isMemberFull || this.reader.requestMemory?.(kind) !== false;
+  }
+
+  /** Records that the reader waits for memory, so that a full output queue is not attributed to the client. */
+  markDelayed(): void {
+    this.#isDelayed = true;
+    this.#isStalled = true;
   }
 
   get hasRoom(): boolean {

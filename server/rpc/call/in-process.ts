@@ -106,7 +106,7 @@ export class InProcessServer implements InProcessTransport {
   }
 
   stream(method: string, metadata: LocalMetadata, handler: LocalStreamHandler, from?: Socket): LocalStream {
-    const stream: InProcessStream = new InProcessStream(callInfoOf(metadata, from), this.#clock, {
+    const stream: InProcessStream = new InProcessStream(metadata, from, this.#clock, {
       onMessage: (bytes) => handler.onMessage(bytes),
       onEnd: (end) => {
         this.#open.delete(stream);
@@ -192,12 +192,14 @@ class InProcessStream implements MessageStream {
   readonly requiresLeader: boolean;
   readonly client: LocalStream;
   readonly #clock: Clock;
+  readonly #from: Socket | undefined;
   readonly #handler: LocalStreamHandler;
   /** The client's messages and half-close, as callbacks that are queued while the service has paused reading. */
   readonly #requests: ((reader: StreamReader) => void)[] = [];
   readonly #responses: (Buffer | MessageBundle)[] = [];
   #reader: StreamReader | undefined;
   #queuedBytes = 0;
+  #resumes = 0;
   #isPaused = false;
   #isClientPaused = false;
   #isBlocked = false;
@@ -206,7 +208,9 @@ class InProcessStream implements MessageStream {
   #ending: { readonly failure: GrpcStatus | undefined } | undefined;
   #isClosed = false;
 
-  constructor(info: CallInfo, clock: Clock, handler: LocalStreamHandler) {
+  constructor(metadata: LocalMetadata, from: Socket | undefined, clock: Clock, handler: LocalStreamHandler) {
+    const info = callInfoOf(metadata, from);
+    this.#from = from;
     this.credentials = info.credentials;
     this.requiresLeader = info.requiresLeader;
     this.#clock = clock;
@@ -222,6 +226,7 @@ class InProcessStream implements MessageStream {
         this.#isClientPaused = true;
       },
       resume: () => {
+        this.#resumes += 1;
         this.#isClientPaused = false;
         this.#scheduleFlush();
       },
@@ -254,6 +259,17 @@ class InProcessStream implements MessageStream {
   end(failure?: GrpcStatus): void {
     this.#ending ??= { failure };
     this.#scheduleFlush();
+  }
+
+  reset(): void {
+    this.#responses.length = 0;
+    this.close(wireStatusOf(new QuorateError('TIMEOUT', 'the client did not read its responses')));
+    // For an HTTP/2 request, this destroys only the request's stream.
+    this.#from?.destroy();
+  }
+
+  readProgress(): number {
+    return this.#resumes;
   }
 
   /** Closes both sides at once, without delivering queued messages. */

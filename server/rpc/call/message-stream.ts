@@ -14,6 +14,10 @@ export interface MessageStream extends CallInfo {
   resume(): void;
   /** Sends `failure`, or OK, after the queued messages. Later requests, writes and calls of `end` are ignored. */
   end(failure?: GrpcStatus): void;
+  /** Aborts the stream and discards its queued messages. Clients treat that like a lost connection. */
+  reset?(): void;
+  /** Returns a number that changes whenever the client reads a part of the queued messages. */
+  readProgress?(): number;
 }
 
 /** The callbacks through which a transport reports the events of one stream to a service. */

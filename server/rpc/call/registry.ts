@@ -80,6 +80,8 @@ function counted(stream: MessageStream, serve: ServeStream, method: MethodStats,
     },
     pause: () => stream.pause(),
     resume: () => stream.resume(),
+    reset: () => stream.reset?.(),
+    readProgress: () => stream.readProgress?.() ?? 0,
     end(failure) {
       if (code !== undefined) return;
       code = failure?.code ?? status.OK;

@@ -1,4 +1,5 @@
 /** Implements MessageStream on a stream of the built-in HTTP/2 server. */
+import { constants } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
@@ -78,6 +79,15 @@ export class Http2MessageStream implements MessageStream, DataReader {
     this.#stream.end(trailersOf(failure));
     // Discard unread requests, so that they do not use up the connection's flow-control window.
     this.#stream.resume();
+  }
+
+  reset(): void {
+    // etcd's client reconnects after INTERNAL, whereas CANCEL and ENHANCE_YOUR_CALM end its watches.
+    this.#stream.reset(constants.NGHTTP2_INTERNAL_ERROR);
+  }
+
+  readProgress(): number {
+    return this.#stream.unsentBytes;
   }
 
   // DataReader: called by the HTTP/2 stream

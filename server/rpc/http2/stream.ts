@@ -76,6 +76,10 @@ export class Http2Stream {
     this.#receiveWindow = transport.windowBytes;
   }
 
+  get unsentBytes(): number {
+    return this.#bytesToSend;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }

@@ -1,62 +1,101 @@
 /**
- * Limits the memory of large watch responses. A watcher without `fragment` must receive a revision in one message, so
- * its stream joins the encoded parts outside the heap, and keeps the message until the client has read it.
+ * Limits the memory outside the heap that large watch responses take on all streams, from their encoding until their
+ * clients have read them. While a stream waits for that memory, the streams whose clients do not read are reset.
  */
-export interface LargeResponse {
-  /** The encoded events so far. */
-  readonly parts: Buffer[];
-  bytes: number;
-  /** The limit of this response, and of the oldest incomplete response together with all unsent ones. */
+import type { Clock, Timer } from '../../lib/clock.js';
+import { STALL_CHECK_MS, STALLED_MS_MAX } from '../../member/member.js';
+
+/** A watch stream that uses a ResponsePool. */
+export interface PoolUser {
+  /** The use of a pool at which this stream waits. */
   readonly bytesMax: number;
-  /** Called when memory was freed. It must not call back synchronously. */
-  readonly wake: () => void;
+  stalledMs(): number;
+  /** Called when the wait for memory ends. It must not call the pool synchronously. */
+  wake(): void;
+  /** Aborts the stream, which must then leave the pool. */
+  reset(): void;
 }
 
-/** All responses but the oldest wait while this share of the limit is in use, so that the oldest can be completed. */
-const CONCURRENT_SHARE = 0.25;
-
 export class LargeResponses {
-  /** The incomplete responses, oldest first. */
-  readonly #open = new Set<LargeResponse>();
-  #openBytes = 0;
-  #unsentBytes = 0;
+  /** Responses that are joined from parts, for watchers without `fragment`. One of them can exceed any limit. */
+  readonly joined: ResponsePool;
+  /** Fragments and other responses of one part. They have their own pool, so that they never wait for a joined one. */
+  readonly single: ResponsePool;
+
+  constructor(clock: Clock) {
+    this.joined = new ResponsePool(clock);
+    this.single = new ResponsePool(clock);
+  }
 
   get bytes(): number {
-    return this.#openBytes + this.#unsentBytes;
+    return this.joined.bytes + this.single.bytes;
+  }
+}
+
+export class ResponsePool {
+  readonly #clock: Clock;
+  /** The bytes of each stream, oldest response first. */
+  readonly #used = new Map<PoolUser, number>();
+  readonly #waiting = new Set<PoolUser>();
+  #bytes = 0;
+  #timer: Timer | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
   }
 
-  open(bytesMax: number, wake: () => void): LargeResponse {
-    const response = { parts: [], bytes: 0, bytesMax, wake };
-    this.#open.add(response);
-    return response;
+  get bytes(): number {
+    return this.#bytes;
   }
 
-  mayGrow(response: LargeResponse): boolean {
-    const [oldest] = this.#open;
-    if (response === oldest) return this.#unsentBytes + response.bytes <= response.bytesMax;
-    return this.bytes <= response.bytesMax * CONCURRENT_SHARE;
+  isWaiting(user: PoolUser): boolean {
+    return this.#waiting.has(user);
   }
 
-  add(response: LargeResponse, part: Buffer): void {
-    response.parts.push(part);
-    response.bytes += part.length;
-    this.#openBytes += part.length;
+  /** Returns whether a stream may add a part now. If not, the stream waits until its `wake` is called. */
+  request(user: PoolUser): boolean {
+    if (this.#mayGrow(user)) return true;
+    this.#waiting.add(user);
+    this.#scheduleCheck();
+    return false;
   }
 
-  /** Ends a response. `unsentBytes` stay counted until `sent`. */
-  close(response: LargeResponse, unsentBytes: number): void {
-    this.#open.delete(response);
-    this.#openBytes -= response.bytes;
-    this.#unsentBytes += unsentBytes;
-    this.#wake();
+  add(user: PoolUser, bytes: number): void {
+    this.#used.set(user, (this.#used.get(user) ?? 0) + bytes);
+    this.#bytes += bytes;
   }
 
-  sent(bytes: number): void {
-    this.#unsentBytes -= bytes;
-    this.#wake();
+  /** Frees all memory of a stream. */
+  release(user: PoolUser): void {
+    this.#bytes -= this.#used.get(user) ?? 0;
+    if (!this.#used.delete(user)) return;
+    for (const waiting of this.#waiting) {
+      if (!this.#mayGrow(waiting)) continue;
+      this.#waiting.delete(waiting);
+      waiting.wake();
+    }
   }
 
-  #wake(): void {
-    for (const response of this.#open) if (this.mayGrow(response)) response.wake();
+  /** Removes a stream that has ended. */
+  leave(user: PoolUser): void {
+    this.#waiting.delete(user);
+    this.release(user);
+    if (this.#waiting.size > 0) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
+  /** The oldest response may exceed the limit. Otherwise incomplete responses would deadlock. */
+  #mayGrow(user: PoolUser): boolean {
+    return this.#bytes < user.bytesMax || this.#used.keys().next().value === user;
+  }
+
+  #scheduleCheck(): void {
+    this.#timer ??= this.#clock.setTimer(() => {
+      this.#timer = undefined;
+      if (this.#waiting.size === 0) return;
+      this.#scheduleCheck();
+      for (const user of this.#used.keys()) if (user.stalledMs() >= STALLED_MS_MAX) user.reset();
+    }, STALL_CHECK_MS);
   }
 }

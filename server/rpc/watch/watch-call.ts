@@ -9,20 +9,22 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Random } from '../../lib/random.js';
 import type { CallStats } from '../../stats/call-stats.js';
-import type {
-  StreamWatcher,
-  WatchBatch,
-  WatchOutput,
-  WatchSource,
-  WatchSpec,
-  WatchStream,
+import {
+  eventSize,
+  type LargeKind,
+  type StreamWatcher,
+  type WatchBatch,
+  type WatchOutput,
+  type WatchSource,
+  type WatchSpec,
+  type WatchStream,
 } from '../../member/member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { decodeMessage } from '../framing/codec.js';
 import { wireStatusOf } from '../call/errors.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { type Message, MessageBundle } from '../framing/message-bundle.js';
-import type { LargeResponse, LargeResponses } from './large-responses.js';
+import type { LargeResponses, PoolUser } from './large-responses.js';
 import { eventBytes, type WatchEncoder } from './watch-response.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
@@ -44,41 +46,54 @@ export interface WatchCallParts {
 const outputsMax = 8_192;
 /** Replaces `outputsMax` while the output queues of all streams together are full. */
 const outputsMin = 64;
-/** A watcher is canceled if its large response gets no memory for this long, because other clients do not read theirs. */
-const largeWaitMsMax = 30_000;
 /** The number of events encoded in one event loop iteration. */
 const sliceEvents = 512;
 const requestShape: MessageShape = { 1: FLAT, 2: FLAT, 3: FLAT };
+
+/** A response that is being joined from parts, for a watcher that accepts no fragments. */
+interface JoinedResponse {
+  readonly watcher: StreamWatcher;
+  readonly parts: Buffer[];
+  bytes: number;
+}
 
 export class WatchCall implements StreamReader {
   readonly #call: MessageStream;
   readonly #parts: WatchCallParts;
   readonly #stream: WatchStream;
+  readonly #user: PoolUser;
   #timer: Timer | undefined;
   /** True from a `write` that returned false until `drained`. */
   #isFull = false;
   /** When the stream became full, or when its client was last found to have read. */
   #lastReadAt = 0;
+  #readProgress: number | undefined;
   #isPaused = false;
   #isEncoding = false;
-  /** The response that is being joined from parts, for a watcher that accepts no fragments. */
-  #large: { readonly watcher: StreamWatcher; readonly response: LargeResponse } | undefined;
-  /** Set while that response waits for memory. */
-  #largeTimer: Timer | undefined;
-  /** The size of the large responses that were written, until `drained`. */
-  #unsentBytes = 0;
+  #joined: JoinedResponse | undefined;
   #isOver = false;
 
   constructor(call: MessageStream, parts: WatchCallParts) {
     this.#call = call;
     this.#parts = parts;
+    const { joined, single } = parts.large;
     const reader = {
       readable: () => this.#pump(),
-      isBlocked: () => this.#isBlocked || this.#largeTimer !== undefined,
+      isBlocked: () => this.#isBlocked || joined.isWaiting(this.#user) || single.isWaiting(this.#user),
+      requestMemory: (kind: LargeKind) => this.#requestMemory(kind),
       stalledMs: () => this.#stalledMs(),
       ended: () => this.end(new QuorateError('STOPPED', 'this member cannot read its history')),
     };
     this.#stream = parts.source.watch(reader, parts.caller);
+    this.#user = {
+      bytesMax: this.#stream.limits.unsentBytesMax,
+      stalledMs: reader.stalledMs,
+      wake: () => parts.clock.defer(reader.readable),
+      reset: () => {
+        call.reset?.();
+        this.end(new QuorateError('TIMEOUT', 'the client did not read a large watch response'));
+      },
+    };
     this.#armTimer();
   }
 
@@ -100,7 +115,6 @@ export class WatchCall implements StreamReader {
   }
 
   drained(): void {
-    this.#releaseUnsent();
     this.#isFull = false;
     this.#pump();
   }
@@ -125,13 +139,20 @@ export class WatchCall implements StreamReader {
     return this.#stream.queued.outputs < (this.#stream.isMemberFull ? outputsMin : outputsMax);
   }
 
-  /** A large response is completed whether or not the client reads, because other streams may wait for that. */
+  /** A joined response is completed whether or not the client reads, because other streams may wait for that. */
   get #isBlocked(): boolean {
-    return this.#isEncoding || (this.#isFull && this.#large === undefined);
+    return this.#isEncoding || (this.#isFull && this.#joined === undefined);
   }
 
   #stalledMs(): number {
-    return this.#isFull ? this.#parts.clock.now() - this.#lastReadAt : 0;
+    if (!this.#isFull) return 0;
+    if (this.#call.readProgress?.() !== this.#readProgress) this.#noteRead();
+    return this.#parts.clock.now() - this.#lastReadAt;
+  }
+
+  #noteRead(): void {
+    this.#readProgress = this.#call.readProgress?.();
+    this.#lastReadAt = this.#parts.clock.now();
   }
 
   #pump(): void {
@@ -145,10 +166,12 @@ export class WatchCall implements StreamReader {
 
   /** Writes one batch of queued events and responses. Returns false if nothing was queued. */
   #writeSome(): boolean {
-    const { encoder, stats } = this.#parts;
+    const { encoder, stats, large } = this.#parts;
+    if (!this.#isFull) large.single.release(this.#user);
+    if (this.#joined === undefined) large.joined.release(this.#user);
     const bundle = new MessageBundle();
-    while (!bundle.isFull && this.#mayTake()) {
-      const output = this.#stream.take();
+    while (!bundle.isFull) {
+      const output = this.#take();
       if (output === undefined) break;
       // Count a rejected watcher in the metrics here, because its error never becomes the stream's status.
       if ('reason' in output) stats.refused(output.reason === 'tooManyWatchers' ? 'TOO_MANY_REQUESTS' : output.reason);
@@ -157,7 +180,7 @@ export class WatchCall implements StreamReader {
         this.#encodeSliced(output, 0);
         return true;
       }
-      if (this.#large !== undefined) {
+      if (this.#joined !== undefined) {
         this.#write(bundle);
         this.#send(output);
         return true;
@@ -168,60 +191,45 @@ export class WatchCall implements StreamReader {
     return !bundle.isEmpty;
   }
 
-  /** Opens a large response if the next output starts one. Returns false while that response must wait for memory. */
-  #mayTake(): boolean {
-    const { large, clock } = this.#parts;
-    if (this.#large === undefined) {
-      const watcher = this.#stream.nextPartFor;
-      if (watcher === undefined || watcher.spec.fragment) return true;
-      const wake = (): void => clock.defer(() => this.#pump());
-      this.#large = { watcher, response: large.open(this.#stream.limits.responseBytesMax, wake) };
-    }
-    if (!large.mayGrow(this.#large.response)) {
-      this.#largeTimer ??= clock.setTimer(() => this.#abandon('TOO_MANY_REQUESTS', ''), largeWaitMsMax);
-      return false;
-    }
-    this.#largeTimer?.cancel();
-    this.#largeTimer = undefined;
-    return true;
+  /** Takes the next output and counts its memory. Returns undefined if there is none, or if it must wait for memory. */
+  #take(): WatchOutput | undefined {
+    const next = this.#stream.nextLarge;
+    const kind = this.#joined === undefined ? next?.kind : 'joined';
+    if (kind === undefined) return this.#stream.take();
+    if (!this.#requestMemory(kind)) return undefined;
+    if (next?.kind === 'joined') this.#joined ??= { watcher: next.watcher, parts: [], bytes: 0 };
+    const output = this.#stream.take();
+    if (output?.kind !== 'events') return output;
+    const bytes = output.events.reduce((sum, event) => sum + eventSize(event, output.spec.prevKv), 0);
+    this.#parts.large[kind].add(this.#user, bytes);
+    return output;
   }
 
-  /** Writes an output, or adds it to the open large response. */
+  #requestMemory(kind: LargeKind): boolean {
+    if (this.#parts.large[kind].request(this.#user)) return true;
+    this.#stream.markDelayed();
+    return false;
+  }
+
+  /** Writes an output, or adds it to the joined response. */
   #send(output: WatchOutput): void {
-    if (this.#large !== undefined && output.kind === 'events') return this.#addPart(this.#large.response, output);
-    this.#closeLarge(0);
+    if (this.#joined !== undefined && output.kind === 'events') return this.#addPart(this.#joined, output);
+    this.#joined = undefined;
     this.#writeEach(this.#parts.encoder.encode(output));
   }
 
-  #addPart(response: LargeResponse, part: WatchBatch): void {
-    const { large, encoder } = this.#parts;
-    large.add(response, encoder.eventsOf(part));
-    if (response.bytes > response.bytesMax) {
-      const detail = `revision ${part.revision} has ${response.bytes} bytes of events or more, at most ${response.bytesMax}`;
-      return this.#abandon('RESPONSE_TOO_LARGE', `${detail}: set fragment in the watch request`);
-    }
-    if (part.hasMore === true) return;
-    this.#writeEach([encoder.join(part, response.parts)]);
-    this.#closeLarge(this.#isFull ? response.bytes : 0);
-  }
-
-  #abandon(reason: 'TOO_MANY_REQUESTS' | 'RESPONSE_TOO_LARGE', detail: string): void {
-    if (this.#large !== undefined) this.#stream.abandon(this.#large.watcher, reason, detail);
-    this.#closeLarge(0);
-  }
-
-  #closeLarge(unsentBytes: number): void {
-    if (this.#large === undefined) return;
-    this.#parts.large.close(this.#large.response, unsentBytes);
-    this.#unsentBytes += unsentBytes;
-    this.#large = undefined;
-    this.#largeTimer?.cancel();
-    this.#largeTimer = undefined;
-  }
-
-  #releaseUnsent(): void {
-    if (this.#unsentBytes > 0) this.#parts.large.sent(this.#unsentBytes);
-    this.#unsentBytes = 0;
+  #addPart(response: JoinedResponse, part: WatchBatch): void {
+    const { encoder } = this.#parts;
+    const { responseBytesMax } = this.#stream.limits;
+    const events = encoder.eventsOf(part);
+    response.parts.push(events);
+    response.bytes += events.length;
+    if (response.bytes > responseBytesMax) {
+      const detail = `revision ${part.revision} has ${response.bytes} bytes of events or more, at most ${responseBytesMax}`;
+      this.#stream.abandon(response.watcher, 'RESPONSE_TOO_LARGE', `${detail}: set fragment in the watch request`);
+    } else if (part.hasMore === true) return;
+    else this.#writeEach([encoder.join(part, response.parts)]);
+    this.#joined = undefined;
   }
 
   /** Encodes a large batch of events in steps, starting at index `from`, and yields to the event loop between them. */
@@ -254,7 +262,7 @@ export class WatchCall implements StreamReader {
   #write(bundle: MessageBundle): void {
     if (bundle.isEmpty || this.#call.write(bundle) || this.#isFull) return;
     this.#isFull = true;
-    this.#lastReadAt = this.#parts.clock.now();
+    this.#noteRead();
   }
 
   #armTimer(): void {
@@ -271,8 +279,9 @@ export class WatchCall implements StreamReader {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#timer?.cancel();
-    this.#closeLarge(0);
-    this.#releaseUnsent();
+    this.#joined = undefined;
+    this.#parts.large.joined.leave(this.#user);
+    this.#parts.large.single.leave(this.#user);
     this.#stream.close();
     this.#parts.over();
   }

@@ -26,7 +26,7 @@ export class WatchCalls extends Set<WatchCall> {
 
 export function serveWatches({ streams, guard, fragmentBytes, watchCalls, ...parts }: WatchServiceOptions): void {
   const encoder = new WatchEncoder({ headerAt: (revision) => parts.source.header(revision), fragmentBytes });
-  const large = new LargeResponses();
+  const large = new LargeResponses(parts.clock);
   streams.serve(WatchDefinition, WatchDefinition.methods.watch, (stream) => {
     let unsubscribe = (): void => undefined;
     const call: WatchCall = new WatchCall(stream, {

@@ -22,7 +22,7 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);',
+        find: 'if (collected !== undefined && stream.accepts(watcher, collected)) stream.enqueueEvents(watcher, collected);',
         replace: 'if (collected !== undefined && stream.isOpen) stream.enqueueEvents(watcher, collected);',
       },
     ],
@@ -44,9 +44,9 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (collected !== undefined && stream.hasRoom) stream.enqueueEvents(watcher, collected);',
+        find: 'if (collected !== undefined && stream.accepts(watcher, collected)) stream.enqueueEvents(watcher, collected);',
         replace:
-          'if (collected !== undefined && stream.hasRoom)\n' +
+          'if (collected !== undefined && stream.accepts(watcher, collected))\n' +
           '        for (const event of collected.events) stream.enqueueEvents(watcher, new EventRun(event));',
       },
       {
@@ -95,8 +95,8 @@ const hubMutants: readonly Mutant[] = [
     replacements: [
       {
         file: 'watch/watch-hub.ts',
-        find: 'if (!watcher.stream.hasRoom) return false;',
-        replace: 'if (!watcher.stream.hasRoom) return true;',
+        find: 'if (!watcher.stream.accepts(watcher, run)) return false;',
+        replace: 'if (!watcher.stream.accepts(watcher, run)) return true;',
       },
     ],
   },

@@ -51,7 +51,7 @@ export class GrpcWatch implements ServedWatch {
       stats: { refused: () => undefined },
       progressIntervalMs,
       encoder,
-      large: new LargeResponses(),
+      large: new LargeResponses(process),
       over,
     });
     this.#call.reader = this.#watchCall;

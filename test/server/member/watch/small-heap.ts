@@ -19,7 +19,7 @@ export const VALUE_BYTES = 10_000;
 
 export class SmallHeap {
   readonly heap = new HeapAccount(HEAP_BYTES);
-  readonly large = new LargeResponses();
+  readonly large: LargeResponses;
   readonly feeder: WatchFeeder;
   readonly source: WatchSource;
   /** The number of previous values that each disk read has loaded. */
@@ -31,6 +31,7 @@ export class SmallHeap {
     limits: Partial<WatchLimits>,
   ) {
     const { node, store, process, kv } = member;
+    this.large = new LargeResponses(process);
     this.feeder = new WatchFeeder(node, store, process, {
       heap: this.heap,
       limits: { partBytesMax: 64 * 1024, ...limits },
@@ -86,6 +87,8 @@ export class StallingClient {
   readonly call: WatchCall;
   isReading = true;
   isPaused = false;
+  isReset = false;
+  readProgress = 0;
 
   constructor({ source, member, large }: SmallHeap) {
     const stream: MessageStream = {
@@ -97,6 +100,8 @@ export class StallingClient {
       },
       pause: () => void (this.isPaused = true),
       resume: () => void (this.isPaused = false),
+      readProgress: () => this.readProgress,
+      reset: () => void (this.isReset = true),
       end: () => undefined,
     };
     this.call = new WatchCall(stream, {

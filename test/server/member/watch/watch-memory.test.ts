@@ -126,7 +126,7 @@ describe.each(['live', 'past'])('a %s revision above the memory limit', (when) =
 describe('large responses without fragments', () => {
   /** Returns a member on which a client has left one response unread, and a second client waits for memory. */
   async function waiting() {
-    const { small, keys } = await loaded({ responseBytesMax: 1_500_000 });
+    const { small, keys } = await loaded({ unsentBytesMax: 500_000 });
     const stalled = new StallingClient(small).watch('data/', { prevKv: true });
     await small.settle();
     stalled.isReading = false;
@@ -145,12 +145,63 @@ describe('large responses without fragments', () => {
     expect(second.keys()).toEqual(keys);
   });
 
-  it('end with a retryable cancellation if the other client never reads', async () => {
-    const { small, second } = await waiting();
-    await small.cluster.clock.advance(30_000);
+  it('reset the stream of a client that never reads, and reach the waiting client', async () => {
+    const { small, keys, stalled, second } = await waiting();
+    await small.cluster.clock.advance(6_000);
     await small.settle();
-    expect(second.outline()).toEqual(['created 0', 'canceled 0']);
-    expect(second.responses[1]?.cancelReason).toContain('etcdserver: too many requests');
+    expect([stalled.isReset, second.keys(), small.large.bytes]).toEqual([true, keys, 0]);
+  });
+
+  it('do not reset a client that reads slowly', async () => {
+    const { small, stalled, second } = await waiting();
+    for (; stalled.readProgress < 10; stalled.readProgress += 1) await small.cluster.clock.advance(4_000);
+    expect([stalled.isReset, second.outline()]).toEqual([false, ['created 0']]);
+  });
+
+  it('do not reset a client while no other client waits', async () => {
+    const { small, stalled, second } = await waiting();
+    second.call.closed();
+    await small.cluster.clock.advance(20_000);
+    expect(stalled.isReset).toBe(false);
+  });
+
+  it('do not fill the heap with their first parts while they wait', async () => {
+    const { small, keys, stalled } = await waiting();
+    const clients: StallingClient[] = [];
+    for (let at = 0; at < 20; at += 1) {
+      clients.push(new StallingClient(small).watch('data/', { from: 102, prevKv: true }));
+      await small.settle();
+    }
+    const { bufferedBytes, limits } = small.feeder.hub;
+    expect(bufferedBytes).toBeLessThan(limits.bufferBytesMax + limits.revisionBytesMax);
+    stalled.resume();
+    await small.cluster.until(() => clients.every((client) => client.keys().length === keys.length));
+  });
+
+  it('may be larger than the heap', async () => {
+    const small = await SmallHeap.start();
+    for (let at = 0; at < 8; at += 1) await small.put(`data/${at}`, 'x'.repeat(1_100_000));
+    const client = new StallingClient(small).watch('data/', { prevKv: true });
+    await small.deleteAll();
+    await small.settle();
+    expect(client.keys()).toHaveLength(8);
+  });
+});
+
+describe('unread responses of all streams', () => {
+  it('stay within one limit, and do not delay small responses', async () => {
+    const small = await SmallHeap.start({ unsentBytesMax: 1_000_000 });
+    const stalled = Array.from({ length: 8 }, () => new StallingClient(small).watch('large'));
+    const reading = [new StallingClient(small).watch('large'), new StallingClient(small).watch('small')];
+    await small.settle();
+    for (const client of stalled) client.isReading = false;
+    await small.put('large', 'x'.repeat(200_000));
+    await small.put('small');
+    await small.settle();
+    expect(stalled.flatMap((client) => client.keys())).toHaveLength(5);
+    expect(reading.flatMap((client) => client.keys())).toEqual(['small']);
+    await small.cluster.clock.advance(6_000);
+    expect(reading.flatMap((client) => client.keys())).toEqual(['large', 'small']);
   });
 });
 
