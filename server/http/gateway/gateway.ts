@@ -5,7 +5,7 @@
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { CloseLog } from '../../rpc/listener/close-log.js';
-import type { LocalStatus, LocalStream } from '../../rpc/call/in-process.js';
+import type { LocalStatus } from '../../rpc/call/in-process.js';
 import { tooLargeText } from '../../rpc/framing/message-frame.js';
 import { timeoutMsFrom } from '../../rpc/framing/headers.js';
 import { BadBody, bodyOf } from '../body.js';
@@ -15,7 +15,7 @@ import { JSON_TYPE, text } from '../routes.js';
 import { fail, failStream, failureOf } from './failures.js';
 import { BadJson, messageFromJson } from './json-request.js';
 import { JsonSplitter } from './json-splitter.js';
-import { openJsonStream } from './json-stream.js';
+import { type JsonStream, openJsonStream, type Piece } from './json-stream.js';
 import { JsonText, PIECE } from './json-text.js';
 import { type GatewayMethod, gatewayMethods } from './methods.js';
 import { WebSockets } from './web-sockets.js';
@@ -125,7 +125,8 @@ export class Gateway {
       } catch (error) {
         request.removeAllListeners('data');
         stream.cancel();
-        if (exchange.response.headersSent) failStream(exchange, failureOf(error));
+        if (stream.isMidResponse()) exchange.response.destroy();
+        else if (exchange.response.headersSent) failStream(exchange, failureOf(error));
         else fail(exchange, failureOf(error));
       }
     };
@@ -149,13 +150,13 @@ export class Gateway {
     );
   }
 
-  #open(exchange: Exchange, method: GatewayMethod): LocalStream {
+  #open(exchange: Exchange, method: GatewayMethod): JsonStream {
     const { request, response } = exchange;
     const stream = openJsonStream(method, callerOf(request, this.#parts.inProcess), {
       suffix: '\n',
-      write(json) {
+      write(piece) {
         if (!response.headersSent) response.writeHead(200, OK_HEADERS);
-        return writeChunk(exchange, json);
+        return writePiece(response, piece);
       },
       end: (status) => endStream(exchange, status),
     });
@@ -174,16 +175,18 @@ function timeoutIn({ headers: { 'grpc-timeout': header } }: IncomingMessage): nu
 }
 
 /**
- * Writes `text` as its own HTTP chunk, because gateway clients parse each chunk as one message. Node.js 24 merges the
- * writes of one tick into a single chunk, unless the socket is already corked.
+ * Writes all pieces of a response as one HTTP chunk, because gateway clients parse each chunk as one message. This
+ * function frames the chunk itself: Node.js makes a chunk of each write, and Node.js 24 of all writes of one tick.
  */
-function writeChunk({ request, response }: Exchange, text: Buffer): boolean {
-  const socket = request.httpVersionMajor === 1 ? response.socket : null;
-  if (socket?.writableCorked === 0) {
-    socket.cork();
-    process.nextTick(() => socket.uncork());
-  }
-  return response.write(text);
+function writePiece(response: ServerResponse, { json, isFirst, isLast, totalBytes }: Piece): boolean {
+  // HTTP/1.0 and HTTP/2 have no chunks.
+  if (!response.chunkedEncoding) return response.write(json);
+  response.chunkedEncoding = false;
+  if (isFirst) response.write(`${totalBytes().toString(16)}\r\n`);
+  let hasRoom = response.write(json);
+  if (isLast) hasRoom = response.write('\r\n');
+  response.chunkedEncoding = true;
+  return hasRoom;
 }
 
 /** Resolves when the response accepts more data or is closed. */

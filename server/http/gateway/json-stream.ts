@@ -4,34 +4,45 @@ import type { Caller } from '../caller.js';
 import { JsonText, PIECE } from './json-text.js';
 import type { GatewayMethod } from './methods.js';
 
-/**
- * A response of up to this many protobuf bytes is written at once, because some clients parse each HTTP chunk as one
- * message. A larger response is converted piece by piece, as fast as the client reads.
- */
-export const WHOLE_BYTES_MAX = 16 * 1024 * 1024;
+/** A response of more protobuf bytes is converted piece by piece, as fast as the client reads. */
+const WHOLE_BYTES_MAX = 256 * 1024;
+
+/** A response or a piece of it. */
+export interface Piece {
+  /** A Buffer, so that unsent text is outside the heap. */
+  readonly json: Buffer;
+  readonly isFirst: boolean;
+  readonly isLast: boolean;
+  /** Returns the size of the whole response. A large response is converted once more for that. */
+  readonly totalBytes: () => number;
+}
+
+export interface JsonStream extends LocalStream {
+  /** Returns true if only a part of a response was written, so that no other message can follow. */
+  isMidResponse(): boolean;
+}
 
 export interface StreamListener {
   /** Appended to each response. */
   readonly suffix: string;
-  /**
-   * Receives a response or a piece of it, as a Buffer, so that unsent text is outside the heap. Returning false pauses
-   * the responses until `LocalStream.resume`.
-   */
-  write(json: Buffer, isLast: boolean): boolean;
+  /** Returning false pauses the responses until `LocalStream.resume`. */
+  write(piece: Piece): boolean;
   /** Called once, after the last response. */
   end(status: LocalStatus): void;
 }
 
-export function openJsonStream(method: GatewayMethod, caller: Caller, listener: StreamListener): LocalStream {
+export function openJsonStream(method: GatewayMethod, caller: Caller, listener: StreamListener): JsonStream {
   /** The responses that are not completely written. The call is paused meanwhile, so they belong to one write. */
   const unwritten: Iterator<Piece, undefined>[] = [];
   let isFull = false;
+  let isMidResponse = false;
   let ending: LocalStatus | undefined;
   const flush = (): void => {
     while (!isFull && unwritten.length > 0) {
       const piece = unwritten[0]?.next().value;
-      if (piece?.isLast !== false) unwritten.shift();
-      if (piece !== undefined) isFull = !listener.write(piece.json, piece.isLast);
+      isMidResponse = piece?.isLast === false;
+      if (!isMidResponse) unwritten.shift();
+      if (piece !== undefined) isFull = !listener.write(piece);
     }
     if (isFull) stream.pause();
     if (ending === undefined || unwritten.length > 0) return;
@@ -39,7 +50,7 @@ export function openJsonStream(method: GatewayMethod, caller: Caller, listener: 
     ending = undefined;
   };
   const onMessage = (bytes: Uint8Array): void => {
-    unwritten.push(piecesOf(new JsonText(method.response, bytes), bytes.length <= WHOLE_BYTES_MAX, listener.suffix));
+    unwritten.push(piecesOf(method, bytes, listener.suffix));
     flush();
   };
   const onEnd = (status: LocalStatus): void => {
@@ -49,6 +60,7 @@ export function openJsonStream(method: GatewayMethod, caller: Caller, listener: 
   const stream = caller.inProcess.stream(method.path, caller.metadata, { onMessage, onEnd }, caller.from);
   return {
     ...stream,
+    isMidResponse: () => isMidResponse,
     resume() {
       isFull = false;
       stream.resume();
@@ -61,19 +73,22 @@ export function openJsonStream(method: GatewayMethod, caller: Caller, listener: 
   };
 }
 
-interface Piece {
-  readonly json: Buffer;
-  readonly isLast: boolean;
+function* piecesOf(method: GatewayMethod, bytes: Uint8Array, suffix: string): Generator<Piece, undefined> {
+  const [head, tail] = ['{"result":', `}${suffix}`];
+  const text = new JsonText(method.response, bytes);
+  const totalBytes = (): number => head.length + sizeOf(new JsonText(method.response, bytes)) + tail.length;
+  // The strings stay inside this function, because a paused generator would keep them on the heap.
+  const nextPiece = (isFirst: boolean): Piece => {
+    const body = text.next(bytes.length <= WHOLE_BYTES_MAX ? Infinity : PIECE) ?? '';
+    const isLast = text.isDone;
+    const json = Buffer.from(`${isFirst ? head : ''}${body}${isLast ? tail : ''}`);
+    return { json, isFirst, isLast, totalBytes: isFirst && isLast ? () => json.length : totalBytes };
+  };
+  for (let isFirst = true; !text.isDone; isFirst = false) yield nextPiece(isFirst);
 }
 
-function* piecesOf(text: JsonText, isWhole: boolean, suffix: string): Generator<Piece, undefined> {
-  const kept: Buffer[] = [];
-  let piece = `{"result":${text.next(PIECE) ?? ''}`;
-  for (let next = text.next(PIECE); next !== undefined; next = text.next(PIECE)) {
-    if (isWhole) kept.push(Buffer.from(piece));
-    else yield { json: Buffer.from(piece), isLast: false };
-    piece = next;
-  }
-  const last = Buffer.from(`${piece}}${suffix}`);
-  yield { json: kept.length === 0 ? last : Buffer.concat([...kept.splice(0), last]), isLast: true };
+function sizeOf(text: JsonText): number {
+  let bytes = 0;
+  for (let piece = text.next(PIECE); piece !== undefined; piece = text.next(PIECE)) bytes += Buffer.byteLength(piece);
+  return bytes;
 }

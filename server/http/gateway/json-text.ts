@@ -45,6 +45,10 @@ export class JsonText {
     this.#open(type, bytes.length);
   }
 
+  get isDone(): boolean {
+    return this.#frames.length === 0;
+  }
+
   /** Returns the next `length` or so characters of JSON (a long value is not split), or undefined at the end. */
   next(length: number): string | undefined {
     for (let frame = this.#frames.at(-1); frame !== undefined; frame = this.#frames.at(-1)) {

@@ -60,7 +60,7 @@ function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller, heap: 
   let isFull = false;
   const stream = openJsonStream(method, caller, {
     suffix: '',
-    write(json, isLast) {
+    write({ json, isLast }) {
       socket.send(json, { binary: false, fin: isLast }, () => {
         if (!isFull || socket.bufferedAmount >= UNSENT_BYTES_MAX) return;
         isFull = false;
@@ -79,7 +79,7 @@ function bridge(socket: WebSocket, method: GatewayMethod, caller: Caller, heap: 
       socket.pause();
       stream.send(messageFromJson(method.request, data.toString(), heap), () => socket.resume());
     } catch (error) {
-      socket.send(streamFailure(failureOf(error)));
+      if (!stream.isMidResponse()) socket.send(streamFailure(failureOf(error)));
       socket.close(closeCodes.badMessage);
       stream.cancel();
       socket.resume();

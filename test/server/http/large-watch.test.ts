@@ -1,19 +1,20 @@
 /** Watches over HTTP whose response is too large to convert to JSON at once. */
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
+import { connect } from 'node:net';
 import { createInterface } from 'node:readline';
 import { WatchResponse } from '@quorate/proto/etcd/watch.js';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import type { Caller } from '../../../server/http/caller.js';
-import { openJsonStream, WHOLE_BYTES_MAX } from '../../../server/http/gateway/json-stream.js';
+import { openJsonStream } from '../../../server/http/gateway/json-stream.js';
 import { type GatewayMethod, gatewayMethods } from '../../../server/http/gateway/methods.js';
 import type { LocalStreamHandler } from '../../../server/rpc/call/in-process.js';
 import { del, put, txn } from '../node/requests.js';
 import { type ClientPort, openPort } from './client-port.js';
 
 const VALUE_BYTES = 1_000_000;
-const KEYS = Array.from({ length: Math.ceil(WHOLE_BYTES_MAX / VALUE_BYTES) }, (_, at) => `k${at}`);
+const KEYS = Array.from({ length: 17 }, (_, at) => `k${at}`);
 const CREATE = JSON.stringify({
   create_request: { key: btoa('k'), range_end: btoa('l'), start_revision: 3, prev_kv: true },
 });
@@ -47,7 +48,11 @@ it('the gateway converts a large response only as fast as the client reads, and 
   const json = openJsonStream(
     gatewayMethods().get('/v3/watch') as GatewayMethod,
     { inProcess: { stream } } as unknown as Caller,
-    { suffix: '', write: ({ length }) => written.push(length) < 0, end: ({ name }) => void written.push(name) },
+    {
+      suffix: '',
+      write: ({ json: { length } }) => written.push(length) < 0,
+      end: ({ name }) => void written.push(name),
+    },
   );
   const events = KEYS.map(() => ({ kv: { value: Buffer.alloc(VALUE_BYTES) } }));
   handler?.onMessage(WatchResponse.encode(WatchResponse.fromPartial({ events })).finish());
@@ -62,6 +67,30 @@ it('the gateway sends a large response as one line', async () => {
   const counts: number[] = [];
   for await (const line of await linesOf('/v3/watch', CREATE)) if (counts.push(eventsIn(line)) === 2) break;
   expect(counts).toEqual([0, KEYS.length]);
+});
+
+it('the gateway sends each response as one HTTP chunk', async () => {
+  const socket = connect(port.port, '127.0.0.1').setEncoding('latin1');
+  onTestFinished(() => void socket.destroy());
+  socket.write(`POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${CREATE.length}\r\n\r\n${CREATE}`);
+  let [received, tail] = ['', ''];
+  for await (const text of socket as AsyncIterable<string>) {
+    received += text;
+    tail = (tail + text).slice(-6);
+    if (tail === ']}}\n\r\n') break;
+  }
+  const lines = received.slice(received.indexOf('\r\n\r\n') + 4, -2).split('\r\n');
+  expect(lines.length).toBe(4);
+  const [, , size = '', json = ''] = lines;
+  expect([Number.parseInt(size, 16), eventsIn(json)]).toEqual([json.length, KEYS.length]);
+});
+
+it('the gateway closes the connection if a bad request interrupts a large response', async () => {
+  const sent = request(`${port.url}/v3/watch`, { method: 'POST' }).on('error', () => undefined);
+  sent.write(CREATE);
+  const [response] = (await once(sent, 'response')) as [IncomingMessage];
+  response.on('data', (piece: Buffer) => piece.includes('"events"') && sent.write('not JSON'));
+  expect(String(await once(response, 'error'))).toContain('aborted');
 });
 
 it('a WebSocket sends a large response as one text message', async () => {
