@@ -6,13 +6,12 @@
 import { AsyncResource } from 'node:async_hooks';
 import * as timers from 'node:timers';
 import type { Timer } from '../server/lib/clock.js';
-import { hasWaitingSlices } from '../server/rpc/call/time-slices.js';
 import { TestClusterError } from './errors.js';
 import { drive } from './virtual/event-loop.js';
 import { UNITS_PER_MS, VirtualTime } from './virtual/time.js';
 
 /** Captured at import, because a test may install fake timers. */
-const { setTimeout, clearTimeout, setImmediate } = timers;
+const { setTimeout, clearTimeout } = timers;
 
 /** An event with at most this delay is part of a request in flight: a message, a disk write or a batching delay. */
 const IN_FLIGHT_UNITS = 5 * UNITS_PER_MS;
@@ -183,12 +182,6 @@ export class Scheduler {
   /** Runs the next event. Returns false if there is none that may run now. */
   #step(): boolean {
     if (this.#end !== undefined) return false;
-    // A member encodes large responses across iterations of the real event loop, which must take no virtual time.
-    if (hasWaitingSlices()) {
-      this.#isDriving = false;
-      setImmediate(() => this.#wake());
-      return false;
-    }
     const { time } = this;
     const event =
       this.#finished(time.now - SETTLE_UNITS_MAX) ??

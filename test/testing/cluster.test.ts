@@ -37,6 +37,18 @@ describe('requests', () => {
     expect(cluster.now).toBeLessThan(500);
   });
 
+  it('deliver a large value and a large watch batch while the clock advances', async () => {
+    const cluster = await start({ members: 1 });
+    const client = await cluster.connect('a');
+    for (let place = 0; place < 6; place += 1) await client.kv.put(`k${place}`, Buffer.alloc(500_000));
+    const watch = client.watch({ prefix: 'k' }, { initial: true, prevKv: true })[Symbol.asyncIterator]();
+    const [entry] = await Promise.all([client.kv.get('k0'), watch.next(), cluster.advance(60_000)]);
+    expect(entry?.value.length).toBe(500_000);
+    expect((await watch.next()).value).toHaveProperty('kind', 'synced');
+    const [batch] = await Promise.all([watch.next(), client.kv.delete({ prefix: 'k' }), cluster.advance(60_000)]);
+    expect(batch.value).toHaveProperty('events.length', 6);
+  });
+
   it('can be large, with the same timing in every run', async () => {
     const run = async () => {
       const cluster = await start();

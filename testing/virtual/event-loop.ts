@@ -3,6 +3,7 @@
  * next `process.nextTick` callback, so a step needs no iteration of the libuv event loop.
  */
 import * as timers from 'node:timers';
+import { hasWaitingSlices } from '../../server/rpc/call/time-slices.js';
 
 // Captured at import, so that fake timers cannot stop a run. Fakes that were installed earlier have a `clock` property.
 const { setImmediate } = timers;
@@ -20,6 +21,11 @@ export function drive(step: () => boolean): Promise<void> {
     let left = STEPS_PER_ITERATION;
     const next = (): void => afterMicrotasks(run);
     const run = (): void => {
+      // A member encodes large responses across iterations of the real event loop, which must take no virtual time.
+      if (hasWaitingSlices()) {
+        setImmediate(run);
+        return;
+      }
       try {
         if (!step()) {
           resolve();

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { nextSlice } from '../../../server/rpc/call/time-slices.js';
 import { drive } from '../../../testing/virtual/event-loop.js';
 
 it('drains all microtasks between two steps', async () => {
@@ -15,6 +16,19 @@ it('drains all microtasks between two steps', async () => {
     return step < 3;
   });
   expect(seen.slice(0, 5)).toEqual(['step 1', 'end of 1', 'step 2', 'end of 2', 'step 3']);
+});
+
+it('runs no step while a member encodes a large response in slices', async () => {
+  let [steps, isEncoded] = [0, false];
+  await drive(() => {
+    steps += 1;
+    if (steps === 1)
+      void nextSlice()
+        .then(nextSlice)
+        .then(() => (isEncoded = true));
+    return !isEncoded;
+  });
+  expect(steps).toBe(2);
 });
 
 it('rejects with what a step throws', async () => {
