@@ -97,12 +97,16 @@ export class WatchHub {
     return this.#buffers.bytes;
   }
   /**
-   * The most heap that one batch or slice of several events may take now. While the buffers are full, a batch must leave
+   * The most heap that one live batch of several events may take now. While the buffers are full, a batch must leave
    * its queue in one part, because a client may stop reading after the first.
    */
   get batchBytesMax(): number {
     const { revisionBytesMax, partBytesMax } = this.limits;
     return this.#buffers.hasRoom ? revisionBytesMax : Math.min(revisionBytesMax, partBytesMax);
+  }
+  /** Like `batchBytesMax`, for a slice of history. A slice may be a part of a revision, whose fragments are small. */
+  get historyBytesMax(): number {
+    return Math.min(this.batchBytesMax, this.#buffers.hasRoom ? Infinity : this.limits.smallBytesMax);
   }
   /** The number of watchers that are still catching up. */
   get watchersBehind(): number {
@@ -227,7 +231,7 @@ export class WatchHub {
   feedRecent(audience: Audience): boolean {
     const { main, sub } = audience.from;
     if (main < this.#recent.first || sub > 0) return false;
-    const slice = this.#recent.slice(main, this.batchBytesMax);
+    const slice = this.#recent.slice(main, this.historyBytesMax);
     if (slice.to < main) return false;
     this.feed(audience, slice);
     return true;

@@ -59,8 +59,12 @@ const ENTRY_HEAP_BYTES = 160;
 /** An item in the output queue: either a control response (created, progress, ...) or a batch of events. */
 type Entry = { readonly output: WatchOutput; readonly watcher?: never; readonly bytes: number } | BatchEntry;
 
-/** `hasMore` is set if the next entry continues the batch's revision. */
-type BatchEntry = WaitingBatch & { readonly watcher: StreamWatcher; readonly hasMore: boolean };
+interface BatchEntry extends WaitingBatch {
+  readonly watcher: StreamWatcher;
+  /** Whether the batch is one of several parts of a revision. `hasMore` is set on all of them but the last. */
+  readonly isPart: boolean;
+  readonly hasMore: boolean;
+}
 
 /** Replaces a taken entry in the output queue, so that its events can be garbage collected. */
 const TAKEN: Entry = { output: { kind: 'progress', watchId: ALL_WATCHERS, revision: 0 }, bytes: 0 };
@@ -136,15 +140,20 @@ export class WatchStream {
   get nextLarge(): { readonly watcher: StreamWatcher; readonly kind: LargeKind } | undefined {
     const entry = this.#queue[this.#taken];
     if (entry?.watcher === undefined) return undefined;
-    const kind = this.#largeKind(entry.watcher, entry.run, entry.hasMore);
+    const kind = this.#largeKind(entry.watcher, entry.run, entry.isPart, this.#takenEvents);
     return kind === undefined ? undefined : { watcher: entry.watcher, kind };
   }
 
-  #largeKind({ spec }: StreamWatcher, run: EventRun, isPart: boolean): LargeKind | undefined {
-    const { partBytesMax, smallBytesMax } = this.#host.limits;
-    const bytes = run.bytes(spec.prevKv);
-    if (!spec.fragment && (isPart || (bytes > partBytesMax && run.count > 1))) return 'joined';
-    return bytes > smallBytesMax ? 'single' : undefined;
+  /** Returns the memory that a batch needs to send its part that starts at event `from`. */
+  #largeKind(watcher: StreamWatcher, run: EventRun, isPart: boolean, from = 0): LargeKind | undefined {
+    const { fragment, prevKv } = watcher.spec;
+    if (!fragment && this.#isSplit(watcher, run, isPart)) return 'joined';
+    const bytes = isPart ? bytesOf(run.events[from] ?? run.last, prevKv) : run.bytes(prevKv);
+    return bytes > this.#host.limits.smallBytesMax ? 'single' : undefined;
+  }
+
+  #isSplit({ spec }: StreamWatcher, run: EventRun, isPart: boolean): boolean {
+    return isPart || (run.count > 1 && run.bytes(spec.prevKv) > this.#host.limits.partBytesMax);
   }
 
   /**
@@ -289,9 +298,14 @@ export class WatchStream {
   }
 
   /** Returns the index after the last event of the oldest entry's next part. A part has at least one event. */
-  #endOfPart({ watcher, run, bytes }: BatchEntry): number {
-    const { partBytesMax } = this.#host.limits;
-    if (bytes - OUTPUT_OVERHEAD_BYTES <= partBytesMax) return run.count;
+  #endOfPart({ watcher, run, isPart }: BatchEntry): number {
+    if (!this.#isSplit(watcher, run, isPart)) return run.count;
+    const { limits } = this.#host;
+    // Small fragments never wait for the memory that other streams use. A whole batch is split as in etcd.
+    const partBytesMax = Math.min(
+      limits.partBytesMax,
+      isPart && watcher.spec.fragment ? limits.smallBytesMax : Infinity,
+    );
     let partBytes = 0;
     for (let end = this.#takenEvents; ; end += 1) {
       const event = run.events[end];
@@ -333,7 +347,7 @@ export class WatchStream {
       waiting.bytes += bytes;
       this.#bytes += bytes;
     } else {
-      watcher.waiting = this.#pushBatch(watcher, run, false);
+      watcher.waiting = this.#pushBatch(watcher, run);
     }
     this.#host.filled(this);
   }
@@ -347,7 +361,7 @@ export class WatchStream {
     this.#isDelayed = true;
     watcher.isQuiet = false;
     watcher.waiting = undefined;
-    if (run !== undefined) this.#pushBatch(watcher, run, nextSub !== undefined);
+    if (run !== undefined) this.#pushBatch(watcher, run, true, nextSub !== undefined);
     else if (nextSub === undefined) {
       this.#push({ output: { kind: 'events', watchId, spec, revision, events: [] }, bytes: OUTPUT_OVERHEAD_BYTES });
     }
@@ -406,9 +420,9 @@ export class WatchStream {
     for (const output of postponed) this.#enqueueControl(output);
   }
 
-  #pushBatch(watcher: StreamWatcher, run: EventRun, hasMore: boolean): BatchEntry {
+  #pushBatch(watcher: StreamWatcher, run: EventRun, isPart = false, hasMore = false): BatchEntry {
     const bytes = run.bytes(watcher.spec.prevKv) + OUTPUT_OVERHEAD_BYTES;
-    const batch = { watcher, run, bytes, controlCount: this.#controlCount, hasMore };
+    const batch = { watcher, run, bytes, controlCount: this.#controlCount, isPart, hasMore };
     this.#push(batch);
     return batch;
   }

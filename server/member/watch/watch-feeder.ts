@@ -101,7 +101,7 @@ export class WatchFeeder {
     const heap = this.#heap;
     // Leave half of the reservable heap to requests.
     const freeBytes = Math.max(SLICE_BYTES_MIN, Math.floor((heap.reservableBytes - heap.reservedBytes) / 2));
-    const bytesMax = Math.min(this.hub.batchBytesMax, freeBytes);
+    const bytesMax = Math.min(this.hub.historyBytesMax, freeBytes);
     heap.hold(bytesMax);
     try {
       await this.#feed(audience, bytesMax);

@@ -81,8 +81,9 @@ export class WatchHistory {
     let [last, readBytes, heapBytes] = [from.main, 0, 0];
     const scan = await this.#store.scanRevisions(upTo, from.main, from.sub);
     try {
-      for (;;) {
-        const found = await scan.nextRevisions(READ_RECORDS);
+      // A small slice starts with a short read, because it would discard most records of a full one.
+      for (let count = bytesMax < sliceBytesMax ? 2 : READ_RECORDS; ; count *= 4) {
+        const found = await scan.nextRevisions(Math.min(count, READ_RECORDS));
         if (found.length === 0) return { records, withPrevKv, to: upTo };
         for (const record of found) {
           const { kv, revision } = record;

@@ -189,6 +189,17 @@ describe('large responses without fragments', () => {
 });
 
 describe('unread responses of all streams', () => {
+  it('do not delay the fragments of a large revision', async () => {
+    const { small, keys } = await loaded({ unsentBytesMax: 100_000, smallBytesMax: 25_000 });
+    const watch = () => new StallingClient(small).watch('data/', { prevKv: true, fragment: true });
+    const [stalled, reading] = [Array.from({ length: 8 }, watch), watch()];
+    await small.settle();
+    for (const client of stalled) client.isReading = false;
+    await small.deleteAll();
+    await small.settle();
+    expect([reading.keys(), small.large.bytes]).toEqual([keys, 0]);
+  });
+
   it('stay within one limit, and do not delay small responses', async () => {
     const small = await SmallHeap.start({ unsentBytesMax: 1_000_000 });
     const stalled = Array.from({ length: 8 }, () => new StallingClient(small).watch('large'));
