@@ -119,6 +119,8 @@ class RecordCheck {
         return;
       case 'canceled':
         this.#isCanceled = true;
+        // Clients discard the fragments of a response that a cancellation interrupts.
+        this.#fragment = [];
         this.#takeCanceled(responses.compactRevision);
         return;
     }

@@ -5,6 +5,7 @@ import { DRILLS } from '../drills/drills.js';
 import { FULL_STORE_SEEDS } from '../sim/plan/draw-full-store.js';
 import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
 import { shuffled, streamOf } from '../../testing/virtual/draws.js';
+import { WATCH_PARTS_SEEDS } from '../sim/plan/draw-watch-limits.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
 import {
   benchStep,
@@ -24,12 +25,13 @@ interface Part {
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** Seeds with every kind of client, with only key-value clients and disk loss, with recipes, and with a full store. */
+/** Seeds with every kind of client, with only key-value clients and disk loss, with recipes, a full store or watch parts. */
 const SEED_RANGES = [
-  { from: 4_000_000_000, to: 4_250_000_000, share: 0.5 },
+  { from: 4_000_000_000, to: 4_250_000_000, share: 0.45 },
   { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.15 },
   { ...RECIPE_SEEDS, share: 0.2 },
   { ...FULL_STORE_SEEDS, share: 0.15 },
+  { ...WATCH_PARTS_SEEDS, share: 0.05 },
 ] as const;
 
 /** A shorter soak does not write enough history on two cores. */

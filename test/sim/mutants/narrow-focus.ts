@@ -6,6 +6,7 @@ import { drawLeaseCheckpointMs } from '../plan/draw-lease-checkpoint.js';
 import { hasRequestPauses, REQUEST_PAUSE_SEEDS } from '../plan/draw-request-pauses.js';
 import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { hasSnapshotReplay, SNAPSHOT_REPLAY_SEEDS } from '../plan/draw-snapshot-replay.js';
+import { WATCH_PARTS_SEEDS } from '../plan/draw-watch-limits.js';
 import * as is from './conditions.js';
 import { CRON, DISK_LOSS, type Focus, GRANTS, LEASES, SDK_GRANTS, SESSIONS, WATCHES } from './focus.js';
 
@@ -128,6 +129,13 @@ export const SWEEPS = calmWatches(
   prevKvs,
   is.kvMix(({ actions }) => is.weightOf(actions, 'sweep') > 0),
 );
+export const REVISION_PARTS: Focus = {
+  ...calmWatches(
+    diskHistory,
+    is.watchLimits(({ revisionBytesMax }) => revisionBytesMax === 500),
+  ),
+  from: WATCH_PARTS_SEEDS.from,
+};
 export const FRAGMENTS = calmWatches(
   is.watchMix((mix) => mix.fragmentPercent > 0 && mix.wirePercent > 0 && mix.streamOptions.fragmentBytes === 120),
 );

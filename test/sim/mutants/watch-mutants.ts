@@ -356,6 +356,18 @@ const historyMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'event lost between the parts of a revision',
+    focus: NARROW.REVISION_PARTS,
+    hazard: 'The event that did not fit into a part of a large revision is missing from the next part too.',
+    replacements: [
+      {
+        file: 'member/watch/watch-history.ts',
+        find: 'nextSub: revision.sub }',
+        replace: 'nextSub: revision.sub + 1 }',
+      },
+    ],
+  },
+  {
     name: 'prev_kv of the wrong revision',
     hazard: 'Historical events carry the previous value from one revision too early.',
     replacements: [

@@ -1,11 +1,14 @@
 /** A watch stream that reads directly from the member, without gRPC, as in-process consumers do. */
 import type { StreamReader, WatchOutput, WatchSource, WatchStream } from '../../../server/member/member.js';
+import type { Event } from '../../../server/state/model/result.js';
 import type { Outlet, ServedWatch } from './watch-stream.js';
 import type { SimWatchRequest, SimWatchResponse } from './watch-ports.js';
 
 export class DirectWatch implements ServedWatch, StreamReader {
   readonly #outlet: Outlet;
   readonly #stream: WatchStream;
+  /** The events of a batch whose last part was not taken yet. */
+  #parts: readonly Event[] = [];
   #isOver = false;
 
   constructor(source: Pick<WatchSource, 'watch'>, outlet: Outlet) {
@@ -39,7 +42,10 @@ export class DirectWatch implements ServedWatch, StreamReader {
     while (this.#outlet.hasRoom) {
       const output = this.#stream.take();
       if (output === undefined) return;
-      this.#outlet.send(responseFrom(output));
+      const events = output.kind === 'events' ? [...this.#parts, ...output.events] : [];
+      const hasMore = output.kind === 'events' && output.hasMore === true;
+      this.#parts = hasMore ? events : [];
+      if (!hasMore) this.#outlet.send(responseFrom(output, events));
     }
   }
 
@@ -49,8 +55,8 @@ export class DirectWatch implements ServedWatch, StreamReader {
   }
 }
 
-function responseFrom(output: WatchOutput): SimWatchResponse {
+function responseFrom(output: WatchOutput, events: readonly Event[]): SimWatchResponse {
   if (output.kind !== 'events') return output;
-  const { kind, watchId, revision, events } = output;
+  const { kind, watchId, revision } = output;
   return { kind, watchId, revision, events, isFragment: false };
 }
