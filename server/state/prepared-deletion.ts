@@ -31,8 +31,11 @@ export class PreparedDeletion {
   readonly #sliceKeys: number;
   /** How many more keys may be visited before the scan for the keys to delete yields. */
   #budget = 0;
-  /** The delete exceeds the write size limits and will be rejected, so collecting more keys would waste memory. */
-  #isTooLarge = false;
+  /**
+   * Collecting more keys would waste memory: the delete exceeds the write size limits and will be rejected, or its
+   * ranges overlap. The memory budget has room for only one deletion of each key.
+   */
+  #isStopped = false;
 
   private constructor(store: Store, command: Command, sliceKeys: number) {
     this.#store = store;
@@ -66,28 +69,32 @@ export class PreparedDeletion {
   *#prepare(command: Command): Slices {
     if (command.kind === 'deleteRange') yield* this.#prepareRange(command, 'delete');
     else if (command.kind === 'txn') {
-      for (const op of plainOpsOf(decidePath(this.#store, command))) {
-        if (op.kind === 'deleteRange' && !isSingleKey(op)) yield* this.#prepareRange(op, 'txn');
-      }
+      const ranges = plainOpsOf(decidePath(this.#store, command)).flatMap((op) =>
+        op.kind === 'deleteRange' && !isSingleKey(op) ? [op] : [],
+      );
+      const seen = ranges.length > 1 ? new Set<ByteString>() : undefined;
+      for (const range of ranges) yield* this.#prepareRange(range, 'txn', seen);
     } else {
       const cause = command.kind === 'leaseRevoke' ? 'leaseRevoked' : 'leaseExpired';
       for (const id of leasesEndedBy(this.#store, command)) yield* this.#prepareLease(id, cause);
     }
   }
 
-  *#prepareRange(range: KeyRange, cause: DeleteCause): Slices {
+  /** `seen` collects the keys of all ranges of a transaction. */
+  *#prepareRange(range: KeyRange, cause: DeleteCause, seen?: Set<ByteString>): Slices {
     const deletions: KeyDeletion[] = [];
     let next: ByteString | undefined = range.key;
-    while (next !== undefined && !this.#isTooLarge) {
+    while (next !== undefined && !this.#isStopped) {
       if (this.#budget === 0) yield;
       next = this.#store.liveKeys.scan(next, endOf(range), this.#budget, (history, key) => {
         this.#budget -= 1;
         deletions.push(allocateDeletion(history, cause));
-        this.#isTooLarge = this.#size.addDelete({ key, rangeEnd: '' }) !== undefined;
-        return !this.#isTooLarge;
+        this.#isStopped = seen?.has(key) === true || this.#size.addDelete({ key, rangeEnd: '' }) !== undefined;
+        seen?.add(key);
+        return !this.#isStopped;
       });
     }
-    if (!this.#isTooLarge) this.keys.set(range, deletions);
+    if (!this.#isStopped) this.keys.set(range, deletions);
   }
 
   *#prepareLease(id: bigint, cause: DeleteCause): Slices {
