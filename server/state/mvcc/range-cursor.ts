@@ -21,14 +21,14 @@ export const RANGE_SLICE_KEYS = 2048;
 /** The heap of a selected key in the growing array and in the runs of a sort, and of an old version's numbers. */
 const SELECTED_KEY_BYTES = 20;
 const PAST_VERSION_BYTES = 64;
+/** The heap of an old version until it is supplied: its entries in the lists of the fetch, and its disk record. */
+const MISSING_VERSION_BYTES = 200;
 /** The heap of a key in the result. Without its value, the key is a copy. */
 const RESULT_KEY_BYTES = 12;
 const KEY_COPY_BYTES = 88;
 
 /** What the caller does next. `more`: step(). `missing`: fetch missing() and supply() it. `done`: take result(). */
 export type RangeProgress = 'more' | 'missing' | 'done';
-
-type Missing = PastVersion & { readonly position: number };
 
 type Phase = 'select' | 'fetch' | 'sort' | 'shape';
 /**
@@ -56,12 +56,16 @@ export class RangeCursor {
   #sort: SlicedSort<SelectedVersion> | undefined;
   /** The index of the selected version at which fetching old values or building the result resumes. */
   #walked = 0;
-  #missing: Missing[] = [];
+  /** The indexes of the selected versions that the caller must supply. */
+  #missing: number[] = [];
   readonly #kvs: KeyValue[] = [];
   #more = false;
   #isClosed = false;
 
-  /** Runs the first step at once, so a small read of current values completes without holding back compaction. */
+  /**
+   * Runs the first step at once, unless `maxKeys` is 0. A small read of current values so completes without holding back
+   * compaction.
+   */
   constructor(store: Store, query: RangeQuery, at: Revision, maxKeys: number) {
     this.revision = store.revision;
     this.#store = store;
@@ -70,7 +74,7 @@ export class RangeCursor {
     this.#plan = planRange(query);
     this.#phases = this.#plan.needsValues ? PHASES_BY_VALUE : PHASES;
     this.#nextKey = query.key;
-    if (this.step(maxKeys) !== 'done') this.#pin = store.pins.pin(at.main);
+    if (maxKeys === 0 || this.step(maxKeys) !== 'done') this.#pin = store.pins.pin(at.main);
   }
 
   get progress(): RangeProgress {
@@ -85,7 +89,8 @@ export class RangeCursor {
 
   /** The heap that the cursor uses, without the old versions that it was supplied with. */
   get heapBytes(): number {
-    return this.#versions.length * SELECTED_KEY_BYTES + this.#pastCount * PAST_VERSION_BYTES + this.resultBytes;
+    const pastBytes = this.#pastCount * PAST_VERSION_BYTES + this.#missing.length * MISSING_VERSION_BYTES;
+    return this.#versions.length * SELECTED_KEY_BYTES + pastBytes + this.resultBytes;
   }
 
   /** The part of `heapBytes` that the result keeps. */
@@ -100,7 +105,7 @@ export class RangeCursor {
 
   /** Returns the stored size of each revision that `missing()` lists. */
   missingBytes(): readonly number[] {
-    return this.#missing.map(({ key }) => this.#store.keys.get(key)?.bytesAt(this.#at) ?? 0);
+    return this.#missingVersions().map(({ key }) => this.#store.keys.get(key)?.bytesAt(this.#at) ?? 0);
   }
 
   /** Processes up to `maxKeys` keys. `maxKeys` must be at least 1. */
@@ -118,7 +123,11 @@ export class RangeCursor {
    * them to `supply`.
    */
   missing(): readonly Revision[] {
-    return this.#missing.map(({ modRevision, sub }) => ({ main: modRevision, sub }));
+    return this.#missingVersions().map(({ modRevision, sub }) => ({ main: modRevision, sub }));
+  }
+
+  #missingVersions(): readonly PastVersion[] {
+    return this.#missing.map((position) => this.#versions[position] as PastVersion);
   }
 
   /**
@@ -129,7 +138,8 @@ export class RangeCursor {
     assert(records.length === this.#missing.length, 'supplied records do not match missing()', {
       records: records.length,
     });
-    this.#missing.forEach(({ position, key, modRevision, sub }, index) => {
+    this.#missing.forEach((position, index) => {
+      const { key, modRevision, sub } = this.#versions[position] as PastVersion;
       const record = records[index];
       const isRight = record?.kv.key === key && record.revision.main === modRevision && record.revision.sub === sub;
       assert(record !== undefined && isRight, 'a kept revision is not on disk', { main: modRevision, sub });
@@ -222,7 +232,7 @@ export class RangeCursor {
       return 0;
     }
     return this.#walk(max, (version, position) => {
-      if (!isInMemory(version)) this.#missing.push({ ...version, position });
+      if (!isInMemory(version)) this.#missing.push(position);
     });
   }
 
