@@ -92,7 +92,7 @@ export class KvMember implements Member, WatchSource {
     if (!isRead)
       return this.#requests.propose(command, options, (applied) => this.replies.txn(applied, options?.memory));
     return this.#requests.read(command, isSerializableTxn(command) ? SERIALIZABLE : LINEARIZABLE, options, () => {
-      this.#requests.assertCompareCost(command);
+      this.#requests.assertTxnCost(command);
       const applied = this.#node.machine.readTxn(command);
       if (!applied.outcome.ok) throw errorOf(applied.outcome);
       return this.replies.txn(applied, options?.memory);

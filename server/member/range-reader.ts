@@ -47,8 +47,9 @@ export class RangeReader {
   /**
    * Runs a range read, and returns a small result synchronously. The heap of the result stays reserved in `memory`.
    * Throws or rejects with RESPONSE_TOO_LARGE, or with TOO_MANY_REQUESTS if concurrent requests use too much memory.
+   * If `earlier` is a promise, the read waits for it, and fails with it.
    */
-  read(cursor: RangeCursor, memory?: RequestMemory): RangeResult | Promise<RangeResult> {
+  read(cursor: RangeCursor, memory?: RequestMemory, earlier?: unknown): RangeResult | Promise<RangeResult> {
     if (cursor.progress === 'done') {
       memory?.reserve(cursor.resultBytes);
       return cursor.result();
@@ -60,10 +61,15 @@ export class RangeReader {
       cursor.close();
       throw error;
     }
-    return this.#finish(cursor, reserving, memory === undefined);
+    return this.#finish(cursor, reserving, memory === undefined, earlier);
   }
 
-  async #finish(cursor: RangeCursor, memory: RequestMemory, ownsMemory: boolean): Promise<RangeResult> {
+  async #finish(
+    cursor: RangeCursor,
+    memory: RequestMemory,
+    ownsMemory: boolean,
+    earlier: unknown,
+  ): Promise<RangeResult> {
     const { machine } = this.#node;
     let fetched = 0;
     let reserved = cursor.heapBytes;
@@ -74,6 +80,7 @@ export class RangeReader {
     };
     this.#inProgress += 1;
     try {
+      if (earlier instanceof Promise) await earlier;
       while (cursor.progress !== 'done') {
         if (cursor.progress === 'missing') await this.#supply(cursor, machine, memory, count);
         else await new Promise<void>((resolve) => this.#clock.defer(resolve));

@@ -4,8 +4,10 @@
  */
 import { QuorateError } from '../lib/quorate-error.js';
 import type { RequestMemory } from '../lib/request-memory.js';
+import { LIMITS } from '../node/limits.js';
+import { isSingleKey } from '../state/model/key-range.js';
 import { stringBytes } from '../state/heap-bytes.js';
-import type { Applied, KeyValue, RangeResult, TxnOpResult } from '../state/model/result.js';
+import type { Applied, KeyValue, PendingRange, RangeResult, TxnOpResult } from '../state/model/result.js';
 import type { DeleteRangeReply, Header, PutReply, TxnReply, TxnOpReply } from './member.js';
 import type { RangeReader } from './range-reader.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -42,8 +44,9 @@ export class Replies {
     const { succeeded, results } = resultOf(applied, 'txn');
     const header = this.#header(applied.revision);
     const ranges: Maybe<RangeResult>[] = [];
+    const scans: Maybe<RangeResult>[] = [];
     try {
-      this.#readRanges(results, ranges, memory);
+      visitResults(results, memory, (range) => ranges.push(this.#read(range, scans, memory)));
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       ranges.push(Promise.reject(error));
@@ -51,15 +54,31 @@ export class Replies {
     return map(all(ranges), (read) => ({ header, succeeded, results: withRanges(results, read.values()) }));
   }
 
-  /** Starts to read the ranges of a transaction, and appends them to `ranges` in order. */
-  #readRanges(results: readonly TxnOpResult[], ranges: Maybe<RangeResult>[], memory: RequestMemory | undefined): void {
-    for (const result of results) {
-      if (result.kind === 'range')
-        ranges.push(this.#ranges.read(cursorOf(this.#node.machine.openRange(result.query, result.at)), memory));
-      else if (result.kind === 'txn') this.#readRanges(result.results, ranges, memory);
-      else if (result.kind === 'deleteRange') holdPrevious(result.prevKvs, memory);
-      else if (result.kind === 'put' && result.prevKv !== undefined) holdPrevious([result.prevKv], memory);
-    }
+  /**
+   * Starts to read one range of a transaction. `scans` collects its reads of more than one key. Nested transactions can
+   * have thousands, which would block the event loop together, so each later one waits for an earlier one.
+   */
+  #read({ query, at }: PendingRange, scans: Maybe<RangeResult>[], memory?: RequestMemory): Maybe<RangeResult> {
+    const isScan = !isSingleKey(query);
+    const earlier = isScan ? scans.at(-LIMITS.concurrentRangesMax) : undefined;
+    const cursor = cursorOf(this.#node.machine.openRange(query, at, earlier === undefined ? undefined : 0));
+    const result = this.#ranges.read(cursor, memory, earlier);
+    if (isScan) scans.push(result);
+    return result;
+  }
+}
+
+/** Passes the ranges of a transaction to `read` in order, and counts the previous versions that its writes return. */
+function visitResults(
+  results: readonly TxnOpResult[],
+  memory: RequestMemory | undefined,
+  read: (range: PendingRange) => unknown,
+): void {
+  for (const result of results) {
+    if (result.kind === 'range') read(result);
+    else if (result.kind === 'txn') visitResults(result.results, memory, read);
+    else if (result.kind === 'deleteRange') holdPrevious(result.prevKvs, memory);
+    else if (result.kind === 'put' && result.prevKv !== undefined) holdPrevious([result.prevKv], memory);
   }
 }
 

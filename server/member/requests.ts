@@ -108,7 +108,7 @@ export class Requests {
     const waiter = new ResultWaiter(this, this.deadline(options), answer);
     const { caller = NOBODY } = options ?? {};
     try {
-      if (command.kind === 'txn') this.assertCompareCost(command);
+      if (command.kind === 'txn') this.assertTxnCost(command);
       if (command.kind === 'grantAcquire') assertGrantRoom(this.#node.machine.grants, command);
       const { abandon } = this.#node.propose(command, waiter.deadline, waiter, { stamp, caller });
       return { answer: waiter.promise, abandon };
@@ -117,14 +117,14 @@ export class Requests {
     }
   }
 
-  /** Throws TOO_MANY_OPS if a txn's compares would block the event loop too long (for a write, on all members). */
-  assertCompareCost(txn: TxnCommand): void {
-    const keys = this.#node.machine.comparedKeys(txn, LIMITS.comparedKeysMax);
-    if (keys <= LIMITS.comparedKeysMax) return;
-    throw new QuorateError(
-      'TOO_MANY_OPS',
-      `the compares would examine at least ${keys} keys, at most ${LIMITS.comparedKeysMax}`,
-    );
+  /**
+   * Throws TOO_MANY_OPS if a txn's compares would block the event loop too long (for a write, on all members), or if its
+   * ranges would take too much CPU time. The limit on written keys bounds its deletes.
+   */
+  assertTxnCost(txn: TxnCommand): void {
+    const { machine } = this.#node;
+    assertExamined('compares', machine.comparedKeys(txn, LIMITS.comparedKeysMax), LIMITS.comparedKeysMax);
+    assertExamined('ranges', machine.rangedKeys(txn, LIMITS.rangedKeysMax), LIMITS.rangedKeysMax);
   }
 
   /**
@@ -251,6 +251,11 @@ class ResultWaiter<T> implements ProposalWaiter {
   failed(error: QuorateError): void {
     this.#answered.reject(error);
   }
+}
+
+function assertExamined(subject: string, keys: number, max: number): void {
+  if (keys > max)
+    throw new QuorateError('TOO_MANY_OPS', `the ${subject} would examine at least ${keys} keys, at most ${max}`);
 }
 
 type ResultOf<K> = Extract<CommandResult, { kind: K }>;

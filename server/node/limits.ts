@@ -53,6 +53,10 @@ export const LIMITS = {
   deletionSliceKeys: 2_000,
   /** Keys that the compares of one transaction may examine in total: about 0.2 s of work. */
   comparedKeysMax: 10_000_000,
+  /** Keys that the ranges of one transaction may cover in total: about 20 s of work, in slices. */
+  rangedKeysMax: 500_000_000,
+  /** Ranges of one transaction that are read concurrently. Each reads one slice per event loop iteration. */
+  concurrentRangesMax: 128,
   /** Bytes of old versions that reads may load from disk: per read, and across all concurrent reads. */
   fetchedBytesMax: 128 * 1024 * 1024,
   fetchedBytesTogetherMax: 256 * 1024 * 1024,

@@ -45,7 +45,7 @@ import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import { Store } from './mvcc/store.js';
 import type { Size } from './mvcc/store-size.js';
 import { validatePut } from './txn/etcd-ops.js';
-import { comparedKeys, decidePath, executePath, validatePath } from './txn/txn.js';
+import { comparedKeys, decidePath, executePath, rangedKeys, validatePath } from './txn/txn.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import {
@@ -169,6 +169,11 @@ export class StateMachine {
   /** Counts the keys that a transaction's comparisons over key ranges visit. Counting stops above `max`. */
   comparedKeys(txn: TxnCommand, max: number): number {
     return comparedKeys(this.#store, txn, max);
+  }
+
+  /** Counts the keys that a transaction's ranges cover. Counting stops above `max`. */
+  rangedKeys(txn: TxnCommand, max: number): number {
+    return rangedKeys(this.#store, txn, max);
   }
 
   /** The cluster's feature level, like etcd's cluster version. Every member supports all commands up to it. */

@@ -52,6 +52,21 @@ export function comparedKeys(store: Store, { compares, success, failure }: TxnCo
   return keys;
 }
 
+/** Returns the most existing keys that the ranges of a transaction cover, whichever branches run. Counting stops above `max`. */
+export function rangedKeys(store: Store, { success, failure }: TxnCommand, max: number): number {
+  let most = 0;
+  for (const branch of [success, failure]) {
+    let keys = 0;
+    for (const op of branch) {
+      if (op.kind === 'txn') keys += rangedKeys(store, op, max - keys);
+      else if (op.kind === 'range' && !isSingleKey(op)) keys += store.countLive(op);
+      if (keys > max) return keys;
+    }
+    most = Math.max(most, keys);
+  }
+  return most;
+}
+
 function compareHolds(store: Store, compare: Compare): boolean {
   if (compare.target === 'grant') {
     return isSatisfied(compare.result, store.grants.isCurrent(compare.key, compare.operand) ? 0 : 1);

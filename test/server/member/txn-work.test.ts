@@ -1,0 +1,59 @@
+/** A short transaction can name the same keys thousands of times. Its CPU time and its heap must stay bounded. */
+import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
+import type { TxnOp } from '../../../server/state/model/command.js';
+import { KeyHistory } from '../../../server/state/mvcc/key-history.js';
+import { type ServedMember, serveMember } from '../rpc/served-member.js';
+import { del, put, range, txn } from '../state/commands.js';
+
+const KEYS = 10_000;
+const keyOf = (number: number): string => `k${String(number).padStart(5, '0')}`;
+const repeated = (length: number, op: TxnOp) => txn(Array.from({ length }, () => ({ ...op })));
+
+let member: ServedMember;
+
+beforeAll(async () => {
+  member = await serveMember();
+  await member.kv.txn(txn(Array.from({ length: KEYS }, (_, number) => put(keyOf(number)))));
+});
+afterEach(() => vi.restoreAllMocks());
+afterAll(() => member.close());
+
+it('refuses a transaction whose nested ranges cover too many keys, before it is proposed', async () => {
+  const ranges = repeated(40, repeated(40, repeated(40, range('k', 'l', { countOnly: true }))));
+  const { lastIndex } = member.node.status();
+  const refusal = {
+    code: 'TOO_MANY_OPS',
+    detail: 'the ranges would examine at least 500010000 keys, at most 500000000',
+  };
+  await expect(member.kv.txn(ranges)).rejects.toMatchObject(refusal);
+  await expect(member.kv.txn(txn([put('a')], [ranges]))).rejects.toMatchObject(refusal);
+  expect(member.node.status().lastIndex).toBe(lastIndex);
+});
+
+it('counts the ranges of only the larger branch', () => {
+  expect(member.node.machine.rangedKeys(txn([range('k', keyOf(5))], [range('k', 'l')]), Infinity)).toBe(KEYS);
+});
+
+it('yields to the event loop between the ranges of nested transactions, and reads all at one revision', async () => {
+  const visits = vi.spyOn(KeyHistory.prototype, 'at');
+  const count = range('k', keyOf(10), { countOnly: true });
+  const reading = member.kv.replies.txn(member.node.machine.apply(repeated(40, repeated(40, count))));
+  expect(visits.mock.calls.length).toBe(128 * 10);
+  await member.kv.put(put(`${keyOf(0)}+`));
+  expect(JSON.stringify((await reading).results).match(/"count":10\b/g)).toHaveLength(1_600);
+});
+
+it('prepares the deletion of a key once, however many ranges cover it', () => {
+  const command = repeated(40, del('k', 'l'));
+  let slices = 0;
+  while (member.node.machine.prepareDeletion(command, 1_000)) slices += 1;
+  expect(slices).toBeLessThanOrEqual(KEYS / 1_000);
+});
+
+it('counts the heap of the old versions that a range is about to load', async () => {
+  const { header } = await member.kv.deleteRange(del('k', keyOf(500)));
+  const opened = member.node.machine.openRange(range('k', keyOf(500), { revision: header.revision - 1 }));
+  if (!opened.ok) throw new Error(opened.detail);
+  expect(opened.cursor.heapBytes).toBeGreaterThan(500 * 250);
+  opened.cursor.close();
+});
