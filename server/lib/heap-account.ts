@@ -3,7 +3,7 @@
  *
  * - The state, which the state machine estimates after every write.
  * - What clients keep for a long time, such as watchers. See `tryRetain`.
- * - What requests in progress need. See `reserve` and `RequestMemory`.
+ * - What requests in progress need. See `RequestMemory`.
  * - The rest, such as code and the Raft log. It is measured at each full garbage collection.
  */
 import {
@@ -18,7 +18,6 @@ import {
   REQUEST_SHARES,
   USUAL_BUDGET,
 } from './memory-budget.js';
-import { QuorateError } from './quorate-error.js';
 
 /** Thrown when the member's state does not fit into the V8 heap. */
 export class HeapError extends Error {
@@ -129,27 +128,13 @@ export class HeapAccount implements HeapLoad {
     return this.limitBytes * HEAP_USABLE - this.#dataBytes() - this.#reservedBytes;
   }
 
-  /** The most that one request could reserve if it were alone. A request that needs more cannot succeed by a retry. */
+  /** The limit for `reservedBytes` by which callers of `hold` size their work. */
   get reservableBytes(): number {
     const bytes = Math.min(this.budget.reservedBytesMax, this.freeBytes + this.#reservedBytes);
     return Math.floor(Math.max(bytes, this.limitBytes * HEAP_GUARANTEED));
   }
 
-  /** Reserves heap for a request in progress, until `release`. Returns false if it does not fit. */
-  tryReserve(bytes: number): boolean {
-    if (this.#reservedBytes + bytes > this.reservableBytes) return false;
-    this.#reservedBytes += bytes;
-    return true;
-  }
-
-  /** Like `tryReserve`, but throws TOO_MANY_REQUESTS. */
-  reserve(bytes: number): void {
-    if (this.tryReserve(bytes)) return;
-    const detail = `requests use ${this.#reservedBytes} bytes of the heap, at most ${this.reservableBytes}: cannot reserve ${bytes} more`;
-    throw new QuorateError('TOO_MANY_REQUESTS', detail);
-  }
-
-  /** Counts heap that is allocated already, until `release`. It never fails. */
+  /** Counts the heap of background work, such as watch catch-up, until `release`. It never fails. */
   hold(bytes: number): void {
     this.#reservedBytes += bytes;
   }

@@ -60,13 +60,13 @@ describe('HeapAccount', () => {
     expect((['data', 'coordination', 'access'] as const).map((use) => roomFor(use, heap) / MIB)).toEqual([20, 40, 50]);
   });
 
-  it('lets requests reserve what the retained data leaves, and at most half of the heap', () => {
+  it('lets background work reserve what the retained data leaves, and at most half of the heap', () => {
     expect(accountWith(0).heap.reservableBytes).toBe(500 * MIB);
     const { heap } = accountWith(800 - 16);
-    heap.reserve(150 * MIB);
-    expect(() => heap.reserve(40 * MIB)).toThrow(expect.objectContaining({ code: 'TOO_MANY_REQUESTS' }));
+    heap.hold(150 * MIB);
+    expect([heap.reservableBytes, heap.freeBytes]).toEqual([180 * MIB, 30 * MIB]);
     heap.release(150 * MIB);
-    expect([heap.tryReserve(181 * MIB), heap.tryReserve(180 * MIB)]).toEqual([false, true]);
+    expect(heap.freeBytes).toBe(180 * MIB);
   });
 
   it('counts what clients retain toward the alarm', () => {
@@ -78,7 +78,7 @@ describe('HeapAccount', () => {
 
   it('leaves a little for connections and requests if data has overfilled the heap', () => {
     const { heap } = accountWith(860 - 16, 300_000);
-    expect([heap.freeBytes < 0, heap.tryReserve(5 * MIB)]).toEqual([true, true]);
+    expect([heap.freeBytes < 0, heap.hasRoomForRequest(5 * MIB, 'low')]).toEqual([true, true]);
     const { heap: overfull } = accountWith(860 - 16);
     expect([overfull.tryRetain(9 * MIB), overfull.tryRetain(2 * MIB)]).toEqual([true, false]);
   });

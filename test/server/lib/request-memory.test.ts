@@ -33,7 +33,7 @@ describe('RequestMemory', () => {
 
   it('admits small requests while watchers have reserved all free heap', () => {
     const { heap } = nearlyFull();
-    heap.reserve(heap.reservableBytes);
+    heap.hold(heap.reservableBytes);
     expect(new RequestMemory(heap).tryAdmit(4_000)).toBe(true);
   });
 
