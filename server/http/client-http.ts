@@ -76,6 +76,8 @@ export class ClientHttp {
     const take = pipelined(
       (exchange) => this.#take(exchange),
       (exchange, refusal) => this.#refuse(exchange, refusal),
+      parts.heap,
+      this.#closeLog,
     );
     this.#server.on('request', (request, response) => take(exchangeOf(request, response)));
     this.#server.on('upgrade', (request, socket: Socket, head) => this.#upgrade(request, socket, head));

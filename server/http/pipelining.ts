@@ -3,6 +3,9 @@
  * requests before it.
  */
 import type { Socket } from 'node:net';
+import type { HeapAccount } from '../lib/heap-account.js';
+import { REQUEST_BYTES, RequestMemory } from '../lib/request-memory.js';
+import type { CloseLog } from '../rpc/listener/close-log.js';
 import type { Exchange } from './reply.js';
 import { type Answer, text } from './routes.js';
 
@@ -16,12 +19,25 @@ const WAITING_MAX = 1_024;
 export function pipelined(
   serve: (exchange: Exchange) => void,
   refuse: (exchange: Exchange, refusal: Answer) => void,
+  heap: HeapAccount,
+  log: CloseLog,
 ): (exchange: Exchange) => void {
   /** The queued requests of each connection that has a request in progress. */
   const queues = new WeakMap<Socket, Exchange[]>();
+  const memories = new WeakMap<Socket, RequestMemory>();
+  const tryAdmit = (socket: Socket): boolean => {
+    const memory = memories.get(socket) ?? new RequestMemory(heap, 'low');
+    if (!memories.has(socket))
+      memories.set(
+        socket.once('close', () => memory.close()),
+        memory,
+      );
+    return !socket.destroyed && memory.tryAdmit(REQUEST_BYTES);
+  };
   const start = (exchange: Exchange, socket: Socket): void => {
     void exchange.over.then(() => {
       const next = queues.get(socket)?.shift();
+      if (next !== undefined) memories.get(socket)?.release(REQUEST_BYTES);
       // Drop the queued requests if their responses can no longer be sent.
       if (next === undefined || !socket.writable) queues.delete(socket);
       else start(next, socket);
@@ -34,7 +50,14 @@ export function pipelined(
     if (queue === undefined) {
       queues.set(socket, []);
       start(exchange, socket);
-    } else if (queue.length < WAITING_MAX) queue.push(exchange);
-    else refuse(exchange, text(503, `too many pipelined requests on this connection: the limit is ${WAITING_MAX}\n`));
+    } else if (queue.length >= WAITING_MAX)
+      refuse(exchange, text(503, `too many pipelined requests on this connection: the limit is ${WAITING_MAX}\n`));
+    else if (tryAdmit(socket)) queue.push(exchange);
+    else {
+      // An error response would stay on the heap too, until the earlier requests have ended.
+      const use = `requests use ${heap.reservedBytes} bytes of the heap, at most ${heap.requestBytesMax('low')}`;
+      log.warn(socket, 'pipelining', `no room for a pipelined request: ${use}`);
+      socket.destroy();
+    }
   };
 }

@@ -90,7 +90,7 @@ export async function startClientServer(options: ClientServerOptions): Promise<C
   const services = registerClientServices(methods, limiter, options);
   const names = servedServices.map(({ fullName }) => fullName);
   if (gate !== undefined) gateMethods(methods, gate, clock);
-  const health = new Health(methods, gate === undefined ? member : gateReadiness(member, gate), names);
+  const health = new Health(methods, gate === undefined ? member : gateReadiness(member, gate), names, limiter.heap);
   const reflection = options.enableReflection ? await import('./admin/reflection.js') : undefined;
 
   const inProcess = new InProcessServer(clock, methods);
@@ -152,13 +152,20 @@ interface Port {
 }
 
 function createPort(options: ClientServerOptions, plainHttp: PlainHttp | undefined, serving: GrpcServerOptions): Port {
-  const { clock, logger, certificates } = options;
+  const { clock, logger, certificates, heap } = options;
   const server = createGrpcServer(options.grpcServer, serving);
   const onConnection = (socket: Socket): void => {
     options.traffic?.track(socket);
     server.accept(socket);
   };
-  const listeners = new Listeners({ clock, logger, certificates, onConnection, onHttp1: plainHttp?.takeConnection });
+  const listeners = new Listeners({
+    clock,
+    logger,
+    certificates,
+    heap,
+    onConnection,
+    onHttp1: plainHttp?.takeConnection,
+  });
   return { listeners, server };
 }
 

@@ -11,10 +11,11 @@ import {
   HealthListResponse,
   HealthCheckResponse_ServingStatus as ServingStatus,
 } from '@quorate/proto/grpc/health.js';
+import type { HeapAccount } from '../../lib/heap-account.js';
 import type { Member } from '../../member/member.js';
 import { type GrpcStatus, wireStatusOf } from '../call/errors.js';
 import { IGNORING_READER, type MessageStream, type StreamReader, withRequest } from '../call/message-stream.js';
-import { type MethodRegistry, methodPath } from '../call/registry.js';
+import { type MethodRegistry, methodPath, retaining } from '../call/registry.js';
 import type { UnaryCall } from '../call/unary-call.js';
 import { decodeMessage, encodeMessage } from '../framing/codec.js';
 
@@ -26,7 +27,12 @@ export class Health {
   #isStopped = false;
 
   /** `services` are full service names. The empty name, which stands for the whole member, is added to them. */
-  constructor(methods: MethodRegistry, member: Pick<Member, 'isReady' | 'onReadyChange'>, services: readonly string[]) {
+  constructor(
+    methods: MethodRegistry,
+    member: Pick<Member, 'isReady' | 'onReadyChange'>,
+    services: readonly string[],
+    heap: HeapAccount,
+  ) {
     this.#services = new Set(['', ...services]);
     this.#status = statusOf(member.isReady);
     const { check, list, watch } = HealthDefinition.methods;
@@ -36,7 +42,7 @@ export class Health {
       call.respond(encodeMessage(HealthListResponse, { statuses: Object.fromEntries(statuses) }));
     });
     const serveWatch = withRequest((stream, request) => this.#watch(stream, request));
-    methods.streams.set(methodPath(HealthDefinition, watch), serveWatch);
+    methods.streams.set(methodPath(HealthDefinition, watch), retaining(serveWatch, heap));
     member.onReadyChange((isReady) => {
       if (!this.#isStopped) this.#set(statusOf(isReady));
     });

@@ -48,7 +48,7 @@ export class StreamCalls {
 }
 
 /** Counts each open stream against the heap, and fails a new one with TOO_MANY_REQUESTS if the heap is full. */
-function retaining(serve: ServeStream, heap: HeapAccount): ServeStream {
+export function retaining(serve: ServeStream, heap: HeapAccount): ServeStream {
   return (stream) => {
     if (!heap.tryRetain(STREAM_BYTES)) {
       const detail = `no room for another stream: ${Math.round(heap.retainedBytes)} of the heap's ${heap.limitBytes} bytes are in use`;

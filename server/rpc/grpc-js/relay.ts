@@ -11,6 +11,8 @@ import {
 } from 'node:http2';
 import type { Duplex } from 'node:stream';
 import type { Timer } from '../../lib/clock.js';
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { CONNECTION_BYTES, tryRetainConnection } from '../listener/connection-memory.js';
 import { encodeHeaders } from '../http2/hpack-encoder.js';
 import type { RequestHeaders } from '../http2/hpack-decoder.js';
 import { duplexPair } from './duplex-pair.js';
@@ -26,13 +28,17 @@ const SESSION_RESETS_MAX = 500;
 
 export class Relay {
   readonly #serve: (connection: Duplex) => void;
+  readonly #heap: HeapAccount;
+  /** Whether the heap account includes the session. If not, the session ends with its last request. */
+  #isRetained = false;
   readonly #sessions = new Set<InnerSession>();
   /** The HTTP/2 session to grpc-js for new requests. Older sessions only finish the requests that they have. */
   #current: InnerSession | undefined;
 
   /** `serve` hands the server end of a new in-memory connection to grpc-js. */
-  constructor(serve: (connection: Duplex) => void) {
+  constructor(serve: (connection: Duplex) => void, heap: HeapAccount) {
     this.#serve = serve;
+    this.#heap = heap;
   }
 
   take(stream: Http2Stream, headers: RequestHeaders, roundTrips: RoundTrips): DataReader | undefined {
@@ -42,10 +48,14 @@ export class Relay {
       // Node.js refused to forward the headers: it validates them more strictly than RFC 9113 requires.
       stream.reset(constants.NGHTTP2_PROTOCOL_ERROR);
       return undefined;
+    } finally {
+      this.#isRetained ||= tryRetainConnection(this.#heap);
+      if (!this.#isRetained) this.#current?.retire();
     }
   }
 
   close(): void {
+    if (this.#isRetained) this.#heap.dismiss(CONNECTION_BYTES);
     for (const session of this.#sessions) session.destroy();
   }
 

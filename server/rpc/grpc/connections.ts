@@ -15,7 +15,7 @@ import { Http2Connection } from '../http2/server-connection.js';
 import type { DataReader, Http2Stream } from '../http2/stream.js';
 import { CloseLog } from '../listener/close-log.js';
 import { Http2MessageStream } from './message-stream.js';
-import { UnaryStream } from './unary-stream.js';
+import { ARRIVING_BYTES, UnaryStream } from './unary-stream.js';
 import { HeapAccount } from '../../lib/heap-account.js';
 import { admitRelayed } from './relay-admission.js';
 
@@ -38,7 +38,7 @@ export interface GrpcServerOptions extends CommonServerOptions {
   readonly streamsMax?: number | undefined;
   /** Slows down reading from a client that floods the member. Only the built-in server uses it. Default: no throttle. */
   readonly throttle?: ReadThrottle | undefined;
-  /** Counts the requests that are relayed to grpc-js. Default: a large heap for each connection. */
+  /** Counts the requests that are arriving or relayed to grpc-js. Default: a large heap for each connection. */
   readonly heap?: HeapAccount;
 }
 
@@ -93,7 +93,7 @@ export class GrpcConnections {
   accept(socket: Socket): void {
     const { clock, windowBytes, throttle, heap = new HeapAccount() } = this.#options;
     const address = addressOn(socket);
-    const relayed = new Relay((connection) => this.#relay(connection, socket));
+    const relayed = new Relay((connection) => this.#relay(connection, socket), heap);
     const connection: Http2Connection = new Http2Connection(socket, {
       clock,
       streamsMax: streamsMaxOf(this.#options),
@@ -124,14 +124,16 @@ export class GrpcConnections {
   #serve(stream: Http2Stream, headers: RequestHeaders, credentials: Credentials): DataReader | undefined {
     const timeoutMs = timeoutMsFrom(headers['grpc-timeout']);
     if (!isUncompressedGrpc(headers) || timeoutMs === undefined) return undefined;
-    const { methods, clock, receiveBytesMax, budget } = this.#options;
+    const { methods, clock, receiveBytesMax, budget, heap } = this.#options;
     const path = headers[':path'] ?? '';
     const needsLeader = requiresLeader(headers);
     const unary = methods.unary.get(path);
     if (unary !== undefined) {
+      // `admitRelayed` needs more heap, so it refuses the call.
+      if (heap?.hasRoomForRequest(ARRIVING_BYTES, 'high') === false) return undefined;
       const deadline = timeoutMs === Infinity ? undefined : clock.now() + timeoutMs;
       const options = { credentials, requiresLeader: needsLeader, deadline, receiveBytesMax, budget, serve: unary };
-      return new UnaryStream(stream, options);
+      return new UnaryStream(stream, options, heap);
     }
     const serve = methods.streams.get(path);
     if (serve === undefined) return undefined;

@@ -1,5 +1,6 @@
 /** Implements UnaryCall on a stream of the built-in HTTP/2 server. */
 import { status } from '@grpc/grpc-js';
+import type { HeapAccount } from '../../lib/heap-account.js';
 import type { Credentials } from '../../member/auth/auth-member.js';
 import type { Http2Stream, DataReader } from '../http2/stream.js';
 import { PartialMessage, type MemoryBudget } from '../call/partial-message.js';
@@ -22,6 +23,8 @@ const NOT_ONE_MESSAGE: GrpcStatus = {
   code: status.INTERNAL,
   details: 'a unary request must be exactly one uncompressed message',
 };
+/** The heap of a call whose request has not arrived completely. */
+export const ARRIVING_BYTES = 2_048;
 const EMPTY = Buffer.alloc(0);
 
 export class UnaryStream implements UnaryCall, DataReader {
@@ -32,10 +35,14 @@ export class UnaryStream implements UnaryCall, DataReader {
   readonly #stream: Http2Stream;
   readonly #options: UnaryStreamOptions;
   readonly #received: OneMessage;
+  /** Counts the call until its request has arrived. */
+  #heap: HeapAccount | undefined;
   #partial: PartialMessage | undefined;
   #onClosed: (() => void)[] | undefined;
 
-  constructor(stream: Http2Stream, options: UnaryStreamOptions) {
+  constructor(stream: Http2Stream, options: UnaryStreamOptions, heap?: HeapAccount) {
+    heap?.holdForRequest(ARRIVING_BYTES);
+    this.#heap = heap;
     this.#stream = stream;
     this.#options = options;
     this.credentials = options.credentials;
@@ -66,7 +73,7 @@ export class UnaryStream implements UnaryCall, DataReader {
 
   ended(): void {
     const message = this.#received.whole();
-    this.#partial?.release();
+    this.#release();
     if (message === undefined) {
       this.fail(NOT_ONE_MESSAGE);
       return;
@@ -80,8 +87,14 @@ export class UnaryStream implements UnaryCall, DataReader {
   }
 
   closed(): void {
-    this.#partial?.release();
+    this.#release();
     for (const listener of this.#onClosed ?? []) listener();
+  }
+
+  #release(): void {
+    this.#partial?.release();
+    this.#heap?.holdForRequest(-ARRIVING_BYTES);
+    this.#heap = undefined;
   }
 
   // UnaryCall: called by the service

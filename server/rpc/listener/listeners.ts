@@ -17,6 +17,9 @@ import {
 import { LogThrottle } from '../../lib/log-throttle.js';
 import type { Logger } from '../../lib/logger.js';
 import { messageOf } from '../../lib/quorate-error.js';
+import type { HeapAccount } from '../../lib/heap-account.js';
+import { CloseLog } from './close-log.js';
+import { ConnectionMemory } from './connection-memory.js';
 import { ConnectionCounts, connectionsOfOneMax } from './connection-counts.js';
 import { connectionsMax, peerConnectionsMax } from './connection-limits.js';
 import { Acceptor, type AcceptorParts } from './accept.js';
@@ -45,11 +48,14 @@ const dropLogIntervalMs = 10_000;
 export interface ListenersPorts extends AcceptorParts {
   /** Maximum connections per listen address. Default: the limit for peer ports with `isPeerPort`, else for client ports. */
   readonly connectionsMax?: number;
+  /** Counts the connections. Default, as on a peer port: a full heap closes none. */
+  readonly heap?: HeapAccount | undefined;
 }
 
 export class Listeners {
   readonly #ports: ListenersPorts;
   readonly #acceptor: Acceptor;
+  readonly #memory: ConnectionMemory | undefined;
   readonly #drops: LogThrottle;
   readonly #servers: Server[] = [];
   readonly #sockets = new Set<Socket>();
@@ -61,6 +67,7 @@ export class Listeners {
   constructor(ports: ListenersPorts) {
     this.#ports = ports;
     this.#acceptor = new Acceptor(ports);
+    this.#memory = ports.heap && new ConnectionMemory(ports.heap, new CloseLog(ports.clock, ports.logger));
     this.#drops = new LogThrottle(ports.clock, dropLogIntervalMs);
   }
 
@@ -171,6 +178,7 @@ export class Listeners {
       this.#counts.remove(caller);
       this.#settleIfEmpty();
     });
+    this.#memory?.add(socket);
     this.#acceptor.receive(socket, isTls);
   }
 

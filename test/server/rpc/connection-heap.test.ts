@@ -1,0 +1,80 @@
+/** Connections and idle streams count against the heap, and cannot lock a probe or an operator out. */
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
+import { type ClientPort, openPort } from '../http/client-port.js';
+
+const WAIT_MS = 10_000;
+const GRPC = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
+
+let heap: HeapAccount;
+let port: ClientPort;
+let clients: (Socket | ClientHttp2Session)[];
+
+beforeEach(async () => {
+  heap = new HeapAccount(2 * 1024 * 1024);
+  // The heap holds no code, so that only clients fill it.
+  heap.expectCode = () => () => undefined;
+  port = await openPort({ heap });
+  clients = [];
+});
+
+afterEach(async () => {
+  for (const client of clients) client.destroy();
+  await vi.waitFor(() => expect([heap.retainedBytes, heap.reservedBytes]).toEqual([heap.budget.baseBytes, 0]), WAIT_MS);
+  await port.close();
+});
+
+function tracked<Client extends Socket | ClientHttp2Session>(client: Client): Client {
+  clients.push(client);
+  (client as Socket).on('error', () => undefined);
+  return client;
+}
+
+async function get(path: string, times = 1): Promise<Socket> {
+  const socket = tracked(connect(port.port, '127.0.0.1'));
+  socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`.repeat(times));
+  await new Promise((resolve) => socket.on('data', resolve).on('close', resolve));
+  return socket;
+}
+
+it('keeps the connections that fit and the newest ones, and leaves room for a stream', async () => {
+  for (let count = 0; count < 250; count += 1) await get('/');
+  await vi.waitFor(() => expect(clients[150]?.destroyed).toBe(true), WAIT_MS);
+  expect([...clients.slice(0, 100), ...clients.slice(-64)].some(({ destroyed }) => destroyed)).toBe(false);
+  expect(await port.ask('/kv/a', { method: 'PUT', body: 'v' })).toMatchObject({ status: 204 });
+  const renewal = await port.ask('/v3/lease/keepalive', { method: 'POST', body: '{"ID":1}' });
+  expect(JSON.parse(renewal.body)).toHaveProperty('result');
+});
+
+it('counts the connection to grpc-js that a plain HTTP/2 request opens', async () => {
+  const session = tracked(connectHttp2(port.url));
+  await once(session, 'remoteSettings');
+  const { retainedBytes } = heap;
+  await once(session.request({ ':path': '/' }).resume(), 'close');
+  expect(heap.retainedBytes).toBeGreaterThan(retainedBytes);
+});
+
+it.each(['/etcdserverpb.KV/Range', '/grpc.health.v1.Health/Watch'])(
+  'refuses idle calls of %s that do not fit',
+  async (path) => {
+    const session = tracked(connectHttp2(port.url));
+    const codes = new Set<unknown>();
+    const keep = (headers: Record<string, unknown>): void => void codes.add(headers['quorate-code']);
+    for (let count = 0; count < 1_000; count += 1)
+      session
+        .request({ ...GRPC, ':path': path })
+        .on('response', keep)
+        .on('trailers', keep)
+        .on('error', () => undefined)
+        .resume();
+    await vi.waitFor(() => expect(codes).toContain('TOO_MANY_REQUESTS'), WAIT_MS);
+  },
+);
+
+it('closes a connection whose pipelined requests do not fit', async () => {
+  const [few, many] = [await get('/watch/a', 10), await get('/watch/a', 1_000)];
+  await vi.waitFor(() => expect([few.destroyed, many.destroyed]).toEqual([false, true]), WAIT_MS);
+});
