@@ -58,6 +58,7 @@ export class Calls {
     method: Method<Request, Response>,
     request: Request,
     timeoutMs?: number,
+    valueBytesMax?: number,
   ): Promise<Response> {
     const { inProcess, metadata, from } = this.#caller;
     const bytes = method.requestType.encode(request).finish();
@@ -65,7 +66,7 @@ export class Calls {
       const cancel = inProcess.unary(
         pathOf(service, method),
         bytes,
-        { metadata, from, timeoutMs },
+        { metadata, from, timeoutMs, valueBytesMax },
         (status, answer) => {
           if (this.#isOver) cancel();
           if (answer === undefined) reject(new CallFailed(status));

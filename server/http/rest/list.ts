@@ -64,13 +64,13 @@ class Listing {
     const hasFolders = this.#delimiter !== undefined;
     const wanted = {
       rangeEnd: this.#end,
-      limit: BigInt(hasFolders ? PAGE : this.#limit + 1),
+      limit: BigInt(hasFolders ? PAGE : this.#limit),
       keysOnly: hasFolders || !this.#hasValues,
     };
     while (this.#from !== undefined) {
       const { kvs, more } = await this.#range(wanted, this.#from);
       for (let at = 0; at < kvs.length; ) {
-        if (this.entries.length === this.#limit || this.#bytes >= BYTES_MAX) {
+        if (this.#isFull) {
           this.last = last;
           return;
         }
@@ -89,8 +89,17 @@ class Listing {
         }
       }
       if (!more || last === undefined) return;
+      // After a folder, the further keys may all belong to that folder, so only the next read shows whether entries follow.
+      if (this.#isFull && !hasFolders) {
+        this.last = last;
+        return;
+      }
       this.#from = this.#behind(last);
     }
+  }
+
+  get #isFull(): boolean {
+    return this.entries.length === this.#limit || this.#bytes >= BYTES_MAX;
   }
 
   /** Adds a key's list entry. A listing with a delimiter scans without values, so the value is fetched here. */
@@ -115,7 +124,8 @@ class Listing {
     // After the first read, this member is known to have applied `this.revision`, so later reads can be serializable.
     const at = { revision: BigInt(this.revision), serializable: this.#isBegun };
     const request = RangeRequest.create({ ...wanted, ...at, key });
-    const answer = await this.#calls.unary(KVDefinition, KVDefinition.methods.range, request);
+    const valueBytesMax = request.keysOnly ? undefined : BYTES_MAX;
+    const answer = await this.#calls.unary(KVDefinition, KVDefinition.methods.range, request, undefined, valueBytesMax);
     if (this.revision === 0) this.revision = Number(answer.header?.revision ?? 0n);
     this.#isBegun = true;
     return answer;

@@ -54,6 +54,8 @@ export interface LocalCallOptions {
   readonly metadata?: LocalMetadata | undefined;
   /** For a call made on behalf of an HTTP client: its socket, which supplies the address and client certificate. */
   readonly from?: Socket | undefined;
+  /** For an unsorted Range: ends the result with the key that brings its values to this size. Default: no limit. */
+  readonly valueBytesMax?: number | undefined;
 }
 
 /** Calls the gRPC services of a member in the same process. `method` is a path such as `/etcdserverpb.KV/Put`. */
@@ -143,6 +145,7 @@ class InProcessCall implements UnaryCall {
   readonly credentials: Credentials;
   readonly requiresLeader: boolean;
   readonly deadline: number | undefined;
+  readonly valueBytesMax: number | undefined;
   readonly #onClosed: (() => void)[] = [];
   /** True if the caller forwards the response to a socket. The call then stays open until the caller cancels it. */
   readonly #isForwarded: boolean;
@@ -156,6 +159,7 @@ class InProcessCall implements UnaryCall {
     this.credentials = info.credentials;
     this.requiresLeader = info.requiresLeader;
     this.deadline = deadline;
+    this.valueBytesMax = options.valueBytesMax;
     this.#isForwarded = options.from !== undefined;
     this.#done = done;
   }

@@ -14,6 +14,8 @@ export interface UnaryCall extends CallInfo {
   readonly request: Buffer;
   /** The client's deadline in milliseconds on the monotonic clock, or undefined if it set none. */
   readonly deadline: number | undefined;
+  /** For an unsorted Range: ends the result with the key that brings its values to this size. Default: no limit. */
+  readonly valueBytesMax?: number | undefined;
   /** True once the client has canceled, disconnected, or been sent the whole response. */
   readonly isClosed: boolean;
   /** Runs `listener` once when the call closes. A listener added after that never runs. */

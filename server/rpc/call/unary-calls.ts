@@ -42,7 +42,7 @@ export interface UnaryMethod<Request, Response> {
   readonly responseStream: false;
 }
 
-export interface CallContext {
+export interface CallContext extends Pick<UnaryCall, 'valueBytesMax'> {
   /** The size of the encoded request. */
   readonly requestBytes: number;
   readonly credentials: Credentials;
@@ -234,6 +234,10 @@ class Context implements CallContext {
     this.requestBytes = call.request.length;
     this.credentials = call.credentials;
     this.options = call.deadline === undefined ? { caller, memory } : { caller, memory, deadline: call.deadline };
+  }
+
+  get valueBytesMax(): number | undefined {
+    return this.#call.valueBytesMax;
   }
 
   get isGone(): boolean {

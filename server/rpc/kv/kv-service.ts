@@ -37,7 +37,9 @@ export function serveKv(calls: UnaryCalls, member: Member, limits: KvLimits): vo
   const { range, put, deleteRange, txn, compact } = KVDefinition.methods;
 
   const serveRange = async (request: RangeRequest, context: CallContext) => {
-    const result = await member.range(rangeFrom(request), context.options);
+    const { valueBytesMax, options } = context;
+    const query = rangeFrom(request);
+    const result = await member.range(valueBytesMax === undefined ? query : { valueBytesMax, ...query }, options);
     const bytes = bytesOf(result.kvs);
     if (!needsSlices(bytes)) return encodeMessage(RangeResponse, rangeToWire(result));
     context.reserve(bytes);

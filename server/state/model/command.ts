@@ -309,6 +309,8 @@ export interface RangeQuery {
   readonly maxModRevision: number;
   readonly minCreateRevision: number;
   readonly maxCreateRevision: number;
+  /** Ends the result with the key that brings its values to this size. Only for unsorted reads, and never logged. */
+  readonly valueBytesMax?: number;
 }
 
 export type CompareResult = 'equal' | 'greater' | 'less' | 'notEqual';

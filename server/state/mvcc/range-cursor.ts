@@ -11,7 +11,7 @@ import { isInMemory, type KeyHistory, type PastVersion, type SelectedVersion } f
 import { endOf, isSingleKey } from '../model/key-range.js';
 import type { Pin } from './pins.js';
 import { planRange, type RangePlan } from './range-plan.js';
-import type { RevisionRecord } from './revision.js';
+import { RECORD_BYTES, type RevisionRecord } from './revision.js';
 import { SlicedSort } from './sliced-sort.js';
 import type { Store } from './store.js';
 
@@ -44,7 +44,7 @@ export class RangeCursor {
   readonly #store: Store;
   readonly #query: RangeQuery;
   readonly #at: Revision;
-  readonly #plan: RangePlan;
+  #plan: RangePlan;
   readonly #phases: readonly Phase[];
   #phase = 0;
   #pin: Pin | undefined;
@@ -52,6 +52,7 @@ export class RangeCursor {
   #nextKey: ByteString;
   #count = 0;
   #pastCount = 0;
+  #valueBytes = 0;
   #versions: SelectedVersion[] = [];
   #sort: SlicedSort<SelectedVersion> | undefined;
   /** The index of the selected version at which fetching old values or building the result resumes. */
@@ -208,6 +209,14 @@ export class RangeCursor {
     if (this.#versions.length >= selectMax || (filter !== undefined && !filter(version))) return;
     this.#versions.push(version);
     if (!isInMemory(version)) this.#pastCount += 1;
+    if (this.#query.valueBytesMax !== undefined) this.#countValue(history, this.#query.valueBytesMax);
+  }
+
+  /** Lowers the limit to the keys selected so far, once their values have `max` bytes. */
+  #countValue(history: KeyHistory, max: number): void {
+    this.#valueBytes += history.bytesAt(this.#at) - RECORD_BYTES - history.key.length;
+    const limit = this.#versions.length;
+    if (this.#valueBytes >= max && limit < this.#plan.limit) this.#plan = planRange({ ...this.#query, limit });
   }
 
   #sortSlice(max: number): number {

@@ -15,7 +15,7 @@ export interface RevisionRecord {
 }
 
 /** The approximate overhead of a stored version, beyond its key and value. */
-const RECORD_BYTES = 48;
+export const RECORD_BYTES = 48;
 
 /** Returns the estimated disk size of a version. The estimate is identical on every member. */
 export function storedBytes(kv: KeyValue): number {

@@ -1,0 +1,28 @@
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { put } from '../state/commands.js';
+import { openPort } from './client-port.js';
+
+it('a list reads only the values of its page, at the current and at an old revision', async () => {
+  const port = await openPort();
+  onTestFinished(() => port.close());
+  const keys = Array.from({ length: 9 }, (_, place) => `k${place}`);
+  for (const key of keys) await port.kv.put(put(key, 'v'.repeat(1024 * 1024)));
+  const { revision } = port.node.machine;
+  const reads = vi.spyOn(port.kv, 'range');
+  const list = async (query: string): Promise<unknown> => {
+    const { next, entries } = JSON.parse((await port.ask(`/kv/k?list${query}`)).body) as {
+      next?: string;
+      entries: unknown[];
+    };
+    return [entries.length, next];
+  };
+  expect(await list('')).toEqual([4, 'k3']);
+  expect(await list('&after=k4')).toEqual([4, undefined]);
+  expect(await list('&keys=only')).toEqual([9, undefined]);
+  for (const key of keys) await port.kv.put(put(key, ''));
+  expect(await list(`&rev=${revision}`)).toEqual([4, 'k3']);
+  expect(await list(`&rev=${revision}&limit=2`)).toEqual([2, 'k1']);
+  expect(reads.mock.settledResults.map((read) => read.type === 'fulfilled' && read.value.kvs.length)).toEqual([
+    4, 4, 9, 4, 2,
+  ]);
+});
