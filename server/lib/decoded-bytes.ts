@@ -13,8 +13,9 @@ const FIELD_BYTES = 120;
 const COPIES = 2;
 /** Deeper messages count as if they held only empty messages. No valid request is nested so deeply. */
 const DEPTH_MAX = 64;
-/** The depth of a key in a transaction's range. */
+/** The depth of a key in a transaction's range, and in the response of Range. */
 const RESPONSE_DEPTH_MAX = 3;
+const RANGE_DEPTH_MAX = 1;
 
 const LENGTH_DELIMITED = 2;
 /** The bytes that follow a tag of each wire type, apart from varints. Other wire types are invalid. */
@@ -27,10 +28,11 @@ export function decodedBytes(request: Uint8Array, shape: MessageShape): number {
 
 /**
  * Returns the heap of a decoded response, whose bytes stay outside the heap. Every field that can be read as a message
- * counts as one. Never throws.
+ * counts as one, down to the depth of the keys in the response of the method `path`. Never throws.
  */
-export function overheadBytes(response: Uint8Array): number {
-  return new Walk(response).overhead(response.length, undefined, 0);
+export function overheadBytes(path: string, response: Uint8Array): number {
+  const depth = path.endsWith('/Range') ? RESPONSE_DEPTH_MAX - RANGE_DEPTH_MAX : 0;
+  return new Walk(response).overhead(response.length, undefined, depth);
 }
 
 class Walk {

@@ -16,7 +16,7 @@ export function meteredTransport(transport: InProcessTransport, memory: RequestM
       transport.unary(method, request, options, (status, response) => {
         try {
           // A view that reads several pages keeps little of the earlier ones, so only the largest counts.
-          if (response !== undefined) memory.reserveTotal(baseBytes + COPIES * overheadBytes(response));
+          if (response !== undefined) memory.reserveTotal(baseBytes + COPIES * overheadBytes(method, response));
         } catch (error) {
           if (!(error instanceof QuorateError)) throw error;
           return done(localStatusOf(error), undefined);

@@ -32,7 +32,7 @@ interface Method<Request, Response> {
   readonly responseType: { decode(input: BinaryReader | Uint8Array): Response };
 }
 
-/** Only reads have larger responses, so refusing to decode one never hides an applied write. */
+/** Only the responses of reads need more heap, so refusing to decode one never hides an applied write. */
 const UNCOUNTED_BYTES_MAX = 4_096;
 
 export class Calls {
@@ -76,7 +76,8 @@ export class Calls {
       if (!this.#isOver) this.#cancels.add(cancel);
     });
     // Keys and values stay in the response's Buffer, outside the heap.
-    if (response.length > UNCOUNTED_BYTES_MAX) this.#memory.reserveTotal(overheadBytes(response));
+    const heapBytes = response.length > UNCOUNTED_BYTES_MAX ? overheadBytes(pathOf(service, method), response) : 0;
+    if (heapBytes > UNCOUNTED_BYTES_MAX) this.#memory.reserveTotal(heapBytes);
     return method.responseType.decode(response);
   }
 
