@@ -44,9 +44,16 @@ type WriteRequest = Exclude<
 const VOID = { kind: 'void' } as const;
 /**
  * The errors that can reject a write before it reaches the Raft log, leaving its session sequence number unused: a
- * member's release does not support the command, permission is denied, or an alarm is raised.
+ * member's release does not support the command, permission is denied, an alarm is raised, or a transaction would
+ * examine too many keys.
  */
-const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set(['UNIMPLEMENTED', 'PERMISSION_DENIED', 'NO_SPACE', 'CORRUPT']);
+const NOT_PROPOSED: ReadonlySet<ErrorCode> = new Set([
+  'UNIMPLEMENTED',
+  'PERMISSION_DENIED',
+  'NO_SPACE',
+  'CORRUPT',
+  'TOO_MANY_OPS',
+]);
 const noop = (): void => undefined;
 
 export class SessionRequests {
