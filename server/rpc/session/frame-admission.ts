@@ -15,6 +15,8 @@ import {
 
 /** The heap of a session request in progress, without its decoded content. */
 const REQUEST_BYTES = 1_536;
+/** The heap of a wait for a lock, with its abort signal and its listeners. */
+const WAIT_BYTES = 4_096;
 /** The heap of a refused request until its failure is written. */
 const REFUSAL_BYTES = 1_024;
 /** A refused request up to this size is decoded completely, so that a cancel takes effect. */
@@ -44,6 +46,12 @@ export class FrameAdmission {
       this.#memory.release();
     }
     return readClientFrame(bytes, (request) => this.#readRequest(request));
+  }
+
+  /** Releases all but the heap of `count` waits for locks, which can outlast the rest of their frame by days. */
+  keepWaits(count: number): void {
+    this.#memory.release(Math.max(0, this.#memory.bytes - count * WAIT_BYTES));
+    this.#refusals?.close();
   }
 
   /** Releases the heap of the frame. */

@@ -72,6 +72,8 @@ interface Frame {
    * that the count cannot reach 0 early.
    */
   unanswered: number;
+  /** How many of the unanswered requests wait for a lock. */
+  waits: number;
 }
 
 interface InFlight {
@@ -264,6 +266,7 @@ export class Exchange implements SessionExchange {
       bytes,
       admission,
       unanswered: requests.length + 1,
+      waits: 0,
     });
     this.#proceed();
   }
@@ -336,6 +339,7 @@ export class Exchange implements SessionExchange {
       abandon: noop,
       isAnswered: false,
     };
+    if (entry.isWait) frame.waits += 1;
     this.#inFlight.set(entry.number, entry);
     return entry;
   }
@@ -353,7 +357,7 @@ export class Exchange implements SessionExchange {
     this.#record(entry, status.CANCELLED);
     entry.abandon();
     entry.memory.close();
-    this.#answered(entry.frame);
+    this.#answered(entry.frame, entry.isWait);
   }
 
   #reply(entry: InFlight, content: Content, code = status.OK): void {
@@ -381,17 +385,19 @@ export class Exchange implements SessionExchange {
     return new QuorateError('OUTCOME_UNKNOWN', 'internal error');
   }
 
-  #written({ number, frame, memory }: InFlight): void {
+  #written({ number, frame, memory, isWait }: InFlight): void {
     memory.close();
     // The request is no longer in flight if the stream closed while earlier replies were being handled.
     if (!this.#inFlight.delete(number)) return;
-    this.#answered(frame);
+    this.#answered(frame, isWait);
     this.#proceed();
   }
 
-  #answered(frame: Frame): void {
+  #answered(frame: Frame, isWait = false): void {
+    if (isWait) frame.waits -= 1;
     frame.unanswered -= 1;
     if (frame.unanswered === 0) this.#leaveLimiter(frame);
+    else if (frame.unanswered === frame.waits) frame.admission.keepWaits(frame.waits);
   }
 
   #leaveLimiter({ refusal, bytes, admission }: Frame): void {
