@@ -1,9 +1,11 @@
 /** A member with a tiny heap budget refuses the requests that would exceed it, and releases what each has reserved. */
 import { connect } from 'node:http2';
-import { TxnRequest } from '@quorate/proto/etcd/kv.js';
+import { RangeRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
+import { GrantAcquireRequest, GrantAwaitRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { RequestMemory } from '../../../server/lib/request-memory.js';
+import { meteredTransport } from '../../../server/http/console/metered-transport.js';
 import { putOf } from '../../../server/member/concurrency/key-queue.js';
 import { type ClientPort, openPort } from '../http/client-port.js';
 import { MemoryClient, openFrame, putting, reading, request, requestsFrame } from './session-client.js';
@@ -143,6 +145,11 @@ describe('lists', () => {
     expect(await lists()).toMatchObject([{ keys: { length: 5_000 } }, { leases: { length: 400 } }]);
   });
 
+  it('serves a value whose bytes look like many protobuf fields', async () => {
+    await fill(1, '\n\0'.repeat(50_000));
+    expect([(await port.ask('/kv/k0')).status, (await port.ask('/kv/?list')).status]).toEqual([200, 200]);
+  });
+
   it('lists a value that needs escaping, with a character that spans two slices', async () => {
     const value = `\u0001${'😀'.repeat(40_000)}"`;
     await port.ask('/kv/a', { method: 'PUT', body: value });
@@ -179,6 +186,31 @@ describe('sessions', () => {
     expect(heard.goodbye?.failure?.code).toBe('TOO_MANY_REQUESTS');
   });
 
+  it('releases the heap of a batch while one of its requests waits for a lock', async () => {
+    const name = Buffer.from('n');
+    await port.leases.grant({ id: 1n, ttl: 600n });
+    const acquire = GrantAcquireRequest.fromPartial({ attempt: 'a', lease: 1n, names: [name] });
+    await call('/quorate.v1.Coordination/Acquire', GrantAcquireRequest.encode(acquire).finish());
+    const value = GrantAwaitRequest.fromPartial({ attempt: 'a', name, untilLost: true });
+    const batch = [request(1, { $case: 'grantAwait', value }), request(2, putting('k', 'v'.repeat(400_000)), 1)];
+    await exchange(requestsFrame(batch), ({ heard }) => heard.replies.length === 1 && heap.reservedBytes < 10_000);
+  });
+
+  it('applies the write that follows a transaction with too much work', async () => {
+    vi.spyOn(port.node.machine, 'rangedKeys').mockReturnValue(Infinity);
+    const value = TxnRequest.fromPartial({
+      success: [{ request: { $case: 'requestPut', value: { key: Buffer.from('a') } } }],
+    });
+    const client = new MemoryClient(port.server.sessions);
+    client.exchange.receive(openFrame());
+    for (const next of [request(1, { $case: 'txn', value }, 1), request(2, putting('k', 'v'), 2)]) {
+      client.exchange.receive(requestsFrame([next]));
+      await vi.waitFor(() => expect(client.heard.replies).toHaveLength(Number(next.number)), 10_000);
+    }
+    client.exchange.close();
+    expect([1, 2].map((number) => client.heard.failureOf(number))).toEqual(['TOO_MANY_OPS NOT_APPLIED', undefined]);
+  });
+
   it('counts the results that wait for a client that does not read', async () => {
     await fill(1_000, '');
     const read = reading('k', undefined, { rangeEnd: Buffer.from('l'), keysOnly: true });
@@ -190,4 +222,21 @@ describe('sessions', () => {
     expect(heap.reservedBytes).toBeLessThanOrEqual(heap.requestBytesMax('high'));
     client.exchange.close();
   });
+});
+
+it('counts the largest response of a console view, and fails a read that does not fit', async () => {
+  await fill(5_000, '\n\0'.repeat(50));
+  const memory = new RequestMemory(heap);
+  const transport = meteredTransport(port.server.inProcess, memory);
+  const read = (limit: bigint): Promise<unknown> => {
+    const range = RangeRequest.fromPartial({ key: Buffer.from('k'), rangeEnd: Buffer.from('l'), limit });
+    const bytes = RangeRequest.encode(range).finish();
+    return new Promise((resolve) =>
+      transport.unary('/etcdserverpb.KV/Range', bytes, {}, (end) => resolve(end.quorateCode ?? memory.bytes)),
+    );
+  };
+  const [page, samePage, all] = [await read(500n), await read(500n), await read(0n)];
+  memory.close();
+  expect([samePage, all]).toEqual([page, 'RESPONSE_TOO_LARGE']);
+  expect(page).toBeGreaterThan(500_000);
 });

@@ -162,6 +162,23 @@ describe('a holder', () => {
 });
 
 describe('Describe', () => {
+  it('refuses a listing above the response size limit, and serves a page of it', async () => {
+    const [metadata, value] = [Buffer.alloc(4_096), Buffer.alloc(4_096)];
+    // The listing repeats each holder and waiter, with all its names, for each of its 16 locks.
+    const session = new GrpcClient(client);
+    session.open();
+    for (let number = 1; number <= 360; number += 1) {
+      const names = Array.from({ length: 16 }, (_, place) => Buffer.alloc(1_024, 32 + (number % 4) * 16 + place));
+      session.send([
+        request(number, { $case: 'grantAcquire', value: wish(`a${number}`, 1n, { names, metadata, value }) }, number),
+      ]);
+    }
+    await session.until(({ replies }) => replies.length === 360);
+    session.call.end();
+    await expect(call(describeNames, GrantDescribeRequest.create())).rejects.toThrow('at most 134217728: use a limit');
+    expect((await call(describeNames, GrantDescribeRequest.fromPartial({ limit: 1 }))).more).toBe(true);
+  });
+
   it('tells names in order, as many as wanted, and who waits for whom', async () => {
     for (const [place, name] of ['x', 'y', 'z'].entries())
       await gets(`${place}`, 1n, { names: [Buffer.from(name)], owner: name });

@@ -1,0 +1,23 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { systemClock as clock } from '../../../server/lib/clock.js';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
+import { silentLogger as logger } from '../../../server/lib/logger.js';
+import { MetricsPage } from '../../../server/metrics/metrics-page.js';
+import { Stats } from '../../../server/stats/stats.js';
+
+it('concurrent scrapes share one response, and a later scrape gets a new one', async () => {
+  const certificates = { client: undefined, peer: undefined };
+  const page = new MetricsPage({
+    heap: new HeapAccount(),
+    stats: new Stats(clock),
+    writtenBytes: () => 0,
+    certificates,
+    clock,
+    logger,
+  });
+  onTestFinished(() => page.stop());
+  const [first, second] = await Promise.all([page.answer(), page.answer()]);
+  expect(first.status).toBe(200);
+  expect(second).toBe(first);
+  expect(await page.answer()).not.toBe(first);
+});
