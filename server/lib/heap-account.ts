@@ -8,7 +8,6 @@
  */
 import {
   DELETING_KEY_BYTES,
-  guaranteedRoomFor,
   HEAP_GUARANTEED,
   HEAP_LOADABLE,
   HEAP_USABLE,
@@ -16,6 +15,7 @@ import {
   type MemoryBudget,
   memoryBudget,
   REQUEST_SHARES,
+  roomFor,
   USUAL_BUDGET,
 } from './memory-budget.js';
 
@@ -181,8 +181,9 @@ export class HeapAccount implements HeapLoad {
 
   /** Counts heap that a client keeps until `dismiss`. It counts toward the alarm. Returns false if the heap is full. */
   tryRetain(bytes: number): boolean {
-    const freeBytes = Math.max(this.freeBytes, this.limitBytes * HEAP_GUARANTEED - this.#clientBytes);
-    if (bytes > Math.min(guaranteedRoomFor('access', this, this.#clientBytes), freeBytes)) return false;
+    // The guaranteed share does not depend on measurements, which stay too high until the next garbage collection.
+    const isGuaranteed = this.#clientBytes + bytes <= this.limitBytes * HEAP_GUARANTEED;
+    if (!isGuaranteed && bytes > Math.min(roomFor('access', this), this.freeBytes)) return false;
     this.#clientBytes += bytes;
     return true;
   }

@@ -79,7 +79,7 @@ describe('HeapAccount', () => {
   it('leaves a little for connections and requests if data has overfilled the heap', () => {
     const { heap } = accountWith(860 - 16, 300_000);
     expect([heap.freeBytes < 0, heap.hasRoomForRequest(5 * MIB, 'low')]).toEqual([true, true]);
-    const { heap: overfull } = accountWith(860 - 16);
+    const { heap: overfull } = accountWith(910 - 16);
     expect([overfull.tryRetain(9 * MIB), overfull.tryRetain(2 * MIB)]).toEqual([true, false]);
   });
 
