@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { optionsSchema } from '../../server/config/config-options.js';
-import { HEAP_FULL, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
+import { HEAP_FULL, HEAP_GUARANTEED, REQUEST_SHARES, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
 import { LIMITS } from '../../server/node/limits.js';
 import * as auth from '../../server/state/auth/auth-limits.js';
 import * as grants from '../../server/state/grant/grant-limits.js';
@@ -48,6 +48,7 @@ const expected: Record<string, () => number[]> = {
   'Size of a write request': () => [defaults['max-request-bytes']],
   'Operations in a transaction': () => [defaults['max-txn-ops']],
   "Keys that a transaction's comparisons examine": () => [LIMITS.comparedKeysMax],
+  "Keys that a transaction's ranges cover": () => [LIMITS.rangedKeysMax, LIMITS.concurrentRangesMax],
   'Operand of a count comparison': () => [constant('state/check-request', 'COUNT_COMPARE_MAX')],
   'Transaction nesting': () => [constant('state/check-request', 'TXN_DEPTH_MAX')],
   'Requests in flight per member': () => [LIMITS.proposalsMax, LIMITS.readsMax],
@@ -57,6 +58,17 @@ const expected: Record<string, () => number[]> = {
   'Keys selected by one read': () => [constant('member/range-reader', 'RANGE_KEYS_MAX')],
   'Response size': () => [constant('rpc/call/request-limiter', 'answerBytesMax')],
   'Memory for requests and unread responses': () => [constant('rpc/call/request-limiter', 'bytesHeldMax')],
+  'Heap for requests in progress': () => [
+    REQUEST_SHARES.low,
+    REQUEST_SHARES.high,
+    constant('lib/request-memory', 'SMALL_BYTES_MAX'),
+    HEAP_GUARANTEED,
+  ],
+  'Heap that a request reserves': () => [
+    constant('lib/request-memory', 'REQUEST_BYTES'),
+    constant('lib/decoded-bytes', 'MESSAGE_BYTES'),
+  ],
+  'Open streams': () => [constant('rpc/call/registry', 'STREAM_BYTES')],
   'Headers per call': () => ['HEADERS_MAX', 'headerBytesMax'].map((name) => constant('rpc/http2/hpack-decoder', name)),
   'JSON request body': () => [
     2 * constant('rpc/client-services', 'receiveOverheadBytes'),
@@ -98,6 +110,8 @@ const expected: Record<string, () => number[]> = {
     constant('rpc/listener/connection-counts', 'connectionsOfOneMax'),
     connections('MOST') + connections('KEPT'),
   ],
+  'Client connections with a full heap': () =>
+    ['CONNECTION_BYTES', 'OVERFLOW_MAX'].map((name) => constant('rpc/listener/connection-memory', name)),
   'Peer connections': () => [connections('INNER'), 16 * connections('INNER')],
   'Idle time of a connection': () => [
     constant('rpc/listener/accept', 'arrivalMs'),
