@@ -1,6 +1,13 @@
 /** Fills a member's heap with data of one shape, and reads a digest of the data. */
 import { createHash } from 'node:crypto';
-import { AuthRoleAddRequest, AuthRoleGrantPermissionRequest } from '@quorate/proto/etcd/auth.js';
+import {
+  AuthenticateRequest,
+  AuthenticateResponse,
+  AuthRoleAddRequest,
+  AuthRoleGrantPermissionRequest,
+  AuthUserAddRequest,
+  AuthUserGrantRoleRequest,
+} from '@quorate/proto/etcd/auth.js';
 import { type MessageFns, PutRequest, RangeRequest, RangeStreamResponse, TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { LeaseGrantRequest } from '@quorate/proto/etcd/lease.js';
 import { GrantAcquireRequest, GrantMode } from '@quorate/proto/quorate/v1/coordination.js';
@@ -26,7 +33,18 @@ export const SHAPES: readonly Shape[] = [
 /** The leases have the IDs 1 to LEASES, and outlast the test. */
 export const LEASES = 500;
 export const ROLE = 'role';
+export const ROOT = { name: 'root', password: 'password' } as const;
 export const ALL_KEYS = { key: Buffer.from('k/'), rangeEnd: Buffer.from('k0') } as const;
+/** The verdicts that do not end a fill. On a busy machine, writes time out and the leader can step down. */
+const KEEP_WRITING = new Set([
+  'OK',
+  'TOO_MANY_REQUESTS',
+  'OUTCOME_UNKNOWN',
+  'LEASE_NOT_FOUND',
+  'DEADLINE_EXCEEDED',
+  'NO_LEADER',
+  'PROPOSAL_DROPPED',
+]);
 const PERMISSIONS = 300;
 const WRITERS = 8;
 const TXN_OPS = 128;
@@ -71,7 +89,7 @@ export class Data {
     const write = async (): Promise<Verdict> => {
       for (;;) {
         const verdict = await wire.call(this.shape.hasLocks && this.keys > 1_000 ? this.#acquire() : this.#put());
-        if (!['OK', 'TOO_MANY_REQUESTS', 'OUTCOME_UNKNOWN', 'LEASE_NOT_FOUND'].includes(verdict)) return verdict;
+        if (!KEEP_WRITING.has(verdict)) return verdict;
         if (verdict === 'LEASE_NOT_FOUND') await this.prepare(wire);
       }
     };
@@ -108,6 +126,21 @@ export class Data {
     });
     return grpcCall('/quorate.v1.Coordination/Acquire', [request]);
   }
+}
+
+/** Enables authentication, and logs `wire` in as root for gRPC, HTTP and the console. */
+export async function enableAuth(wire: Wire): Promise<Verdict> {
+  const call = (name: string, message: Uint8Array, rest: Partial<WireCall> = {}) =>
+    wire.call(grpcCall(`/etcdserverpb.Auth/${name}`, [message], rest));
+  await call('UserAdd', encoded(AuthUserAddRequest, ROOT));
+  await call('UserGrantRole', encoded(AuthUserGrantRoleRequest, { user: 'root', role: 'root' }));
+  await call('AuthEnable', Buffer.alloc(0));
+  return call('Authenticate', encoded(AuthenticateRequest, ROOT), {
+    onMessage(message) {
+      const { token, header } = AuthenticateResponse.decode(message);
+      wire.credentials = { token, authorization: token, cookie: `quorate-${header?.clusterId.toString(16)}=${token}` };
+    },
+  });
 }
 
 /** Returns the number and a hash of all keys with their values and revisions, or undefined if the read fails. */

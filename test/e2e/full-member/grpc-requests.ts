@@ -10,7 +10,7 @@ import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
 import { CoordinationDefinition, GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { type Method, pathOf, type Service } from '../../auth/call-rules.js';
-import { ALL_KEYS, encoded, LEASES, lockOf, type PartialOf, ROLE } from './data.js';
+import { ALL_KEYS, encoded, LEASES, lockOf, type PartialOf, ROLE, ROOT } from './data.js';
 import * as kv from './kv-requests.js';
 import type { Draw } from './kv-requests.js';
 import { grpcCall, type WireCall } from './wire.js';
@@ -32,9 +32,12 @@ function rpc<Message>(
 
 /** Like `rpc`, for a call that waits for a lock. The member ends it at its deadline. */
 function waitingRpc<Message>(...parameters: Parameters<typeof rpc<Message>>): Generator {
-  const [path, make] = rpc(...parameters);
-  const withDeadline = (call: WireCall): WireCall => ({ ...call, headers: { ...call.headers, 'grpc-timeout': '1S' } });
-  return [path, (draw) => withDeadline(make(draw))];
+  return withHeaders(rpc(...parameters), { 'grpc-timeout': '1S' });
+}
+
+function withHeaders([path, make]: Generator, headers: WireCall['headers']): Generator {
+  const changed = (call: WireCall): WireCall => ({ ...call, headers: { ...call.headers, ...headers } });
+  return [path, (draw) => changed(make(draw))];
 }
 
 const KV = KVDefinition.methods;
@@ -67,6 +70,7 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(KVDefinition, KV.deleteRange, kv.deletion),
   rpc(KVDefinition, KV.txn, kv.txn),
   rpc(KVDefinition, KV.txn, kv.readTxn),
+  rpc(KVDefinition, KV.txn, kv.repetitiveTxn),
   rpc(KVDefinition, KV.compact, (draw) => ({ revision: BigInt(draw.isDestructive ? draw.revision : 1) })),
   rpc(
     WatchDefinition,
@@ -114,16 +118,17 @@ export const GRPC_REQUESTS: readonly Generator[] = [
   rpc(MaintenanceDefinition, MAINTENANCE.snapshot, undefined, { leaveAfterMs: 2_000 }),
   rpc(MaintenanceDefinition, MAINTENANCE.moveLeader, () => ({ targetID: NO_MEMBER })),
   rpc(MaintenanceDefinition, MAINTENANCE.downgrade, () => ({ version: '3.4.0' })),
-  rpc(AuthDefinition, AUTH.authenticate, () => ({ name: 'user', password: 'password' })),
+  rpc(AuthDefinition, AUTH.authenticate, () => ROOT),
+  rpc(AuthDefinition, AUTH.authenticate, (draw) => ({ name: 'u1', password: 'p'.repeat(draw.pick(8, 1_000_000)) })),
   rpc(AuthDefinition, AUTH.authStatus),
-  // The user root does not exist, so authentication stays disabled.
   rpc(AuthDefinition, AUTH.authEnable),
-  rpc(AuthDefinition, AUTH.authDisable),
+  // Without a valid token, so that authentication stays enabled.
+  withHeaders(rpc(AuthDefinition, AUTH.authDisable), { token: 'none', authorization: 'none' }),
   rpc(AuthDefinition, AUTH.userAdd, (draw) => ({ name: `u${draw.random.below(9)}`, options: { noPassword: true } })),
   rpc(AuthDefinition, AUTH.userGet, () => ({ name: 'u1' })),
   rpc(AuthDefinition, AUTH.userList),
   rpc(AuthDefinition, AUTH.userDelete, () => ({ name: 'u2' })),
-  rpc(AuthDefinition, AUTH.userChangePassword, () => ({ name: 'u1' })),
+  rpc(AuthDefinition, AUTH.userChangePassword, () => ({ name: 'u1', password: 'new' })),
   rpc(AuthDefinition, AUTH.userGrantRole, () => ({ user: 'u1', role: ROLE })),
   rpc(AuthDefinition, AUTH.userRevokeRole, () => ({ name: 'u1', role: ROLE })),
   rpc(AuthDefinition, AUTH.roleAdd, (draw) => ({ name: `r${draw.random.below(9)}` })),

@@ -1,6 +1,6 @@
 /** Generates requests for the JSON gateway, the REST API, the console and the probes. */
-import { type Generator, STAY } from './grpc-requests.js';
-import { ALL_KEYS } from './data.js';
+import { type Generator, revoked, STAY } from './grpc-requests.js';
+import { ALL_KEYS, ROOT } from './data.js';
 import type { Draw } from './kv-requests.js';
 import { httpCall } from './wire.js';
 
@@ -16,6 +16,12 @@ const get = (name: string, path: (draw: Draw) => string = () => name): Generator
   `GET ${name}`,
   (draw) => httpCall('GET', path(draw)),
 ];
+const webSocket = (path: string, body: (draw: Draw) => object): Generator => [
+  `WebSocket ${path}`,
+  (draw) => ({ ...httpCall('GET', path, JSON.stringify(body(draw))), ...STAY, isWebSocket: true }),
+];
+const action = (name: string, params: (draw: Draw) => object): Generator => post(`/console/api/action/${name}`, params);
+const keyAt = (draw: Draw) => ({ key: draw.key().toString(), revision: revision(draw) });
 const keyPath = (draw: Draw): string => `/kv/${draw.key().toString()}`;
 const revision = (draw: Draw): string => String(draw.anyRevision() || draw.revision);
 
@@ -47,6 +53,23 @@ export const HTTP_REQUESTS: readonly Generator[] = [
   ['DELETE /kv/KEY', (draw) => httpCall('DELETE', keyPath(draw))],
   ['POST /locks/NAME', () => httpCall('POST', '/locks/lock/0?ttl=9000&wait=1')],
   ...['/metrics', '/health', '/readyz', '/version'].map((path) => get(path)),
+  webSocket('/v3/watch', (draw) => ({
+    create_request: { ...ALL, prev_kv: draw.flag(), start_revision: revision(draw) },
+  })),
+  webSocket('/v3/lease/keepalive', (draw) => ({ ID: 1, unknown: draw.value().toString('base64') })),
+  webSocket('/v3/election/observe', () => ({ name: 'aw==' })),
+  webSocket('/v3/maintenance/snapshot', () => ({})),
+  post('/v3/auth/authenticate', () => ROOT),
+  post('/console/api/login', () => ({ user: ROOT.name, password: ROOT.password })),
+  action('edit-key', (draw) => ({ ...keyAt(draw), value: 'v'.repeat(draw.pick(10, 900_000)) })),
+  action('restore-key', (draw) => ({ ...keyAt(draw), source: revision(draw) })),
+  action('delete-key', keyAt),
+  action('revoke-lease', (draw) => ({ lease: revoked(draw).toString(16) })),
+  action('force-release', () => ({ name: 'lock/0', token: '3' })),
+  ...['transfer-leadership', 'remove-member'].map((name) => action(name, () => ({ member: '63' }))),
+  ...['run-schedule', 'remove-schedule', 'retry-dead-letter'].map((name) =>
+    action(name, () => ({ name: 'n', job: 'j' })),
+  ),
   ...VIEWS.split(' ').map((view) =>
     post(`/console/api/view/${view}`, (draw) => ({
       ...(view === 'key' && { key: draw.key().toString(), tab: draw.pick('value', 'history') }),

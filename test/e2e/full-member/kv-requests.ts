@@ -89,6 +89,13 @@ export function txn(draw: Draw): TxnRequest {
   )();
 }
 
+/** Returns a transaction that compares one key, or deletes one range, many times. */
+export function repetitiveTxn(draw: Draw): TxnRequest {
+  if (draw.isDestructive) return nested({ request: { $case: 'requestDeleteRange', value: deletion(draw) } }, [100]);
+  const value = TxnRequest.fromPartial({ compare: Array.from({ length: 60 }, () => ({ key: ALL_KEYS.key })) });
+  return nested({ request: { $case: 'requestTxn', value } }, [draw.pick(6, 60)]);
+}
+
 /** Returns nested transactions with lists of these lengths. The innermost lists repeat `op`. */
 function nested(op: RequestOp, [length = 0, ...inner]: readonly number[]): TxnRequest {
   const each: RequestOp = inner.length === 0 ? op : { request: { $case: 'requestTxn', value: nested(op, inner) } };

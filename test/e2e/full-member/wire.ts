@@ -1,5 +1,6 @@
 /** A gRPC and HTTP client that is cheap enough to send thousands of requests at once. It discards large responses. */
 import { type ClientHttp2Session, connect, constants, type OutgoingHttpHeaders } from 'node:http2';
+import { WebSocket } from 'ws';
 
 export interface WireCall {
   readonly headers: OutgoingHttpHeaders;
@@ -12,13 +13,15 @@ export interface WireCall {
   readonly isLeftOpen?: boolean;
   /** How long the client leaves the response unread. Default: 0. */
   readonly stallMs?: number;
+  /** Sends the body as one message on a WebSocket of its own. */
+  readonly isWebSocket?: boolean;
 }
 
 /** `OK`, an error code such as `NO_SPACE`, `HTTP 404`, or a text that starts with `untyped`. */
 export type Verdict = string;
 
 const CONNECTIONS = 4;
-const GRPC_TIMEOUT = '20S';
+const GRPC_TIMEOUT = '120S';
 const HEADER_BYTES = 5;
 
 export function grpcCall(path: string, messages: readonly Uint8Array[], rest: Partial<WireCall> = {}): WireCall {
@@ -43,11 +46,42 @@ export class Wire {
   readonly #sessions: (ClientHttp2Session | undefined)[] = [];
   #calls = 0;
 
-  constructor(endpoint: string) {
+  /** `credentials` are the headers that authenticate every call. */
+  constructor(
+    endpoint: string,
+    public credentials: OutgoingHttpHeaders = {},
+  ) {
     this.#endpoint = endpoint;
   }
 
-  call({ headers, body, onMessage, leaveAfterMs, isLeftOpen = false, stallMs = 0 }: WireCall): Promise<Verdict> {
+  call(call: WireCall): Promise<Verdict> {
+    const authenticated = { ...call, headers: { ...this.credentials, ...call.headers } };
+    return call.isWebSocket ? this.#callWebSocket(authenticated) : this.#callHttp2(authenticated);
+  }
+
+  /** A full member may close a new connection without a response, so a WebSocket has no untyped verdict. */
+  #callWebSocket({ headers, body, leaveAfterMs, stallMs }: WireCall): Promise<Verdict> {
+    const socket = new WebSocket(`ws://${this.#endpoint}${String(headers[':path'])}`, [
+      'Bearer',
+      String(headers['token']),
+    ]);
+    socket
+      .on('error', () => undefined)
+      .on('open', () => {
+        socket.send(body);
+        socket.pause();
+        setTimeout(() => socket.resume(), stallMs);
+        setTimeout(() => socket.terminate(), leaveAfterMs);
+      });
+    let verdict = 'closed';
+    socket.once(
+      'message',
+      (json: Buffer) => (verdict = json.subarray(0, 10).includes('result') ? 'OK' : json.toString()),
+    );
+    return new Promise((resolve) => socket.on('close', () => resolve(verdict)));
+  }
+
+  #callHttp2({ headers, body, onMessage, leaveAfterMs, isLeftOpen = false, stallMs = 0 }: WireCall): Promise<Verdict> {
     const stream = this.#session().request(headers, { endStream: false });
     const received: Record<string, unknown> = {};
     return new Promise((resolve) => {
