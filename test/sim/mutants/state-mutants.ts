@@ -88,7 +88,7 @@ export const STATE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'state/prepared-deletion.ts',
-        find: 'while (next !== undefined && !this.#isTooLarge) {',
+        find: 'while (next !== undefined && !this.#isStopped) {',
         replace: 'while (next !== undefined && deletions.length === 0) {',
       },
     ],
