@@ -31,9 +31,11 @@ export class PreparedDeletion {
   readonly #sliceKeys: number;
   /** How many more keys may be visited before the scan for the keys to delete yields. */
   #budget = 0;
+  /** How many of the collected keys an earlier range of the transaction had collected too. */
+  #repeated = 0;
   /**
    * Collecting more keys would waste memory: the delete exceeds the write size limits and will be rejected, or its
-   * ranges overlap. The memory budget has room for only one deletion of each key.
+   * ranges mostly repeat each other.
    */
   #isStopped = false;
 
@@ -72,7 +74,7 @@ export class PreparedDeletion {
       const ranges = plainOpsOf(decidePath(this.#store, command)).flatMap((op) =>
         op.kind === 'deleteRange' && !isSingleKey(op) ? [op] : [],
       );
-      const seen = ranges.length > 1 ? new Set<ByteString>() : undefined;
+      const seen = ranges.length > 1 ? new Map<ByteString, KeyDeletion>() : undefined;
       for (const range of ranges) yield* this.#prepareRange(range, 'txn', seen);
     } else {
       const cause = command.kind === 'leaseRevoke' ? 'leaseRevoked' : 'leaseExpired';
@@ -80,17 +82,20 @@ export class PreparedDeletion {
     }
   }
 
-  /** `seen` collects the keys of all ranges of a transaction. */
-  *#prepareRange(range: KeyRange, cause: DeleteCause, seen?: Set<ByteString>): Slices {
+  /** Overlapping ranges share their deletions through `seen`, because the memory budget has room for only one of each key. */
+  *#prepareRange(range: KeyRange, cause: DeleteCause, seen?: Map<ByteString, KeyDeletion>): Slices {
     const deletions: KeyDeletion[] = [];
     let next: ByteString | undefined = range.key;
     while (next !== undefined && !this.#isStopped) {
       if (this.#budget === 0) yield;
       next = this.#store.liveKeys.scan(next, endOf(range), this.#budget, (history, key) => {
         this.#budget -= 1;
-        deletions.push(allocateDeletion(history, cause));
-        this.#isStopped = seen?.has(key) === true || this.#size.addDelete({ key, rangeEnd: '' }) !== undefined;
-        seen?.add(key);
+        if (seen?.has(key) === true) this.#repeated += 1;
+        const deletion = seen?.get(key) ?? allocateDeletion(history, cause);
+        seen?.set(key, deletion);
+        deletions.push(deletion);
+        this.#isStopped =
+          this.#repeated > (seen?.size ?? 0) || this.#size.addDelete({ key, rangeEnd: '' }) !== undefined;
         return !this.#isStopped;
       });
     }

@@ -168,6 +168,8 @@ export class RevisionWriter {
   #delete({ history, event, write }: KeyDeletion): KeyValue | undefined {
     const prevKv = history.live;
     if (prevKv === undefined) return undefined;
+    // Overlapping ranges share a deletion, and the request has created the key again since it used that one.
+    if (event.prevKv !== undefined) return this.#delete(allocateDeletion(history, this.#cause));
     const { kv, revision } = event;
     revision.main = this.#begin + 1;
     revision.sub = this.#nextSub();

@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import type { TxnOp } from '../../../server/state/model/command.js';
 import { KeyHistory } from '../../../server/state/mvcc/key-history.js';
+import { StateMachine } from '../../../server/state/state-machine.js';
 import { type ServedMember, serveMember } from '../rpc/served-member.js';
 import { del, put, range, txn } from '../state/commands.js';
 
@@ -45,9 +46,24 @@ it('yields to the event loop between the ranges of nested transactions, and read
 
 it('prepares the deletion of a key once, however many ranges cover it', () => {
   const command = repeated(40, del('k', 'l'));
+  // The allocation of a deletion reads the key of its history once.
+  const reads = vi.spyOn(KeyHistory.prototype, 'key', 'get');
   let slices = 0;
   while (member.node.machine.prepareDeletion(command, 1_000)) slices += 1;
-  expect(slices).toBeLessThanOrEqual(KEYS / 1_000);
+  expect([reads.mock.calls.length, slices]).toEqual([member.node.machine.liveKeyCount, (2 * KEYS) / 1_000]);
+});
+
+it('gives each deletion its own event if a large transaction deletes a key, creates it and deletes it again', () => {
+  const [machine, key] = [StateMachine.create({ members: [] }), keyOf(1)];
+  for (let number = 0; number < 5; number += 1) machine.apply(put(keyOf(number), 'old'));
+  const command = txn([del('k', '\0'), put(key, 'new'), del('k', '\0')]);
+  while (machine.prepareDeletion(command, 2));
+  const events = machine.apply(command).events.filter(({ kv }) => kv.key === key);
+  expect(events.map(({ type, revision, prevKv }) => `${type} ${revision.sub} ${prevKv?.value}`)).toEqual([
+    'delete 1 old',
+    'put 5 undefined',
+    'delete 6 new',
+  ]);
 });
 
 it('counts the heap of the old versions that a range is about to load', async () => {
