@@ -61,6 +61,7 @@ export async function startServices(
     () => node.machine,
     () => node.isDeletingMany,
   );
+  heap.expectCode(heap.budget.compiledBytes);
   const member = new KvMember(node, store, clock, clusterId, { removed: peers.removed, heap });
   peers.follow(node, member.admin);
   const { heartbeatMs, electionTimeoutMs: electionMs, quotaBackendBytes: quotaBytes } = config;

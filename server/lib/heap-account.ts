@@ -90,7 +90,7 @@ export class HeapAccount implements HeapLoad {
 
   /**
    * Keeps room for code that is loaded on first use, which may be when the heap is full. The caller calls the returned
-   * function once the code is loaded, and later measurements then include it.
+   * function once the code is loaded, and later measurements then include it. Without that call, the room stays free.
    */
   expectCode(bytes: number): () => void {
     let unloadedBytes = bytes;

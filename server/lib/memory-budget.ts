@@ -25,6 +25,9 @@ export const HEAP_LOADABLE = 0.92;
 /** A heap that is less full than this, relative to the alarm, clears the alarm and has room for some history. */
 const SHARE_WITH_ROOM = 0.85;
 const BASE_BYTES = 16 * MIB;
+const COMPILED_BYTES = 6 * MIB;
+/** What a running member counts beyond BASE_BYTES: the gateway, the console and COMPILED_BYTES. */
+const WARM_BYTES = 7 * MIB + COMPILED_BYTES;
 
 /** Why the heap grows. A full heap refuses `data` first and `access` last, so that an operator can still connect. */
 export type HeapUse = 'data' | 'coordination' | 'access';
@@ -74,7 +77,7 @@ export function guaranteedRoomFor(use: HeapUse, load: HeapLoad, ownBytes: number
  * `deletableKeys` is the most keys that one request could delete.
  */
 export function heapLimitFor(liveBytes: number, historyBytes: number, deletableKeys: number): number {
-  const retainedBytes = BASE_BYTES + liveBytes;
+  const retainedBytes = BASE_BYTES + WARM_BYTES + liveBytes;
   const fullAt = shareOf({ limitBytes: 1, retainedBytes, deletingBytes: deletableKeys * DELETING_KEY_BYTES });
   return Math.max(fullAt / SHARE_WITH_ROOM, (retainedBytes + historyBytes) / HEAP_FULL);
 }
@@ -88,6 +91,8 @@ export function memoryBudget(heapBytes: number) {
     heapBytes,
     /** What a member without data takes: its code, and buffers of a fixed size. */
     baseBytes: part(4, BASE_BYTES),
+    /** V8 compiles the code for each kind of request on its first uses, which may come after the heap has filled. */
+    compiledBytes: part(16, COMPILED_BYTES),
     /** The Raft log in memory. Its data is outside the heap, and each entry takes about 200 bytes on it. */
     logBytesMax: part(8, 256 * MIB),
     logEntriesMax: part(4 * KIB, 500_000),

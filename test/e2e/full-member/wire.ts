@@ -22,6 +22,8 @@ export type Verdict = string;
 
 const CONNECTIONS = 4;
 const GRPC_TIMEOUT = '120S';
+/** A call that is still open after its gRPC timeout will never end. */
+const HANGING_MS = 130_000;
 const HEADER_BYTES = 5;
 
 export function grpcCall(path: string, messages: readonly Uint8Array[], rest: Partial<WireCall> = {}): WireCall {
@@ -89,15 +91,19 @@ export class Wire {
         resolve(received['quorate-code'] === undefined ? 'OK' : verdictOf(received));
         stream.close(constants.NGHTTP2_CANCEL);
       };
-      const timer = leaveAfterMs === undefined ? undefined : setTimeout(leave, leaveAfterMs);
+      const hang = (): void =>
+        resolve(`untyped: no end of ${String(headers[':path'])}: ${JSON.stringify({ ...received, ...stream.state })}`);
+      const timer = setTimeout(leaveAfterMs === undefined ? hang : leave, leaveAfterMs ?? HANGING_MS);
       const read = onMessage === undefined ? () => undefined : splitter(onMessage);
       const keep = (fields: object): void => void Object.assign(received, fields);
       stream.on('response', keep).on('trailers', keep);
       stream.on('error', (error: Error) => keep({ error: error.message }));
-      stream.on('close', () => {
+      const finish = (): void => {
         clearTimeout(timer);
         resolve(verdictOf(received));
-      });
+      };
+      // Node.js may never close a stream that the member has ended while the request was still being sent.
+      stream.on('close', finish).on('end', () => setImmediate(finish));
       setTimeout(() => stream.on('data', read), stallMs);
       if (isLeftOpen) stream.write(body);
       else stream.end(body);
