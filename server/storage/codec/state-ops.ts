@@ -5,6 +5,9 @@ import { isPlain } from './plain-reply.js';
 import { stateOp } from './record-ops.js';
 import { hashTermOfRecord, hashTermOfWrite } from './write-term.js';
 
+/** In a batch with this many operations, further tombstones are packed. */
+const PACKED_FROM = 2_000;
+
 export function encode(generation: number, writes: readonly StateWrite[]): StateOps {
   const encoded = new StateOps(generation);
   encoded.add(writes);
@@ -61,7 +64,8 @@ export class StateOps {
     // Emit the record of the buffered replies first, because this write may delete one of them.
     if (write.kind !== 'putRevision') this.#endRun();
     const op = stateOp(this.#generation, write);
-    this.ops.push(op);
+    const isPacked = this.ops.length >= PACKED_FROM && write.kind === 'putRevision' && write.tombstone;
+    this.ops.push(isPacked ? PackedPut.of(op) : op);
     if (term === undefined) this.terms.push(hashTermOfRecord(op));
   }
 
@@ -78,4 +82,37 @@ export class StateOps {
 /** Returns whether `reply` has the same session as `last`, and a sequence number and revision that are one higher. */
 function follows({ session, sequence, revision }: SessionReply, last: SessionReply): boolean {
   return session === last.session && sequence === last.sequence + 1 && revision === last.revision + 1;
+}
+
+/**
+ * A put that creates its two Buffers on demand. They would take 190 bytes of heap for each key of a large deletion,
+ * which DELETING_KEY_BYTES has no room for if the response or a watcher keeps the previous versions.
+ */
+class PackedPut {
+  private constructor(
+    private readonly bytes: ArrayBufferLike,
+    private readonly offset: number,
+    private readonly keyBytes: number,
+    private readonly valueBytes: number,
+  ) {}
+
+  /** Returns `op` itself, unless its value directly follows its key in memory. */
+  static of(op: EngineOp): EngineOp {
+    if (op.type !== 'put') return op;
+    const { key, value } = op;
+    if (key.buffer !== value.buffer || key.byteOffset + key.length !== value.byteOffset) return op;
+    return new PackedPut(key.buffer, key.byteOffset, key.length, value.length);
+  }
+
+  get type(): 'put' {
+    return 'put';
+  }
+
+  get key(): Buffer {
+    return Buffer.from(this.bytes, this.offset, this.keyBytes);
+  }
+
+  get value(): Buffer {
+    return Buffer.from(this.bytes, this.offset + this.keyBytes, this.valueBytes);
+  }
 }

@@ -2,6 +2,8 @@
 import { expect, it } from 'vitest';
 import { encodeInSlices } from '../../../server/storage/codec/large-batch.js';
 import { encode } from '../../../server/storage/codec/state-ops.js';
+import type { EngineOp } from '../../../server/storage/engine/engine.js';
+import { tombstone } from '../../../server/state/mvcc/revision-writer.js';
 import { MemoryDisk } from '../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../server/storage/engine/memory-engine.js';
 import { MemoryIdentityFile } from '../../../server/storage/data-dir/identity.js';
@@ -25,6 +27,17 @@ it('is encoded as in one go, also where replies of one run stand in two slices',
     ...Array.from({ length: MANY }, (_, i) => reply(i)),
   ];
   expect((await encodeInSlices(1, { entries: [], writes })).state).toEqual(encode(1, writes));
+});
+
+it('encodes the tombstones of a large deletion to the same bytes, without keeping Buffers for most of them', () => {
+  const tombstones = Array.from({ length: MANY }, (_, sub): StateWrite => {
+    const kv = tombstone(`k${sub}`, 2);
+    return { kind: 'putRevision', revision: { main: 2, sub }, tombstone: true, kv, cause: 'delete' };
+  });
+  const hex = (op: EngineOp): string => `${op.key.toString('hex')} ${op.type === 'put' && op.value.toString('hex')}`;
+  const { ops } = encode(1, tombstones);
+  expect(ops.map(hex)).toEqual(tombstones.flatMap((write) => encode(1, [write]).ops).map(hex));
+  expect(ops.filter((op) => Object.hasOwn(op, 'key')).length).toBeLessThan(MANY / 2);
 });
 
 it('comes before the saves after it, and reads wait for all of them', async () => {
