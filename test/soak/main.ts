@@ -7,7 +7,7 @@
 import { parseArgs } from 'node:util';
 import { aligned } from '../bench/report.js';
 import { type Sample, soak } from './soak.js';
-import { failuresOf, figuresOf } from './verdict.js';
+import { failuresOf, figuresOf, slownessByThird } from './verdict.js';
 
 const HISTORY_MULTIPLE_MIN = 10;
 const CHANGE_MAX = 0.25;
@@ -41,6 +41,7 @@ const rows = figuresOf(result).map(({ name, thirds }) => {
   if (!(Math.abs(ratio - 1) <= CHANGE_MAX)) findings.push(`${name} has not leveled off`);
   return [name, ...thirds.map((figure) => figure.toFixed(2)), ratio.toFixed(2)];
 });
+rows.push(['divisor of the CPU times', ...slownessByThird(result).map((factor) => factor.toFixed(2)), '']);
 if (historyMultiple < HISTORY_MULTIPLE_MIN)
   findings.push(`less than ${HISTORY_MULTIPLE_MIN} heaps of history were written: raise --minutes`);
 

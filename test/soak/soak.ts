@@ -9,6 +9,7 @@ import { pack, unpackPackage } from '../harness/package.js';
 import { type Counts, Member, type MemberSample, sumCounts, Worker, type WorkerSample } from './processes.js';
 
 const SAMPLE_MS = 2_000;
+const REFERENCE_RECORDS = 20_000;
 const PASSWORD = 'password of the soak test';
 
 export interface SoakOptions {
@@ -32,6 +33,8 @@ export interface Sample {
   readonly failures: Counts;
   /** The revisions written so far, divided by the most that the history has held. */
   readonly historyMultiple: number;
+  /** The CPU time of a fixed computation, which shows how fast the machine was at this moment. */
+  readonly referenceMs: number;
 }
 
 export interface SoakResult {
@@ -105,6 +108,7 @@ async function observe(root: Client, members: readonly Member[], workers: readon
       counts: sumCounts(ofWorkers.map(({ counts }) => counts)),
       failures: sumCounts(ofWorkers.map(({ failures }) => failures)),
       historyMultiple: revision / heldMax,
+      referenceMs: measureReference(),
     };
     progress = options.progress(sample);
     samples.push({ ...sample, progress });
@@ -117,6 +121,15 @@ async function observe(root: Client, members: readonly Member[], workers: readon
     await workers.at(-1)?.restart(turn % 6 === 0 ? 'SIGKILL' : 'SIGTERM');
   }
   return { samples, restarts };
+}
+
+function measureReference(): number {
+  const before = process.cpuUsage();
+  const records = new Map<string, unknown>();
+  for (let number = 0; number < REFERENCE_RECORDS; number += 1)
+    records.set(`key/${number % 1_000}`, JSON.parse(Buffer.from(JSON.stringify({ number })).toString()));
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / 1_000;
 }
 
 /** Of every six turns, one kills the leader and one stops it. Returns the restart time in milliseconds. */

@@ -41,7 +41,8 @@ export function figuresOf({ samples, restarts }: SoakResult): readonly Figure[] 
     figure(`${who}: RSS, MB`, (third) => mean(third.flatMap(of).map(({ rssBytes }) => rssBytes / MB))),
     figure(`${who}: CPU time per order, ms`, (third) => {
       const cpuMs = (sample: Sample): number => mean(of(sample).map(({ cpuSeconds }) => 1_000 * cpuSeconds));
-      return growth(third.map(cpuMs)) / growth(third.map(({ counts }) => counts['orders'] ?? 0));
+      const orders = growth(third.map(({ counts }) => counts['orders'] ?? 0));
+      return growth(third.map(cpuMs)) / orders / slownessOf(third, samples);
     }),
   ];
   return [
@@ -52,6 +53,15 @@ export function figuresOf({ samples, restarts }: SoakResult): readonly Figure[] 
     ...usage('lasting worker', ({ workers }) => workers.slice(0, 1)),
     ...usage('restarted worker', ({ workers }) => workers.slice(1)),
   ];
+}
+
+/** Returns the factors by which the CPU times of each third are divided, because a shared machine changes its speed. */
+export function slownessByThird({ samples }: SoakResult): readonly number[] {
+  return thirdsOf(samples).map((third) => slownessOf(third, samples));
+}
+
+function slownessOf(part: readonly Sample[], all: readonly Sample[]): number {
+  return mean(part.map(({ referenceMs }) => referenceMs)) / mean(all.map(({ referenceMs }) => referenceMs));
 }
 
 function thirdsOf<T extends { readonly progress: number }>(all: readonly T[]): readonly (readonly T[])[] {
