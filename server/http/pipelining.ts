@@ -27,11 +27,8 @@ export function pipelined(
   const memories = new WeakMap<Socket, RequestMemory>();
   const tryAdmit = (socket: Socket): boolean => {
     const memory = memories.get(socket) ?? new RequestMemory(heap, 'low');
-    if (!memories.has(socket))
-      memories.set(
-        socket.once('close', () => memory.close()),
-        memory,
-      );
+    if (!memories.has(socket)) socket.once('close', () => memory.close());
+    memories.set(socket, memory);
     return !socket.destroyed && memory.tryAdmit(REQUEST_BYTES);
   };
   const start = (exchange: Exchange, socket: Socket): void => {

@@ -9,6 +9,7 @@ import * as grants from '../../server/state/grant/grant-limits.js';
 import { LEASE_KEY_BYTES_MAX, LEASE_KEYS_MAX } from '../../server/state/lease/lease-table.js';
 import { REQUEST_WRITE_BYTES_MAX, REQUEST_WRITES_MAX } from '../../server/state/model/write-limits.js';
 import * as sessions from '../../server/state/session/session-limits.js';
+import { HOLD_MS_MAX, STALLED_MS_MAX, WATCH_LIMITS } from '../../server/watch/watch-limits.js';
 
 const read = (file: string): string => readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
 
@@ -87,6 +88,9 @@ const expected: Record<string, () => number[]> = {
   'Flow control window': () =>
     ['rpc/client-server', 'rpc/peer/peer-transport'].map((file) => constant(file, 'WINDOW_BYTES')),
   'Watchers per member': () => [USUAL_BUDGET.watchersMax, USUAL_BUDGET.watchedKeyBytesMax, USUAL_BUDGET.heapBytes],
+  'Watch response without `fragment`': () => [WATCH_LIMITS.responseBytesMax],
+  'Unread watch responses': () => [WATCH_LIMITS.smallBytesMax, WATCH_LIMITS.unsentBytesMax, STALLED_MS_MAX],
+  'Compacted history kept for a watcher': () => [HOLD_MS_MAX, STALLED_MS_MAX],
   'Keys, values and index in memory': () => [HEAP_FULL],
   // The second number is etcd's default.
   'Keys, values and history (quota)': () => [defaults['quota-backend-bytes'], 2],

@@ -30,7 +30,6 @@ export function drawFullStore(seed: number): FullStore | undefined {
     smallQuota,
     // A few effects of this size use up the part of the reserve that is for data.
     { ...smallQuota, effectBytes: 300_000 },
-    // A consumer reads up to 16 jobs at once. The simulator cannot serve a response above 256 KiB.
     { resource: 'memory', limitBytes: 800_000, jobBytesMax: 15_000, effectBytes: 100 },
   ]);
   return { ...sizes, failingPercent: pick(random, [0, 20, 20, 100]) };

@@ -150,7 +150,6 @@ export class FullStoreProcess {
   async #deleteLeftovers(): Promise<void> {
     const { client, ports, tally } = this.#parts;
     await client.kv.delete({ prefix: 'done/' }, CALL);
-    // Unlike `deadLetters`, this keeps the response small enough for the simulator.
     const { entries } = await client.kv.list({ prefix: 'queue/q/dead/' }, { ...CALL, limit: LETTERS_MAX });
     for (const letter of entries.map(decodeJob)) {
       this.#checks.discards(letter);
