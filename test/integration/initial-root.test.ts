@@ -92,8 +92,10 @@ it('rejects calls, streams and logins, and is not ready, until authentication is
   hash.mockRestore();
   hashed.resolve(await nodeSecrets.hash('secret'));
   await expectNoAnonymousRead(server);
-  await using root = await connect(server.clientUrls, ROOT);
-  expect(JSON.stringify(await root.admin.diagnosis.events())).not.toContain('authentication is disabled');
+  const root = await connect(server.clientUrls, ROOT);
+  const events = await root.admin.diagnosis.events();
+  await root.close();
+  expect(JSON.stringify(events)).not.toContain('authentication is disabled');
 }, 60_000);
 
 it.each(['stranger', 'root'])(
