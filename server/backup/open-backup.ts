@@ -6,7 +6,7 @@ import { on } from 'node:events';
 import type { BackupHead } from './worker.js';
 import type { Logger } from '../lib/logger.js';
 import { QuorateError } from '../lib/quorate-error.js';
-import { startWorker } from '../lib/start-worker.js';
+import { startWorker } from '../host/start-worker.js';
 import { EngineError } from '../storage/engine/engine.js';
 import type { BackupSource } from '../storage/etcd-snapshot/backup.js';
 import type { BackupReader } from '../storage/member-store.js';

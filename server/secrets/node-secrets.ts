@@ -3,7 +3,7 @@ import { createHmac, randomBytes, scrypt, type ScryptOptions, timingSafeEqual } 
 import { createRequire } from 'node:module';
 import { isBcrypt } from '../lib/bcrypt-hash.js';
 import { type ByteString, byteStringFrom, bytesFrom } from '../lib/bytes.js';
-import { startWorker } from '../lib/start-worker.js';
+import { startWorker } from '../host/start-worker.js';
 import type { Secrets } from '../member/auth/secrets.js';
 
 /** scrypt parameters: about 60 ms and 32 MiB per password. Each hash stores them, so they can be raised later. */

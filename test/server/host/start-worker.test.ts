@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 const SCRIPT = `
   import { once } from 'node:events';
   import { Worker } from 'node:worker_threads';
-  import { startWorker } from './server/lib/start-worker.ts';
+  import { startWorker } from './server/host/start-worker.ts';
   const probe = '%IsConcurrentRecompilationSupported()';
   const script = 'require("node:worker_threads").parentPort.postMessage(' + probe + ')';
   const [options, resultOf] = [{ eval: true, execArgv: [] }, async (worker) => (await once(worker, 'message'))[0]];
