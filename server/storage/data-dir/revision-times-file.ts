@@ -1,6 +1,6 @@
 /**
  * The file `revision-times`, from which a restarted member knows the age of its history. Its first line is the cluster ID,
- * and each further line has a Unix time in milliseconds and the revision at that time. It is a cache, so it is not synced.
+ * and each further line has a Unix time in milliseconds and the revision at that time.
  * If it is lost or damaged, the member keeps its history for one more retention period.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
@@ -53,7 +53,7 @@ export class RevisionTimesFile {
 
   async #write(text: string): Promise<void> {
     try {
-      await writeFile(`${this.path}.tmp`, text, { mode: 0o600 });
+      await writeFile(`${this.path}.tmp`, text, { mode: 0o600, flush: true });
       await rename(`${this.path}.tmp`, this.path);
       this.#hasFailed = false;
     } catch (error) {
