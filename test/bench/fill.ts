@@ -1,4 +1,5 @@
 /** Loads many keys quickly, in batched transactions. */
+import { setTimeout as delay } from 'node:timers/promises';
 import { PutRequest, TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { RawClient } from '../harness/raw-client.js';
 
@@ -6,6 +7,8 @@ import { RawClient } from '../harness/raw-client.js';
 const PUTS_A_TXN = 128;
 const TXN_BYTES_MAX = 1_000_000;
 const TXNS_AT_A_TIME = 16;
+const RETRIES_MAX = 1_000;
+const RETRY_MS = 50;
 
 export async function fill(endpoint: string, keys: number, valueBytes: number): Promise<void> {
   const client = new RawClient(endpoint);
@@ -19,11 +22,15 @@ export async function fill(endpoint: string, keys: number, valueBytes: number): 
         const value = PutRequest.fromPartial({ key: keyOf(from + place), value: Buffer.alloc(valueBytes, 'v') });
         return { request: { $case: 'requestPut' as const, value } };
       });
-      const answer = await client.call(
-        '/etcdserverpb.KV/Txn',
-        TxnRequest.encode(TxnRequest.fromPartial({ success })).finish(),
-      );
-      if (!answer.ok) throw new Error(`${endpoint}: ${answer.text}`);
+      const request = TxnRequest.encode(TxnRequest.fromPartial({ success })).finish();
+      for (let retries = 0; ; retries += 1) {
+        const answer = await client.call('/etcdserverpb.KV/Txn', request);
+        if (answer.ok) break;
+        // A nearly full heap has no room for all transactions at once.
+        const isBusy = answer.text.includes('too many requests');
+        if (!isBusy || retries === RETRIES_MAX) throw new Error(`${endpoint}: ${answer.text}`);
+        await delay(RETRY_MS);
+      }
     }
   };
   await Promise.all(Array.from({ length: TXNS_AT_A_TIME }, work));
