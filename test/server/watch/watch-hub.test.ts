@@ -329,6 +329,8 @@ describe('a small memory', () => {
     const state = { heapBytes: 900 * 2 ** 20, deletableKeys: 0 };
     const heap = new HeapAccount(1_000 * 2 ** 20);
     heap.track(() => state);
+    // Clients always get 1 % of the heap.
+    expect(heap.tryRetain(10 * 2 ** 20)).toBe(true);
     const hub = new WatchHub({ revision: 1, wake: () => undefined, heap });
     const stream = hub.open(silentReader);
     stream.create(spec('a'));
