@@ -114,10 +114,10 @@ run create the queue again.`,
     name: 'feeds show',
     args: 'NAME',
     summary: 'show the cursor, lag and active consumer of a feed',
-    details: `The state is synced, snapshot (the consumer has not finished its snapshot), compacted (the history
-after the cursor is gone, so the next consumer starts with a snapshot) or invalid (another
-program wrote the cursor key). The lag counts the revisions of all keys, not only of the feed's
-prefix. While that prefix is quiet, the consumer advances the cursor every 5 s.`,
+    details: `The state is synced, snapshot (the consumer has not finished its snapshot), compacted (the
+history after the cursor is gone, so the next consumer starts with a snapshot) or invalid
+(another program wrote the cursor key). The lag counts the revisions of all keys, not only of the
+feed's prefix. While that prefix is quiet, the consumer advances the cursor every 5 s.`,
     isRepeatable: true,
     load: async () => (await import('../commands/feeds.js')).show,
   },
