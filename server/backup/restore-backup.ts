@@ -2,9 +2,9 @@
  * Restores a backup into a member's data directory. If the restore runs on several members, only one copy is used: the
  * others are discarded at the first start (bootstrap/restored-cluster.ts), so the members' states cannot differ.
  */
-import { createHash, randomBytes } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { type FileHandle, rm } from 'node:fs/promises';
-import { ConfigError, type ServerConfig } from '../config/config.js';
+import type { ServerConfig } from '../config/config.js';
 import { heapLimitBytes } from '../host/heap-limit.js';
 import type { Clock } from '../lib/clock.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
@@ -12,30 +12,19 @@ import { LeasedKeys } from '../state/lease/leased-keys.js';
 import { LAST_RESERVED } from '../state/model/caller.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
-import { IDENTITY_BYTES_MAX, openDataDirectory } from '../storage/data-dir/data-directory.js';
-import {
-  hexId,
-  type MemberIdentity,
-  type PendingRestore,
-  readIdentity,
-  RESTORE_ID_PREFIX,
-} from '../storage/data-dir/identity.js';
+import { openDataDirectory } from '../storage/data-dir/data-directory.js';
+import { hexId, type MemberIdentity, readIdentity } from '../storage/data-dir/identity.js';
 import { openBackupFile } from '../storage/etcd-snapshot/backup-file.js';
 import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 import type { RestoredState } from '../storage/etcd-snapshot/restored-state.js';
 import { HeapEstimate } from './heap-estimate.js';
+import { type PendingJob, pendingRestoreOf, pendingSummary } from './pending-restore.js';
 import { replaceData } from './replace-data.js';
 import type { RestoreArgs } from './restore-args.js';
 import { restoreMember, type RestoreMemberOptions } from './restore-member.js';
 import { refuseRunningPeers } from './running-peers.js';
 
-/** The buckets that are equal on all members of a cluster at one revision. */
-const REPLICATED_BUCKETS = ['key', 'lease', 'auth', 'authUsers', 'authRoles', 'quorate'];
-/** The room for the member list in the identity file. The rest is for its other fields and the indentation. */
-const PENDING_BYTES_MAX = (IDENTITY_BYTES_MAX * 3) / 4;
-
-export interface RestoreJob extends Pick<RestoreArgs, 'isChecked' | 'replaces' | 'bumpRevision'> {
-  readonly config: ServerConfig;
+export interface RestoreJob extends PendingJob, Pick<RestoreArgs, 'isChecked' | 'replaces'> {
   readonly clock: Pick<Clock, 'wallTime'>;
   /** Opens the backup. It may use the volume of `directory` for a temporary copy. */
   readonly openInput: (directory: string) => Promise<FileHandle>;
@@ -90,33 +79,6 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
   }
 }
 
-/** Returns undefined for a single member, and for the pods of a StatefulSet, which join with empty volumes. */
-function pendingRestoreOf({ config, bumpRevision }: RestoreJob, backup: BoltReader): PendingRestore | undefined {
-  const { initialCluster, joinsByItself, initialAdvertisePeerUrls } = config;
-  if (joinsByItself || initialCluster.length === 1) return undefined;
-  const pending = {
-    name: config.name,
-    peerUrls: initialAdvertisePeerUrls.map(({ url }) => url),
-    restoreId: idOf(backup, JSON.stringify([bumpRevision, initialCluster.map(({ name }) => name).sort()])),
-    others: initialCluster.filter(({ name }) => name !== config.name).map(({ name, peerUrls }) => ({ name, peerUrls })),
-  };
-  const bytes = Buffer.byteLength(JSON.stringify(pending, undefined, 2));
-  if (bytes <= PENDING_BYTES_MAX) return pending;
-  throw new ConfigError([`initial-cluster: needs ${bytes} bytes in identity.json, the limit is ${PENDING_BYTES_MAX}`]);
-}
-
-/** Hashes the backup's entries instead of its bytes, because the page layout of equal data differs between etcd members. */
-function idOf(backup: BoltReader, options: string): string {
-  const hash = createHash('sha256').update(options);
-  for (const bucket of REPLICATED_BUCKETS) {
-    hash.update(`\n${bucket}`);
-    for (const elements of backup.entries(bucket)) {
-      for (const { key, value } of elements) hash.update(` ${key.length} ${value.length} `).update(key).update(value);
-    }
-  }
-  return `${RESTORE_ID_PREFIX}${hash.digest('hex')}`;
-}
-
 /** Returns a random cluster or member id. It is never 0, which means "none". */
 function newId(): bigint {
   return randomBytes(8).readBigUInt64BE() | 1n;
@@ -149,13 +111,4 @@ function summaryOf(
     `${dataDir} holds member ${hexId(memberId)} "${name}" of the new cluster ${hexId(clusterId)}, which continues after revision ${revision}`,
     `start it with the same --name and --data-dir; other members join it with empty data directories, or after the same restore`,
   ];
-}
-
-function pendingSummary({ name, others, restoreId }: PendingRestore): readonly string[] {
-  const before = others.filter((other) => other.name < name).map((other) => `"${other.name}"`);
-  const waiting = [
-    `"${name}" first waits for ${before.join(', ')} to start, restored or empty. If one of them was restored, "${name}" joins its cluster instead`,
-    'to start the cluster without them, restore again with an --initial-cluster that omits them',
-  ];
-  return [...(before.length > 0 ? waiting : []), `this ID must be equal on all members that restore: ${restoreId}`];
 }
