@@ -7,8 +7,8 @@ import type { BoltReader } from '../storage/etcd-snapshot/bolt-reader.js';
 
 /** The buckets that are equal on all members of a cluster at one revision. */
 const REPLICATED_BUCKETS = ['key', 'lease', 'auth', 'authUsers', 'authRoles', 'quorate'];
-/** The room for the member list in the identity file. The rest is for its other fields and the indentation. */
-const PENDING_BYTES_MAX = (IDENTITY_BYTES_MAX * 3) / 4;
+/** The room for the member list in the identity file. A joining member stores the list twice, with indentation. */
+const PENDING_BYTES_MAX = IDENTITY_BYTES_MAX / 4;
 
 export interface PendingJob {
   readonly config: ServerConfig;
@@ -19,15 +19,19 @@ export interface PendingJob {
   readonly isImport?: boolean;
 }
 
-/** Returns undefined for a single member, and for the pods of a StatefulSet, which join with empty volumes. */
-export function pendingRestoreOf({ config, bumpRevision }: PendingJob, backup: BoltReader): PendingRestore | undefined {
+export function pendingRestoreOf(job: PendingJob, backup: BoltReader): PendingRestore {
+  const { config, bumpRevision, waitsForMajority = false, isImport = false } = job;
   const { initialCluster, joinsByItself, initialAdvertisePeerUrls } = config;
-  if (joinsByItself || initialCluster.length === 1) return undefined;
-  const pending = {
+  // Members that were each restored without --initial-cluster get one restore ID, so that they form one cluster.
+  const names = initialCluster.length === 1 ? [] : initialCluster.map(({ name }) => name).sort();
+  const defaultWait = joinsByItself || names.length === 0 ? 'none' : 'earlier';
+  const pending: PendingRestore = {
     name: config.name,
     peerUrls: initialAdvertisePeerUrls.map(({ url }) => url),
-    restoreId: idOf(backup, JSON.stringify([bumpRevision, initialCluster.map(({ name }) => name).sort()])),
+    restoreId: idOf(backup, JSON.stringify([bumpRevision, names])),
     others: initialCluster.filter(({ name }) => name !== config.name).map(({ name, peerUrls }) => ({ name, peerUrls })),
+    waitsFor: waitsForMajority ? 'majority' : defaultWait,
+    isImport,
   };
   const bytes = Buffer.byteLength(JSON.stringify(pending, undefined, 2));
   if (bytes <= PENDING_BYTES_MAX) return pending;
@@ -46,11 +50,17 @@ function idOf(backup: BoltReader, options: string): string {
   return `${RESTORE_ID_PREFIX}${hash.digest('hex')}`;
 }
 
-export function pendingSummary({ name, others, restoreId }: PendingRestore): readonly string[] {
-  const before = others.filter((other) => other.name < name).map((other) => `"${other.name}"`);
-  const waiting = [
-    `"${name}" first waits for ${before.join(', ')} to start, restored or empty. If one of them was restored, "${name}" joins its cluster instead`,
-    'to start the cluster without them, restore again with an --initial-cluster that omits them',
+/** Returns the lines that describe what the first start waits for. */
+export function pendingSummary({ name, others, restoreId, waitsFor }: PendingRestore): readonly string[] {
+  if (others.length === 0)
+    return waitsFor === 'majority'
+      ? [`"${name}" waits for a majority of the members that the flags of its first start name`]
+      : [];
+  const names = JSON.stringify([name, ...others.map((other) => other.name)].sort());
+  return [
+    waitsFor === 'majority'
+      ? `"${name}" serves once a majority of ${names} runs with this backup or with an empty data directory`
+      : `warning: without --wait-for-majority, "${name}" may serve alone. Its cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster`,
+    `this ID must be equal on all members that restore: ${restoreId}`,
   ];
-  return [...(before.length > 0 ? waiting : []), `this ID must be equal on all members that restore: ${restoreId}`];
 }

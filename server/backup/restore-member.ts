@@ -41,7 +41,7 @@ export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'>
   readonly members: readonly MemberRecord[];
   /** Deletes the engine's files, including those left by a failed attempt. */
   readonly clear: () => Promise<void>;
-  /** Set if other members may have restored the backup too. */
+  /** The record for the first start. Without it, the member serves without polling its peers. */
   readonly pendingRestore?: PendingRestore | undefined;
   /** Receives each record that is restored. */
   readonly onWrite?: (write: StateWrite) => void;
@@ -79,7 +79,7 @@ async function beginRestore({
   if (stored !== undefined && stored.phase !== 'restoring') {
     // `--replace` is no remedy for a pending restore: it refuses to run while a peer runs or waits.
     const message =
-      stored.pendingRestore === undefined
+      stored.pendingRestore === undefined || stored.pendingRestore.waitsFor === 'none'
         ? `the data directory belongs to member ${hexId(stored.memberId)}: use an empty directory, or --replace`
         : 'the data directory holds an earlier restore that has never served: stop the member and empty the directory';
     throw new DataDirectoryError('IN_USE', message);

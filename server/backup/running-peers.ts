@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { ServerConfig } from '../config/config.js';
 import { addressOf, type EndpointUrl, parseEndpointUrl } from '../lib/endpoint-url.js';
+import { codeOf } from '../storage/files.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
 
 /** A peer that does not accept a connection within this time, including the DNS lookup, counts as stopped. */
@@ -15,20 +16,23 @@ export async function refuseRunningPeers({
 }: Pick<ServerConfig, 'initialCluster' | 'laterPeerUrls'>): Promise<void> {
   const initial = initialCluster.flatMap(({ peerUrls }) => peerUrls.map(parseEndpointUrl));
   const peers = [...initial, ...laterPeerUrls];
-  const running = peers[(await Promise.all(peers.map(acceptsConnections))).indexOf(true)];
+  const running = peers[(await Promise.all(peers.map(tryConnection))).indexOf('accepted')];
   if (running === undefined) return;
   const message = `the peer at ${addressOf(running)} accepts connections: stop all members of the old cluster first`;
   throw new DataDirectoryError('IN_USE', message);
 }
 
-/** Returns whether any program accepts TCP connections at the URL. */
-export async function acceptsConnections({ host, port }: EndpointUrl): Promise<boolean> {
+/** Opens and closes a TCP connection. `refused` means that the host is up, and that no program listens at the URL. */
+export async function tryConnection({ host, port }: EndpointUrl): Promise<'accepted' | 'refused' | 'silent'> {
   const socket = connect({ host, port });
   try {
     await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
-    return true;
-  } catch {
-    return false;
+    return 'accepted';
+  } catch (error: unknown) {
+    // A host name has one error for each address. Those of an IP version that this machine lacks mean nothing.
+    const codes = (error instanceof AggregateError ? error.errors : [error]).map(codeOf);
+    const isSilent = codes.includes('ETIMEDOUT') || codes.includes('EHOSTUNREACH');
+    return codes.includes('ECONNREFUSED') && !isSilent ? 'refused' : 'silent';
   } finally {
     socket.destroy();
   }

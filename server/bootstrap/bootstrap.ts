@@ -1,10 +1,12 @@
 /** The identity and initial state of a member with an empty data directory, which bootstraps a cluster or joins one. */
+import { randomId } from '../config/cluster-ids.js';
 import type { ServerConfig } from '../config/config.js';
 import type { PeerParts } from './cluster-info.js';
 import { type DiscoveryParts, withDiscovered } from './dns-discovery.js';
 import { guardIdentity } from './guarded-identity.js';
 import { agreeOnBootstrap } from './new-cluster.js';
-import { joinCluster, type Joined } from './join.js';
+import { joinCluster } from './join.js';
+import type { Joined } from './rules/join-rules.js';
 import { type RestoredParts, settleRestore } from './restored-cluster.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
@@ -33,7 +35,10 @@ export async function bootstrapOrJoin(
   const identityFile = await guardIdentity(file);
   const stored = await readIdentity(identityFile);
   checkRestored(stored);
-  const joined = await settleRestore(config, identityFile, parts);
+  const { waitsFor, others } = stored?.pendingRestore ?? {};
+  const joined = await (config.discoverySrv !== '' && waitsFor === 'majority' && others?.length === 0
+    ? withDiscovered(config, parts, (found, signal) => settleRestore(found, identityFile, { ...parts, signal }))
+    : settleRestore(config, identityFile, parts));
   if (joined !== undefined) return joinedState(joined);
   const exists = stored?.phase === 'ready';
   if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, parts);
@@ -47,21 +52,51 @@ async function begin(
   parts: PeerParts,
 ): Promise<InitialState> {
   const stored = await readIdentity(identityFile);
-  if (stored !== undefined && hasBootstrapped(stored, config)) return initialStateOf(config, stored.founders);
+  const isSingle = config.initialCluster.length === 1 && config.dataDir !== ':memory:';
+  if (stored !== undefined && hasBootstrapped(stored, config)) {
+    const { clusterId } = isSingle && stored.memberId === config.memberId ? stored : config;
+    return initialStateOf({ ...config, clusterId }, stored.founders);
+  }
   for (;;) {
     let callers: readonly string[] = [];
     if (config.initialClusterState === 'new') {
       const agreed = await agreeOnBootstrap({ ...parts, config, engine, identityFile });
-      if (agreed.kind === 'bootstrapped') return initialStateOf(config, agreed.founders);
+      if (agreed.kind === 'bootstrapped') {
+        const { founders } = agreed;
+        return isSingle ? bootstrapAlone(config, engine, identityFile, founders) : initialStateOf(config, founders);
+      }
       logLostData(config, parts.logger);
       ({ callers } = agreed);
     }
     const joined = await joinCluster(config, parts, callers, () => identityFile.read());
     if (joined === undefined) continue;
-    const { identity } = joined;
-    await writeIdentity(identityFile, { ...identity, engine, phase: 'founding', founders: new Map(), isAlone: false });
+    const { identity, guard } = joined;
+    await writeIdentity(identityFile, {
+      ...identity,
+      engine,
+      phase: 'founding',
+      founders: new Map(),
+      isAlone: false,
+      guard,
+    });
     return joinedState(joined);
   }
+}
+
+/**
+ * No peer can confirm that the only initial member is new: it may have lost the disk of a cluster that has grown since.
+ * A random cluster ID keeps the two clusters apart, and the guard stops this one when the earlier one appears.
+ */
+async function bootstrapAlone(
+  config: ServerConfig,
+  engine: EngineName,
+  identityFile: IdentityFile,
+  founders: BootstrapDisks,
+): Promise<InitialState> {
+  const identity = { clusterId: randomId(), memberId: config.memberId };
+  const guard = { origin: 'bootstrap', members: [] } as const;
+  await writeIdentity(identityFile, { ...identity, engine, phase: 'founding', founders, isAlone: false, guard });
+  return initialStateOf({ ...config, ...identity }, founders);
 }
 
 /** A joining member starts with an empty configuration; the leader sends it the log and the real one. */

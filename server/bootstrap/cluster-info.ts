@@ -14,28 +14,50 @@ export interface PeerParts extends WaitOptions {
   readonly certificates: Certificates | undefined;
 }
 
-/**
- * Serves `describe()` on the peer port while `work` runs. If it returns a string, the call fails with that message.
- * `onPeerHello` is called when a peer tries to open a Raft stream. Rejects with ListenError if an address is in use.
- */
+/** Returns this member's description, or the message with which the call fails. */
+type Describe = (request: DescribeRequest) => Description | string;
+
+/** The peer port of a starting member. It must be closed before the peer transport listens. */
+export class StartupPeerPort {
+  #server: BootstrapPeerServer | undefined;
+
+  /** `onPeerHello` is called when a peer tries to open a Raft stream. Rejects with ListenError if an address is in use. */
+  async open(
+    endpoints: readonly EndpointUrl[],
+    { certificates, logger }: Omit<PeerParts, 'signal'>,
+    describe: Describe,
+    onPeerHello?: (hello: Hello) => void,
+  ): Promise<void> {
+    this.close();
+    const encoded = (request: DescribeRequest): Buffer | string => {
+      const reply = describe(request);
+      return typeof reply === 'string' ? reply : encodeDescription(reply);
+    };
+    const server = new BootstrapPeerServer(encoded, { certificates, logger, clock: systemClock }, onPeerHello);
+    await server.listen(endpoints);
+    this.#server = server;
+  }
+
+  close(): void {
+    this.#server?.close();
+    this.#server = undefined;
+  }
+}
+
+/** Keeps a `StartupPeerPort` open while `work` runs. */
 export async function withDescriptionServer<T>(
   endpoints: readonly EndpointUrl[],
-  { certificates, logger }: Omit<PeerParts, 'signal'>,
-  describe: (request: DescribeRequest) => Description | string,
+  parts: Omit<PeerParts, 'signal'>,
+  describe: Describe,
   work: () => Promise<T>,
   onPeerHello?: (hello: Hello) => void,
 ): Promise<T> {
-  const parts = { certificates, logger, clock: systemClock };
-  const encoded = (request: DescribeRequest): Buffer | string => {
-    const reply = describe(request);
-    return typeof reply === 'string' ? reply : encodeDescription(reply);
-  };
-  const server = new BootstrapPeerServer(encoded, parts, onPeerHello);
-  await server.listen(endpoints);
+  const port = new StartupPeerPort();
+  await port.open(endpoints, parts, describe, onPeerHello);
   try {
     return await work();
   } finally {
-    server.close();
+    port.close();
   }
 }
 

@@ -3,19 +3,14 @@ import type { ServerConfig } from '../config/config.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { type PeerParts, withDescriptionServer } from './cluster-info.js';
 import { requestAdmission, fetchDescription } from '../rpc/peer/describe.js';
-import type { MemberRecord } from '../state/model/result.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
-import type { MemberIdentity } from '../storage/data-dir/identity.js';
+import { decide } from './rules/decide.js';
+import { type JoinDecision, type Joined, unstartedMembers } from './rules/join-rules.js';
 import { StartupWait, podAdvice } from './startup-wait.js';
-
-export interface Joined {
-  readonly identity: MemberIdentity;
-  readonly members: readonly MemberRecord[];
-}
 
 const ADVICE = 'waiting to join: add this member with `etcdctl member add`';
 const RETRY_MS = 500;
-const WAITING_TO_JOIN = 'is waiting to join a cluster (--initial-cluster-state=existing)';
+const WAITING_TO_JOIN = 'is waiting to join a cluster';
 
 /**
  * Polls the members of `initial-cluster` and `extraPeerUrls` until one lists an unstarted member with this member's
@@ -32,16 +27,15 @@ export async function joinCluster(
   const { clusterId, joinsByItself, initialClusterState, listenPeerUrls } = config;
   // Peers that are about to bootstrap, or to found a restored cluster, wait until this member has reported whether it
   // has data. So it must serve that query while it waits to be added.
-  const isPolled = initialClusterState === 'existing';
+  const isLaterPod = joinsByItself && initialClusterState === 'existing';
   const untilIn = (): Promise<Joined | undefined> => pollUntilAdded(config, parts, extraPeerUrls, beforePoll);
-  if (!isPolled) return untilIn();
   const nothing = { clusterId, members: [], founders: new Map() };
-  // Outside a StatefulSet, only a restored peer gets a description. A cluster's only initial member that has lost its
+  // Only a restored peer always gets a description. A cluster's only initial member that has lost its
   // disk would conclude from it that no cluster exists, and bootstrap a second one. Older releases do so too.
   return withDescriptionServer(
     listenPeerUrls,
     parts,
-    ({ hasPendingRestore }) => (joinsByItself || hasPendingRestore ? nothing : WAITING_TO_JOIN),
+    ({ hasPendingRestore }) => (isLaterPod || hasPendingRestore ? nothing : WAITING_TO_JOIN),
     untilIn,
   );
 }
@@ -58,11 +52,14 @@ async function pollUntilAdded(
   const own = config.initialAdvertisePeerUrls.map(({ url }) => url);
   const described = async (url: string): Promise<Description> =>
     decodeDescription(await fetchDescription({ url, certificates }));
+  const mayBootstrap = config.initialClusterState === 'new';
+  const flags = { peerUrls: own, isOnlyInitialMember: others.length === 0, mayBootstrap };
   const wait = new StartupWait(RETRY_MS, signal);
   for (;;) {
     await beforePoll?.();
     const reasons: string[] = [];
     const descriptions: Description[] = [];
+    const decideOn = (offer?: Description): JoinDecision => decide({ kind: 'joining', ...flags, offer, descriptions });
     for (const url of urls) {
       try {
         let description = await described(url);
@@ -76,8 +73,8 @@ async function pollUntilAdded(
           // must not be reused.
           description = await described(url);
         }
-        const joined = joinedAs(own, description);
-        if (joined !== undefined) return joined;
+        const decision = decideOn(description);
+        if (decision.kind === 'joined') return decision.joined;
         reasons.push(
           `${url}: has no member at ${own.join()}, or one that has started before${unstartedText(description)}`,
         );
@@ -85,10 +82,7 @@ async function pollUntilAdded(
         reasons.push(`${url}: ${messageOf(error)}`);
       }
     }
-    // With no peer to poll, keep waiting instead of concluding that no cluster exists. Otherwise a cluster's only
-    // initial member would bootstrap a second cluster beside the members that joined it later.
-    const isAlone = others.length + descriptions.length === 0;
-    if (config.initialClusterState === 'new' && !isAlone && noPeerHasData(descriptions)) return undefined;
+    if (decideOn().kind === 'bootstrap') return undefined;
     const advice = podAdvice(config.joinsByItself && descriptions.length === 0, reasons);
     await wait.pause(() =>
       logger.warn(config.joinsByItself ? 'waiting to join the cluster' : ADVICE, { peerUrls: own, reasons, ...advice }),
@@ -96,31 +90,8 @@ async function pollUntilAdded(
   }
 }
 
-/**
- * Returns whether no responding peer has data. A member that lost its data waits to be added again by a peer that has
- * data. If the peers have since lost theirs too, all must go back to bootstrapping, or they would wait forever.
- */
-export function noPeerHasData(descriptions: readonly Description[]): boolean {
-  return descriptions.every(({ members }) => members.length === 0);
-}
-
-/**
- * Returns the members that were added but never started. A member with a name has run before, and reusing its id with
- * an empty disk could make it vote twice.
- */
-function unstartedMembers({ members }: Description): readonly MemberRecord[] {
-  return members.filter(({ name, isRemoved }) => isRemoved !== true && name === '');
-}
-
 /** Lists the addresses of unstarted members for the log, in case this member was added with a wrong address. */
 function unstartedText(description: Description): string {
   const urls = unstartedMembers(description).flatMap(({ peerUrls }) => peerUrls);
   return urls.length === 0 ? '' : `; it expects a new member at ${urls.join()}`;
-}
-
-/** Returns the identity of the unstarted member that has one of the peer URLs in `own`, if there is one. */
-export function joinedAs(own: readonly string[], description: Description): Joined | undefined {
-  const { clusterId, members } = description;
-  const me = unstartedMembers(description).find(({ peerUrls }) => peerUrls.some((url) => own.includes(url)));
-  return me === undefined ? undefined : { identity: { clusterId, memberId: me.id }, members };
 }

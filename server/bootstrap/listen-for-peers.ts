@@ -4,10 +4,12 @@
  */
 import type { ServerConfig } from '../config/config.js';
 import { type PeerParts, withDescriptionServer } from './cluster-info.js';
+import { PeerProbes } from './peer-probes.js';
+import { hadMemberAt } from './rules/guard-rules.js';
 import { StartupWait } from './startup-wait.js';
 
 export interface ListenParts extends PeerParts {
-  readonly config: Pick<ServerConfig, 'clusterId' | 'memberId' | 'listenPeerUrls'>;
+  readonly config: Pick<ServerConfig, 'clusterId' | 'memberId' | 'listenPeerUrls' | 'initialAdvertisePeerUrls'>;
 }
 
 /** How long to listen for peers. They redial an unreachable member every 150 ms, and a busy peer may be late. */
@@ -20,16 +22,21 @@ export async function listenForPeers(parts: ListenParts): Promise<readonly strin
   if (listenPeerUrls.every(({ port }) => port === 0)) return undefined;
   const callers: string[] = [];
   let isCalled = false;
+  const probes = new PeerProbes([], parts.certificates);
   await withDescriptionServer(
     listenPeerUrls,
     parts,
     () => ({ clusterId, members: [], founders: new Map() }),
     () => new StartupWait(LISTEN_MS, parts.signal).pause(),
     (hello) => {
-      if (hello.clusterId !== clusterId && hello.to !== memberId) return;
+      if (hello.clusterId !== clusterId && hello.to !== memberId) return probes.onCaller(hello.peerUrls);
       isCalled = true;
       callers.push(...hello.peerUrls);
     },
   );
-  return isCalled ? [...new Set(callers)] : undefined;
+  // After a restore or a replacement, this member had random IDs. Only the callers' member lists then identify it.
+  await probes.probeAll();
+  const own = parts.config.initialAdvertisePeerUrls.map(({ url }) => url);
+  for (const caller of probes.responses().callers) if (hadMemberAt(caller, own)) callers.push(...caller.peerUrls);
+  return isCalled || callers.length > 0 ? [...new Set(callers)] : undefined;
 }

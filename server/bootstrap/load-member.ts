@@ -1,4 +1,4 @@
-/** Startup step 2: loads the log and the state, and handles `--force-new-cluster` and a diverged state. */
+/** Startup step 2: loads the log and the state, and handles a second cluster, `--force-new-cluster` and divergence. */
 import type { ServerConfig } from '../config/config.js';
 import { assert } from '../lib/assert.js';
 import type { HeapAccount } from '../lib/heap-account.js';
@@ -12,12 +12,14 @@ import { forceNewCluster } from './force-new-cluster.js';
 import { findLivePeer } from './live-peers.js';
 import type { OpenedStore } from './open-store.js';
 import { resyncState } from './resync-state.js';
+import { SplitGuard } from './split-guard.js';
 import type { StartContext } from './start-context.js';
 
 export interface MemberState {
   readonly loaded: LoadedMember;
   readonly machine: StateMachine;
   readonly founders: BootstrapDisks;
+  readonly guard: SplitGuard;
 }
 
 /** Loads the member's log and state. Stored member and cluster ids override those derived from the bootstrap flags. */
@@ -33,16 +35,18 @@ export async function loadMember(
   // Log the last entry's term and index: after quorum loss, operators compare them to find the most recent member.
   const { term: lastTerm, index: lastIndex } = found.entries.at(-1) ?? found.logStart;
   logger.info('state loaded', { clusterId, memberId, boot, ...point, lastTerm, lastIndex });
-  if (clusterId !== config.clusterId || memberId !== config.memberId) {
+  if ((clusterId !== config.clusterId && config.initialCluster.length > 1) || memberId !== config.memberId) {
     logger.info('using the identity in the data directory: the bootstrap flags are ignored');
   }
   const identity = await readIdentity(identityFile);
   assert(identity !== undefined, 'an open store has an identity');
   const peerParts = { certificates: certificates.peer, logger, signal };
+  const guard = new SplitGuard({ ...peerParts, config, identityFile, identity });
+  await guard.beforeServing(machine.members());
   const forced = await forceNewCluster({
     store,
     identityFile,
-    identity,
+    identity: (await readIdentity(identityFile)) ?? identity,
     loaded: found,
     members: machine.members().map(({ id }) => id),
     isWanted: config.forceNewCluster,
@@ -50,16 +54,16 @@ export async function loadMember(
     logger,
   });
   const { founders } = identity;
-  if (found.divergedIndex === undefined) return { loaded: forced, machine, founders };
+  if (found.divergedIndex === undefined) return { loaded: forced, machine, founders, guard };
   if (forced !== found) {
     // With --force-new-cluster the operator accepts this member's state, so clear the record that it has diverged.
     await store.markDiverged(0);
-    return { loaded: forced, machine, founders };
+    return { loaded: forced, machine, founders, guard };
   }
   const { initialCluster } = config;
   machine.discardData();
   const loaded = await resyncState({ ...peerParts, store, loaded: found, members: machine.members(), initialCluster });
-  return { loaded, machine: await loadState(store, heap), founders };
+  return { loaded, machine: await loadState(store, heap), founders, guard };
 }
 
 /** Builds the state machine from the store. Rejects with HeapError if it does not fit into the heap. */

@@ -1,10 +1,8 @@
-/**
- * The first start after a restore with several initial members. Any of them may have restored the backup too, but only
- * one may found the new cluster: the restored member whose name sorts first. The others discard their copy and join.
- */
-import { acceptsConnections } from '../backup/running-peers.js';
+/** The first start after a restore or an import: polls the named members, and founds or joins the new cluster. */
+import { tryConnection } from '../backup/running-peers.js';
 import type { ServerConfig } from '../config/config.js';
-import { parseEndpointUrl, shareAddress } from '../lib/endpoint-url.js';
+import { FatalError } from '../host/exit-codes.js';
+import { parseEndpointUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { urlsOf } from '../membership/peers.js';
 import { fetchDescription, requestAdmission } from '../rpc/peer/describe.js';
@@ -12,35 +10,31 @@ import type { PeerTarget } from '../rpc/peer/peer-client.js';
 import { decodeDescription, type Description } from '../storage/codec/description.js';
 import {
   type IdentityFile,
-  isRestoreId,
+  type NamedPeer,
   type PendingRestore,
-  RESTORE_ID_PREFIX,
   readIdentity,
+  type StoredIdentity,
   writeIdentity,
 } from '../storage/data-dir/identity.js';
 import { DataDirectoryError } from '../storage/storage-errors.js';
-import { fetchDescriptionFrom, type PeerParts, withDescriptionServer } from './cluster-info.js';
-import { type Joined, joinedAs } from './join.js';
+import { fetchDescriptionFrom, type PeerParts, type StartupPeerPort } from './cluster-info.js';
+import { decide } from './rules/decide.js';
+import { type Joined, joinedAs } from './rules/join-rules.js';
+import { type DescribedPeer, isSameMember } from './rules/other-clusters.js';
+import { type AbsentPeer, FOUNDED, obstacleToJoining } from './rules/restore-rules.js';
 import { StartupWait } from './startup-wait.js';
 
 const RETRY_MS = 250;
-/** A joining member reports this in place of its restore ID. It proves that the cluster has been founded. */
-const JOINING = `${RESTORE_ID_PREFIX}joining`;
+/** A peer counts as stopped only after this time, so that members that start together find each other. */
+const ABSENT_MS = 3_000;
 const ADVICE =
-  'start the members whose names sort before this one, and stop all members of other clusters. To join a running cluster instead, start this member with an empty data directory';
+  'restore the same backup on the other members and start them, and stop all members of other clusters. To join a running cluster instead, start this member with an empty data directory';
 
 export interface RestoredParts extends PeerParts {
   /** Deletes the engine's files. */
   readonly discardData: () => Promise<void>;
-}
-
-/** Another initial member, and its description or the error message of the request. */
-interface Polled {
-  readonly name: string;
-  readonly peerUrls: readonly string[];
-  readonly response: Description | string;
-  /** Whether the peer responded, or at least accepted a TCP connection. */
-  readonly isRunning: boolean;
+  /** Stays open while a founder loads its data, or its peers would count it as stopped and found another cluster. */
+  readonly peerPort: StartupPeerPort;
 }
 
 /**
@@ -53,95 +47,102 @@ export async function settleRestore(
   identityFile: IdentityFile,
   parts: RestoredParts,
 ): Promise<Joined | undefined> {
-  const stored = await readIdentity(identityFile);
-  if (stored?.pendingRestore === undefined) return undefined;
-  const { pendingRestore: restore, ...settled } = stored;
-  if (config.name !== restore.name) {
-    const message = `the data directory was restored for "${restore.name}"; this start is for "${config.name}": check --data-dir and --name`;
+  const found = await readIdentity(identityFile);
+  if (found?.pendingRestore === undefined) return undefined;
+  const { pendingRestore, clusterId } = found;
+  if (config.name !== pendingRestore.name) {
+    const message = `the data directory was restored for "${pendingRestore.name}"; this start is for "${config.name}": check --data-dir and --name`;
     throw new DataDirectoryError('WRONG_MEMBER', message);
   }
-  const { certificates, logger, signal, discardData } = parts;
+  const { certificates, logger, signal, discardData, peerPort } = parts;
+  const { initialCluster } = config;
+  const named = withMembersOfFlags(pendingRestore, config);
   const wait = new StartupWait(RETRY_MS, signal);
-  let isJoining = stored.phase === 'joining';
+  let stored = found;
+  const store = async (changes: Partial<StoredIdentity>): Promise<void> => {
+    await writeIdentity(identityFile, { ...stored, ...changes });
+    stored = { ...stored, ...changes };
+  };
   const unlessChanged = async <T>(work: Promise<T>): Promise<T> => {
     const result = await wait.orStopped(work);
     await identityFile.read();
     return result;
   };
-  const describe = (): Description => ({
-    clusterId: stored.clusterId,
-    members: [],
-    founders: isJoining ? new Map([[stored.memberId, JOINING]]) : stored.founders,
-  });
-  return withDescriptionServer(config.listenPeerUrls, parts, describe, async () => {
-    for (;;) {
-      const peers = await unlessChanged(pollPeers(restore, config, parts));
-      const joinable = peers.filter(({ response }) => typeof response === 'object' && mayJoin(response, restore));
-      const reasons = joinable.length === 0 ? peers.flatMap((peer) => obstaclesToFounding(peer, restore)) : [];
-      if (joinable.length === 0 && reasons.length === 0 && !isJoining) {
-        await writeIdentity(identityFile, settled);
-        return undefined;
-      }
-      if (joinable.length > 0 && !isJoining) {
-        // From now on this member must not found a cluster, even if it restarts while the founder is unreachable.
-        await writeIdentity(identityFile, { ...stored, phase: 'joining' });
-        isJoining = true;
-      }
-      for (const url of joinable.flatMap(({ peerUrls }) => peerUrls)) {
-        const outcome = await unlessChanged(join({ url, certificates }, restore).catch(messageOf));
-        if (typeof outcome !== 'string') return discardData().then(() => outcome);
-        reasons.push(`${url}: ${outcome}`);
-      }
-      if (isJoining && joinable.length === 0) reasons.push('the member that founded the cluster is not running');
-      await wait.pause(() => logger.warn('waiting to start the restored cluster', { reasons, advice: ADVICE }));
+  const polls = named.others.map((other) => pollerOf({ ...other, peerUrls: urlsOf(other, initialCluster) }, parts));
+  if (polls.length > 0) await peerPort.open(config.listenPeerUrls, parts, () => descriptionOf(stored));
+  for (;;) {
+    const peers = await unlessChanged(Promise.all(polls.map((poll) => poll())));
+    const isJoining = stored.phase === 'joining';
+    const decision = decide({
+      kind: 'restored',
+      restore: { ...named, vote: stored.pendingRestore?.vote },
+      clusterId,
+      isJoining,
+      initialCluster,
+      described: peers.filter((peer) => 'description' in peer),
+      absent: peers.filter((peer) => 'connection' in peer),
+    });
+    if (decision.kind === 'refuse') throw new FatalError('badConfig', decision.reason);
+    if (decision.kind === 'found') {
+      const members = polls.length === 0 ? [] : [{ name: named.name, peerUrls: named.peerUrls }, ...named.others];
+      await store({ pendingRestore: undefined, guard: { origin: 'restore', members } });
+      return undefined;
     }
-  });
-}
-
-function pollPeers(
-  { others }: PendingRestore,
-  { initialCluster }: ServerConfig,
-  { certificates }: PeerParts,
-): Promise<readonly Polled[]> {
-  const polls = others.map(async (other) => {
-    const peerUrls = urlsOf(other, initialCluster);
-    const response = await fetchDescriptionFrom(peerUrls, certificates, true);
-    const isRunning =
-      typeof response === 'object' ||
-      (await Promise.all(peerUrls.map((url) => acceptsConnections(parseEndpointUrl(url))))).includes(true);
-    return { name: other.name, peerUrls, response, isRunning };
-  });
-  return Promise.all(polls);
+    if (decision.kind === 'vote') await store({ pendingRestore: { ...pendingRestore, vote: decision.vote } });
+    const reasons = decision.kind === 'wait' ? [...decision.reasons] : [];
+    // From now on this member must not found a cluster, even if it restarts while the founder is unreachable.
+    if (decision.kind === 'join' && !isJoining) await store({ phase: 'joining' });
+    for (const url of decision.kind === 'join' ? decision.peerUrls : []) {
+      const outcome = await unlessChanged(join({ url, certificates }, named).catch(messageOf));
+      if (typeof outcome !== 'string') {
+        await store({ guard: outcome.guard });
+        await discardData();
+        peerPort.close();
+        return outcome;
+      }
+      reasons.push(`${url}: ${outcome}`);
+    }
+    const log = (): void => logger.warn('waiting to start the restored cluster', { reasons, advice: ADVICE });
+    await wait.pause(reasons.length > 0 ? log : undefined);
+  }
 }
 
 /**
- * Returns why the peer keeps this member from founding the cluster. A peer that sorts later may be stopped, because
- * it cannot found a cluster until this member reports that it is empty.
+ * Takes the members from the flags of this start if the restore named none. So does a pod of a StatefulSet, whose URL
+ * scheme may differ from that of the restore.
  */
-function obstaclesToFounding({ name, response, isRunning }: Polled, restore: PendingRestore): readonly string[] {
-  const sortsBefore = name < restore.name;
-  if (typeof response === 'string') {
-    if (isRunning) return [`${name}: accepts connections, but may be etcd or have other TLS settings: ${response}`];
-    return sortsBefore ? [`${name}: ${response}`] : [];
-  }
-  if (response.members.length > 0) return [`${name}: ${obstacleToJoining(response, restore)}`];
-  const ids = [...response.founders.values()];
-  if (ids.includes(JOINING)) return [`${name}: has begun to join a restored cluster that another member founded`];
-  return sortsBefore && ids.some(isRestoreId) ? [`${name}: was restored too, and has not founded the cluster yet`] : [];
+export function withMembersOfFlags(restore: PendingRestore, config: ServerConfig): PendingRestore {
+  const isNamed = restore.others.length > 0 || (restore.isImport && config.discoverySrv === '');
+  if (isNamed && !config.joinsByItself) return restore;
+  const peerUrls = config.initialAdvertisePeerUrls.map(({ url }) => url);
+  const listed = config.initialCluster.map(({ name, peerUrls }) => ({ name, peerUrls }));
+  // DNS discovery names each member by its address, and all members must sort the same names.
+  const own = listed.find((member) => isSameMember(member, { name: restore.name, peerUrls }));
+  return { ...restore, ...own, others: listed.filter((member) => member !== own) };
 }
 
-function mayJoin(description: Description, restore: PendingRestore): boolean {
-  return description.members.length > 0 && obstacleToJoining(description, restore) === undefined;
+/** Returns what a restored member reports to its peers until its Raft node runs. */
+export function descriptionOf({ clusterId, memberId, phase, founders, pendingRestore }: StoredIdentity): Description {
+  if (pendingRestore === undefined || phase === 'joining')
+    return { clusterId, members: [], founders: new Map([[memberId, FOUNDED]]) };
+  return { clusterId, members: [], founders, vote: pendingRestore.vote?.clusterId ?? 0n };
 }
 
-/** Returns undefined if the described member runs a cluster from the same backup that still expects this member. */
-function obstacleToJoining({ founders, members }: Description, restore: PendingRestore): string | undefined {
-  if (![...founders.values()].includes(restore.restoreId))
-    return 'belongs to another cluster, or did not found it from the same backup with the same --bump-revision and member names';
-  // A cluster from an earlier restore of the same backup has the same restore ID. Only its member list differs.
-  const own = members.filter(({ name, peerUrls }) => name === restore.name || shareAddress(peerUrls, restore.peerUrls));
-  if (own.every(({ name, isRemoved }) => isRemoved === true || name === '')) return undefined;
-  return 'runs a cluster from an earlier restore, in which this member has run: replace this member with an empty data directory, or stop and restore all members';
+/** Returns a function that polls the peer once, and tracks for how long the peer has been absent in the same way. */
+function pollerOf(peer: NamedPeer, { certificates }: PeerParts): () => Promise<DescribedPeer | AbsentPeer> {
+  let absence: { readonly connection: AbsentPeer['connection']; readonly since: number } | undefined;
+  return async () => {
+    const startedAt = performance.now();
+    const response = await fetchDescriptionFrom(peer.peerUrls, certificates, true);
+    if (typeof response === 'object') {
+      absence = undefined;
+      return { ...peer, description: response };
+    }
+    const results = await Promise.all(peer.peerUrls.map((url) => tryConnection(parseEndpointUrl(url))));
+    const connection = (['accepted', 'silent'] as const).find((result) => results.includes(result)) ?? 'refused';
+    if (absence?.connection !== connection) absence = { connection, since: startedAt };
+    return { ...peer, connection, isLasting: performance.now() - absence.since >= ABSENT_MS, error: response };
+  };
 }
 
 /** Makes one attempt to join. Rejects with the reason why this member cannot join now. */

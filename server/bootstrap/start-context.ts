@@ -7,6 +7,7 @@ import type { MetricsPage } from '../metrics/metrics-page.js';
 import type { Stats } from '../stats/stats.js';
 import type { DiskCalls } from '../storage/disk-calls.js';
 import type { PortCertificates } from '../wiring/certificates.js';
+import type { StartupPeerPort } from './cluster-info.js';
 import type { ResolveSrv } from './dns-discovery.js';
 import type { WaitOptions } from './startup-wait.js';
 import type { DiskSpace } from './wait-for-disk.js';
@@ -16,6 +17,7 @@ export interface StartContext extends WaitOptions {
   readonly clock: Clock;
   readonly certificates: PortCertificates;
   readonly probes: ProbeServer;
+  readonly peerPort: StartupPeerPort;
   readonly heap: HeapAccount;
   readonly stats: Stats;
   readonly page: MetricsPage;

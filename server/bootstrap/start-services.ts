@@ -23,6 +23,7 @@ import { initialRootOf } from '../wiring/initial-root.js';
 import { type Maintenance, maintenanceOf } from '../wiring/maintenance.js';
 import { loadState, type MemberState } from './load-member.js';
 import type { OpenedStore } from './open-store.js';
+import type { SplitGuard } from './split-guard.js';
 import type { StartContext } from './start-context.js';
 import { spaceAt } from './wait-for-disk.js';
 
@@ -35,13 +36,14 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
   readonly tasks: readonly { stop(): void }[];
   readonly scaleDown: ScaleDown;
   readonly missing: MissingMembers;
+  readonly guard: SplitGuard;
   /** Keeps clients out of a new cluster until authentication is enabled. Set by `--initial-root-password-file`. */
   readonly gate: InitialRoot | undefined;
 }
 
 export async function startServices(
   opened: OpenedStore,
-  { loaded, machine, founders }: MemberState,
+  { loaded, machine, founders, guard }: MemberState,
   config: ServerConfig,
   context: StartContext,
 ): Promise<Services> {
@@ -51,8 +53,9 @@ export async function startServices(
   const { clusterId } = loaded;
   const hints = config.dataDir === ':memory:' ? undefined : await PeerAddresses.load(config.dataDir, logger);
   const links = { certificates: certificates.peer, hints, stats: stats.peers };
-  const peers = new Peers({ identity: loaded, founders, machine, store, config, clock, logger, ...links });
+  const peers = new Peers({ identity: loaded, founders, guard, machine, store, config, clock, logger, ...links });
   const { transport } = peers;
+  context.peerPort.close();
   await transport.listen();
   const transportTap = new TransportTap(transport);
   const parts = { store, loaded, machine, transport: transportTap, clock, random, logger, observer: page.observer };
@@ -72,9 +75,10 @@ export async function startServices(
   const sources = { config, node, member, links: transport, transport: transportTap, clusterId, diskCallMs };
   let gate: InitialRoot | undefined;
   const isEnablingAuth = (): boolean => gate?.isOpen === false;
-  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources, space, times, isEnablingAuth });
+  const diagnosis = diagnosisOf({ ...opened, ...context, ...sources, space, times, guard, isEnablingAuth });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
-  page.attach({ node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
+  const isProvisional = (): boolean => guard.awaitedMembers.length > 0;
+  page.attach({ isProvisional, node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
   try {
     gate = initialRootOf(config, { node, clock, clusterId, logger });
@@ -87,6 +91,7 @@ export async function startServices(
     throw error;
   }
   await node.start();
+  guard.start(() => node.machine.members());
   gate?.start();
   stats.loopDelays.start();
   const firstElection = new FirstElection({ node, transport, clock, random, heartbeatMs, electionMs });
@@ -105,8 +110,20 @@ export async function startServices(
   // Published URLs mark a cluster as no longer new, so they must wait for the gate.
   publishClientUrls(config, { ...publishing, after: gate?.opened });
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls, consoleUrl: consoleUrlOf(config, clients) });
-  const tasks = [firstElection, promotions, missing, ...maintenance.tasks, diagnosis, stats.loopDelays];
-  return { node, clients, clientUrls, peerUrls, removed: peers.removed, tasks, tasksEnded, scaleDown, gate, missing };
+  const tasks = [guard, firstElection, promotions, missing, ...maintenance.tasks, diagnosis, stats.loopDelays];
+  return {
+    node,
+    clients,
+    clientUrls,
+    peerUrls,
+    removed: peers.removed,
+    tasks,
+    tasksEnded,
+    scaleDown,
+    gate,
+    missing,
+    guard,
+  };
 }
 
 function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, heap: HeapAccount): RaftNode {

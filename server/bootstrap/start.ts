@@ -1,6 +1,7 @@
 /** The startup sequence of a member, from top to bottom. Each step has its own file in this folder. */
 import { resolveSrv } from 'node:dns/promises';
 import type { ServerConfig } from '../config/config.js';
+import { FatalError } from '../host/exit-codes.js';
 import { heapLimitBytes } from '../host/heap-limit.js';
 import type { RunningServer } from '../host/running-server.js';
 import { ownVersion } from '../host/version.js';
@@ -16,6 +17,7 @@ import { DiskCalls } from '../storage/disk-calls.js';
 import { openCertificates } from '../wiring/certificates.js';
 import { startFailure } from '../wiring/exit-mapping.js';
 import { tokenSchemeOf } from '../wiring/token-scheme.js';
+import { StartupPeerPort } from './cluster-info.js';
 import type { ResolveSrv } from './dns-discovery.js';
 import { checkEtcdData } from './etcd-data.js';
 import { loadMember } from './load-member.js';
@@ -23,8 +25,11 @@ import { openStore } from './open-store.js';
 import { replaceIfCorrupt } from './replace-corrupt-member.js';
 import type { StartContext } from './start-context.js';
 import { startServices } from './start-services.js';
+import { StartupWait } from './startup-wait.js';
 import { supervise } from './supervise.js';
 import { DiskSpace } from './wait-for-disk.js';
+
+const CONFLICT_LOG_INTERVAL_MS = 60_000;
 
 /** Optional replacements for what a member takes from its environment. */
 export interface ServerDependencies {
@@ -47,6 +52,9 @@ export async function startMember(config: ServerConfig, dependencies: ServerDepe
     // Loading the data and waiting for peers can outlast a liveness probe's timeout, so the probe port opens first.
     await probes.listen(config.listenMetricsUrls, logger);
     return await startOnDisk(config, context).catch(async (error: unknown) => {
+      context.peerPort.close();
+      const isConflict = error instanceof FatalError && error.reason === 'clusterConflict';
+      if (isConflict && probes.urls.length > 0) return reportConflict(error, context);
       if (!(await replaceIfCorrupt(error, config, { certificates: certificates.peer, logger }))) throw error;
       return startOnDisk(config, context);
     });
@@ -56,6 +64,13 @@ export async function startMember(config: ServerConfig, dependencies: ServerDepe
     await probes.close();
     throw startFailure(error);
   }
+}
+
+/** Serves only probes and metrics until the member is stopped, because a process that exits could export no reason. */
+async function reportConflict({ message }: FatalError, { page, logger, signal }: StartContext): Promise<never> {
+  page.reportConflict();
+  const wait = new StartupWait(CONFLICT_LOG_INTERVAL_MS, signal);
+  for (;;) await wait.pause(() => logger.error(message));
 }
 
 async function createContext(config: ServerConfig, dependencies: ServerDependencies): Promise<StartContext> {
@@ -80,6 +95,7 @@ async function createContext(config: ServerConfig, dependencies: ServerDependenc
     clock,
     certificates,
     probes,
+    peerPort: new StartupPeerPort(),
     heap,
     stats,
     page,

@@ -15,7 +15,7 @@ import type { Services } from './start-services.js';
 const CLIENT_GRACE_MS = 1_500;
 
 export function supervise(
-  { node, clients, clientUrls, peerUrls, removed, tasks, tasksEnded, scaleDown, gate, missing }: Services,
+  { node, clients, clientUrls, peerUrls, removed, tasks, tasksEnded, scaleDown, gate, missing, guard }: Services,
   { store, corruption }: OpenedStore,
   { certificates, probes, page, diskCalls, clock, logger }: StartContext,
 ): RunningServer {
@@ -30,7 +30,7 @@ export function supervise(
     health.stop();
     gate?.stop();
     // Transfer leadership while requests drain, so that the new leader already serves the next ones.
-    await Promise.all([node.handOver(), clients.stop(graceMs), tasksEnded()]);
+    await Promise.all([node.handOver(), clients.stop(graceMs), tasksEnded(), guard.ended()]);
     try {
       await node.stop();
     } finally {
@@ -62,6 +62,10 @@ export function supervise(
   // Report only the first fatal error: one corruption can be detected by a read and also stop the Raft node.
   void Promise.race([corrupted, node.fatal]).then(fail);
   scrubber.start();
+  void guard.conflict.then(({ reason, message }) => {
+    logger.error(message);
+    return end(reason);
+  });
   void removed.then(() => {
     // This member was removed from the cluster. During a shutdown that is no error: the member removes itself when its
     // StatefulSet is scaled down.

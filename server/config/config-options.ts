@@ -57,6 +57,11 @@ const bootstrapOptions = {
   'force-new-cluster': flag().describe(
     'Disaster recovery: remove all other members. Writes that only they had are lost. Use for one start only',
   ),
+  'confirm-cluster': z
+    .string()
+    .regex(/^[0-9a-f]{0,16}$/i, 'must be a cluster ID of at most 16 hexadecimal digits')
+    .prefault('')
+    .describe('Disaster recovery: keep the provisional or stopped cluster with this ID, as the log shows it'),
 };
 
 const bootstrapSize = integer(1, 9);

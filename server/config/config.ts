@@ -82,6 +82,8 @@ export interface ServerConfig {
    */
   readonly laterPeerUrls: readonly EndpointUrl[];
   readonly forceNewCluster: boolean;
+  /** The ID of a provisional or stopped cluster that the operator has chosen to keep. */
+  readonly confirmCluster?: bigint;
   readonly initialClusterToken: string;
   /** TLS settings of the client and metrics URLs. */
   readonly clientTls: TlsSettings;
@@ -250,6 +252,7 @@ function configFrom(
     discoverySrvName: values['discovery-srv-name'],
     initialClusterState: values['initial-cluster-state'],
     forceNewCluster: values['force-new-cluster'],
+    ...(values['confirm-cluster'] !== '' && { confirmCluster: BigInt(`0x${values['confirm-cluster']}`) }),
     joinsByItself: values['peer-service'] !== '',
     laterPeerUrls: laterPeerUrls(values),
     leavesOnScaleDown: values['leave-on-scale-down'],

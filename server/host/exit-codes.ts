@@ -31,6 +31,8 @@ export const exitCodes = {
   stateDiffers: 13,
   /** The data does not fit into the Node.js heap limit. */
   memoryTooSmall: 14,
+  /** The member found another cluster among its peers. It does not serve until an operator has chosen one of the two. */
+  clusterConflict: 15,
 } as const satisfies Readonly<Record<string, number>>;
 
 export type ExitReason = keyof typeof exitCodes;

@@ -16,12 +16,14 @@ import type { StateMachine } from '../state/state-machine.js';
 import { encodeDescription } from '../storage/codec/description.js';
 import type { BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import type { MemberStore } from '../storage/member-store.js';
-import type { MemberIdentity } from '../storage/data-dir/identity.js';
+import type { MemberIdentity, NamedPeer } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 
 export interface PeersParts {
   readonly identity: MemberIdentity;
   readonly founders: BootstrapDisks;
+  /** The guard against a second cluster. */
+  readonly guard: { readonly awaitedMembers: readonly NamedPeer[]; onCaller(peerUrls: readonly string[]): void };
   readonly machine: StateMachine;
   readonly store: Pick<MemberStore, 'openSnapshot'>;
   readonly config: ServerConfig;
@@ -38,10 +40,11 @@ export class Peers {
   readonly #removed = createDeferred<void>();
   #machine: () => StateMachine;
   #admit: (applicant: Applicant) => Promise<void> = () => Promise.reject(new QuorateError('NO_LEADER'));
+  #hasLeader: () => boolean = () => false;
   #leads: () => boolean = () => false;
 
   constructor(parts: PeersParts) {
-    const { identity, founders, machine, config, certificates, clock, logger, stats } = parts;
+    const { identity, founders, guard, machine, config, certificates, clock, logger, stats } = parts;
     const { clusterId, memberId } = identity;
     // Only `--peer-service` implies that all members run in one namespace.
     const namespace = config.joinsByItself ? process.env['POD_NAMESPACE'] : undefined;
@@ -54,7 +57,15 @@ export class Peers {
       certificates,
       peers: this.#urls(machine.members()),
       hints: parts.hints,
-      describe: () => encodeDescription({ clusterId, members: this.#machine().memberRecords(), founders }),
+      describe: () =>
+        encodeDescription({
+          clusterId,
+          members: this.#machine().memberRecords(),
+          founders,
+          hasLeader: this.#hasLeader(),
+          awaitedMembers: guard.awaitedMembers,
+        }),
+      onOtherCluster: (peerUrls) => guard.onCaller(peerUrls),
       admit: (applicant) => this.#admit(applicant),
       openState: async () => {
         if (!this.#leads()) throw new QuorateError('NO_LEADER', 'this member does not lead');
@@ -77,6 +88,7 @@ export class Peers {
     this.#admit = (applicant) => admit(member, applicant, newMemberId());
     const { identity, config, clock } = this.#parts;
     this.#machine = () => node.machine;
+    this.#hasLeader = () => node.leader !== 0n;
     this.#leads = () => node.core.role === 'leader' && node.isServing;
     node.onLeadershipChange(({ leader, members }) => {
       const { removedMembers } = node.machine;

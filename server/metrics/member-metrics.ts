@@ -85,7 +85,12 @@ export function addHasLeader(metrics: MetricSet, read: () => boolean): void {
   metrics.gauge('etcd_server_has_leader', '1 if this member knows a leader.', () => Number(read()));
 }
 
-function addLeadership(metrics: MetricSet, { node, stats, heartbeatMs }: Sources): void {
+function addLeadership(metrics: MetricSet, { node, stats, heartbeatMs, isProvisional }: Sources): void {
+  metrics.gauge(
+    'quorate_cluster_provisional',
+    '1 until a majority of the named members has joined a restored cluster.',
+    () => Number(isProvisional()),
+  );
   let changes = 0;
   let lastLeader = 0n;
   node.onLeadershipChange(({ leader }) => {

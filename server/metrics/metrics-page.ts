@@ -37,6 +37,7 @@ export class MetricsPage {
   readonly grants: GrantStats;
   readonly #cluster: ClusterStats;
   #node: RaftNode | undefined;
+  #hasConflict = false;
   #building: Promise<HttpResponse> | undefined;
 
   constructor(parts: MetricsPageParts) {
@@ -48,6 +49,11 @@ export class MetricsPage {
     addProcessMetrics(this.#ofProcess, stats.loopDelays, this.#gc, parts.heap.limitBytes);
     this.#gc.start();
     addCertificateMetrics(this.#ofProcess, certificates);
+    this.#ofProcess.gauge(
+      'quorate_cluster_conflict',
+      '1 if this member has stopped because it found another cluster.',
+      () => Number(this.#hasConflict),
+    );
     // Startup can wait indefinitely for peers or the disk. Export has_leader=0 now: a missing series raises no alert.
     addHasLeader(this.#ofMember, () => false);
   }
@@ -60,6 +66,11 @@ export class MetricsPage {
   /** Forces a full garbage collection, which updates the heap account. */
   measureHeap(): void {
     this.#gc.collect();
+  }
+
+  /** Exports that the member does not start, because it has found another cluster. */
+  reportConflict(): void {
+    this.#hasConflict = true;
   }
 
   /** Registers the metrics of a member. Call it before the node starts. */

@@ -16,7 +16,7 @@ import type { StateHost } from './etcd-snapshot/backup.js';
 import type { Engine } from './engine/engine.js';
 import { SEEDED_LOG_START, seedCounters, FIRST_GENERATION, firstRecords, memberWrite } from './first-state.js';
 import { type Migration, MIGRATIONS, newestFormat, type StoreVersion } from './formats.js';
-import { FIRST_NUMBER, type BootstrapDisks } from './data-dir/bootstrap-disks.js';
+import { FIRST_NUMBER } from './data-dir/bootstrap-disks.js';
 import {
   hexId,
   type IdentityFile,
@@ -58,6 +58,9 @@ export interface MemberBootstrap {
   readonly firstNumber?: number;
 }
 
+/** The fields of the identity file that the first boot keeps. */
+type Origin = Pick<StoredIdentity, 'founders' | 'guard'>;
+
 /** Opens the engine and returns the store. Rejects with DataDirectoryError, StorageCorruptionError or EngineError. */
 export async function openMemberStore(options: OpenMemberStoreOptions): Promise<MemberStore> {
   const { engine, identityFile } = options;
@@ -65,11 +68,11 @@ export async function openMemberStore(options: OpenMemberStoreOptions): Promise<
   if (stored !== undefined) checkEngine(stored, engine);
   await engine.open();
   try {
-    const founders: BootstrapDisks = stored?.founders ?? new Map();
-    if (await isFirstBoot(engine, stored)) await firstBoot(options, founders, stored?.phase === 'joining');
+    const origin: Origin = { founders: stored?.founders ?? new Map(), guard: stored?.guard };
+    if (await isFirstBoot(engine, stored)) await firstBoot(options, origin, stored?.phase === 'joining');
     const opened = await nextBoot(options, stored);
     if (stored?.phase !== 'ready') {
-      await writeIdentity(identityFile, { ...opened, engine: engine.name, phase: 'ready', founders, isAlone: false });
+      await writeIdentity(identityFile, { ...opened, engine: engine.name, phase: 'ready', ...origin, isAlone: false });
     }
     return new EngineMemberStore(engine, opened, options);
   } catch (error: unknown) {
@@ -147,7 +150,7 @@ async function isEngineEmpty(engine: Engine): Promise<boolean> {
   }
 }
 
-async function firstBoot(options: OpenMemberStoreOptions, founders: BootstrapDisks, isJoining: boolean): Promise<void> {
+async function firstBoot(options: OpenMemberStoreOptions, origin: Origin, isJoining: boolean): Promise<void> {
   const { engine, identityFile, identity, bootstrap } = options;
   // Only the identity `joining` names the cluster to join. Without it, a restart could bootstrap an empty cluster.
   if (!isJoining)
@@ -155,7 +158,7 @@ async function firstBoot(options: OpenMemberStoreOptions, founders: BootstrapDis
       ...identity,
       engine: engine.name,
       phase: 'creating',
-      founders,
+      ...origin,
       isAlone: false,
     });
   const { conf, members, firstNumber = FIRST_NUMBER } = bootstrap;

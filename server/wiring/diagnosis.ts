@@ -18,6 +18,7 @@ export interface DiagnosisSources extends Pick<NodeDiagnosisParts, Known> {
   readonly member: KvMember;
   readonly space: SpaceAlarm;
   readonly times: RevisionTimes;
+  readonly guard: { warnings(): readonly string[] };
   readonly links: GrpcPeerTransport;
   readonly certificates: PortCertificates;
   /** Whether the member rejects clients until it has enabled authentication with the initial root password. */
@@ -45,7 +46,7 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
     warnings: () => {
       const isEnabled = node.machine.auth.isEnabled || sources.isEnablingAuth();
       const unused = (config.initialRootPasswordFile ?? '') === '' || isEnabled ? [] : [ROOT_PASSWORD_UNUSED];
-      return [...securityWarnings(config, isEnabled), ...unused, ...space.warnings()];
+      return [...securityWarnings(config, isEnabled), ...unused, ...space.warnings(), ...sources.guard.warnings()];
     },
   });
   if (space.compaction !== undefined) space.compaction.onCompacted = (event) => diagnosis.historyCompacted(event);

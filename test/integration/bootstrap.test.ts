@@ -9,7 +9,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { bootstrapOrJoin } from '../../server/bootstrap/bootstrap.js';
 import { createConfig } from '../../server/config/config.js';
-import { type Responses, verdictOf } from '../../server/bootstrap/new-cluster.js';
+import { type Responses, verdictOf } from '../../server/bootstrap/rules/bootstrap-rules.js';
+import { StartupPeerPort } from '../../server/bootstrap/cluster-info.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
@@ -250,6 +251,7 @@ it('a member that crashed while joining tries to join again, and does not bootst
   const joined = { clusterId: CLUSTER, memberId: 7n, engine: 'memory', founders: new Map(), isAlone: false } as const;
   await writeIdentity(file, { ...joined, phase: 'creating' });
   const starting = bootstrapOrJoin(config, 'memory', file, {
+    peerPort: new StartupPeerPort(),
     discardData: () => Promise.resolve(),
     certificates: undefined,
     logger: silentLogger,

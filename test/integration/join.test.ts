@@ -64,7 +64,7 @@ it('reads the member list of a possibly stale peer only after the admission requ
     name: 'b',
     'initial-cluster-state': 'existing',
     'initial-cluster': `a=http://127.0.0.1:${otherPort},b=${own}`,
-    'initial-advertise-peer-urls': own,
+    'listen-peer-urls': own,
   });
   const parts = { certificates: undefined, logger: silentLogger, signal: undefined };
   const joined = await joinCluster({ ...config, joinsByItself: true }, parts);

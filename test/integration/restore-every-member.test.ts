@@ -127,7 +127,7 @@ it('the members form one cluster with higher revisions and tokens, also when the
   }
 });
 
-it('a member does not serve without the first member, or join one that restored something else', async () => {
+it('a member first waits for the first member, and does not join one that restored something else', async () => {
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);
   await restore('c', 'mixed', backup, '--bump-revision=0');

@@ -67,6 +67,8 @@ export interface PeerTransportParts {
   readonly openState?: () => Promise<StateSource>;
   /** Called when a peer reports that this member was removed from the cluster. */
   readonly onRemoved?: () => void;
+  /** Called with the advertised URLs of a peer that dials this member with another cluster ID. */
+  readonly onOtherCluster?: (peerUrls: readonly string[]) => void;
   /** The gRPC implementation for incoming calls and outgoing streams. Default: `builtin`. */
   readonly grpcServer?: GrpcServerKind | undefined;
   readonly clock: Clock;
@@ -316,6 +318,8 @@ export class GrpcPeerTransport implements PeerTransport {
     if (refusal !== undefined || greeting === undefined) {
       const isHinted = greeting !== undefined && greeting.toDirectoryId !== 0n;
       this.#refuse(stream, refusal ?? 'no hello', isHinted ? 'debug' : 'error');
+      if (greeting !== undefined && greeting.clusterId !== identity.clusterId)
+        this.#parts.onOtherCluster?.(greeting.peerUrls.flatMap(canonical));
       return undefined;
     }
     stream.write(helloFrame(identity, greeting.from, greeting.lane));

@@ -2,6 +2,7 @@
 import { DescribeReply } from '@quorate/proto/quorate/internal/peer.js';
 import type { MemberRecord } from '../../state/model/result.js';
 import type { BootstrapDisks } from '../data-dir/bootstrap-disks.js';
+import type { NamedPeer } from '../data-dir/identity.js';
 import { memberFrom, memberMessage } from './codec.js';
 
 export interface Description {
@@ -9,16 +10,27 @@ export interface Description {
   /** Includes removed members. Empty if the responding member has not bootstrapped the cluster yet. */
   readonly members: readonly MemberRecord[];
   readonly founders: BootstrapDisks;
+  /** Undefined if the member is still starting, or has an older release. */
+  readonly hasLeader?: boolean | undefined;
+  /** During a pending restore, the cluster ID of the founder that the member has chosen, or 0. Older releases omit it. */
+  readonly vote?: bigint | undefined;
+  /** If the cluster is provisional, the members of which a majority has yet to join. */
+  readonly awaitedMembers?: readonly NamedPeer[];
 }
 
-export function encodeDescription({ clusterId, members, founders }: Description): Buffer {
+export function encodeDescription(description: Description): Buffer {
+  const { clusterId, members, founders, hasLeader, vote } = description;
+  const awaitedMembers = (description.awaitedMembers ?? []).map(({ name, peerUrls }) => ({
+    name,
+    peerUrls: [...peerUrls],
+  }));
   const disks = [...founders].map(([member, disk]) => ({ member, disk }));
-  const message = { clusterId, members: members.map(memberMessage), founders: disks };
+  const message = { clusterId, members: members.map(memberMessage), founders: disks, hasLeader, vote, awaitedMembers };
   return Buffer.from(DescribeReply.encode(message).finish());
 }
 
 export function decodeDescription(bytes: Buffer): Description {
-  const { clusterId, members, founders } = DescribeReply.decode(bytes);
+  const { members, founders, ...others } = DescribeReply.decode(bytes);
   const disks = new Map(founders.map(({ member, disk }) => [member, disk]));
-  return { clusterId, members: members.map(memberFrom), founders: disks };
+  return { ...others, members: members.map(memberFrom), founders: disks };
 }

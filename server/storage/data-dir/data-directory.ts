@@ -17,7 +17,7 @@ const FILE_MODE = 0o600;
 const GROUP_AND_OTHER = 0o077;
 export const ENGINES_ON_DISK = ['rocksdb', 'classic-level'] as const satisfies readonly EngineName[];
 /** A valid identity file is small, so a larger file is rejected without being read. */
-export const IDENTITY_BYTES_MAX = 4096;
+export const IDENTITY_BYTES_MAX = 65_536;
 
 export interface DataDirectory {
   readonly path: string;

@@ -12,6 +12,8 @@ import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 const IDENTITY_FORMAT = 1;
 /** The format version while a restore is pending. Builds that would ignore `pendingRestore` refuse this version. */
 const PENDING_RESTORE_FORMAT = 2;
+/** The format version while the member must not serve for a reason that older releases would ignore. */
+const HELD_FORMAT = 3;
 
 export interface MemberIdentity {
   readonly clusterId: bigint;
@@ -25,7 +27,7 @@ export function isRestoreId(id: string): boolean {
   return id.startsWith(RESTORE_ID_PREFIX);
 }
 
-interface NamedPeer {
+export interface NamedPeer {
   readonly name: string;
   readonly peerUrls: readonly string[];
 }
@@ -36,6 +38,36 @@ export interface PendingRestore extends NamedPeer {
   readonly restoreId: string;
   /** The other initial members, which may have restored the backup too. */
   readonly others: readonly NamedPeer[];
+  /**
+   * The members that must respond before this member founds the cluster.
+   * - `majority`: a majority of the named members, after `--wait-for-majority`.
+   * - `earlier`: those whose names sort before this member's, unless they refuse connections.
+   * - `none`: the restore had `--peer-service`, or named no other member.
+   */
+  readonly waitsFor: 'majority' | 'earlier' | 'none';
+  readonly isImport: boolean;
+  readonly vote?: FounderVote | undefined;
+}
+
+/** The restored member that this member has chosen to found the cluster, and the ID that its cluster gets. */
+export interface FounderVote {
+  readonly name: string;
+  readonly clusterId: bigint;
+}
+
+/** Marks a cluster that one member has founded, while another cluster may still exist among its intended members. */
+export interface ClusterGuard {
+  readonly origin: 'restore' | 'bootstrap';
+  /** The cluster is provisional until a majority of these members has joined. Empty if only the founder was named. */
+  readonly members: readonly NamedPeer[];
+  /** Set once this member has found another cluster. It then stays stopped. */
+  readonly conflict?: ClusterConflict | undefined;
+}
+
+/** Another cluster, and the peer URLs of the member at which it was found. */
+export interface ClusterConflict {
+  readonly clusterId: bigint;
+  readonly peerUrls: readonly string[];
 }
 
 export interface StoredIdentity extends MemberIdentity {
@@ -48,11 +80,12 @@ export interface StoredIdentity extends MemberIdentity {
    * - `joining`: a restore ran here, but another member founded the cluster. The engine's files are void.
    */
   readonly phase: 'founding' | 'creating' | 'restoring' | 'joining' | 'ready';
-  /** Set from a restore with several initial members until this member has founded or joined the new cluster. */
-  readonly pendingRestore?: PendingRestore;
+  /** Set from a restore until this member has founded or joined the new cluster. */
+  readonly pendingRestore?: PendingRestore | undefined;
+  readonly guard?: ClusterGuard | undefined;
   /**
    * The random disk IDs of the members that bootstrapped the cluster together. Empty if this member bootstrapped alone,
-   * joined later, or was created by a release without disk IDs. After a restore with several initial members, every
+   * joined later, or was created by a release without disk IDs. After a restore, every
    * restored member keeps the restore ID here, so that the remaining ones can join through any of them.
    */
   readonly founders: BootstrapDisks;
@@ -90,20 +123,27 @@ export async function readIdentity(file: IdentityFile): Promise<StoredIdentity |
 }
 
 export async function writeIdentity(file: IdentityFile, identity: StoredIdentity): Promise<void> {
-  const { clusterId, memberId, engine, phase, founders, isAlone, pendingRestore } = identity;
+  const { clusterId, memberId, engine, phase, founders, isAlone, pendingRestore, guard } = identity;
   const content = {
-    formatVersion: pendingRestore !== undefined || phase === 'joining' ? PENDING_RESTORE_FORMAT : IDENTITY_FORMAT,
-    clusterId: hexId(clusterId),
-    memberId: hexId(memberId),
+    formatVersion: formatOf(identity),
+    clusterId,
+    memberId,
     engine,
     phase,
     pendingRestore,
+    guard,
     ...(isAlone && { isAlone }),
     ...(founders.size > 0 && {
       [foundersField(founders)]: Object.fromEntries([...founders].map(([id, disk]) => [hexId(id), disk])),
     }),
   };
-  await file.write(`${JSON.stringify(content, undefined, 2)}\n`);
+  const withHexIds = (_: string, value: unknown): unknown => (typeof value === 'bigint' ? hexId(value) : value);
+  await file.write(`${JSON.stringify(content, withHexIds, 2)}\n`);
+}
+
+function formatOf({ phase, pendingRestore, guard }: StoredIdentity): number {
+  if (pendingRestore?.waitsFor === 'majority' || guard?.conflict !== undefined) return HELD_FORMAT;
+  return pendingRestore !== undefined || phase === 'joining' ? PENDING_RESTORE_FORMAT : IDENTITY_FORMAT;
 }
 
 /**
@@ -126,8 +166,8 @@ export function parseIdentity(text: string): StoredIdentity {
   const fields = parseObject(text);
   const found = fields['formatVersion'];
   if (typeof found !== 'number') throw unreadable('formatVersion is not a number');
-  if (found !== IDENTITY_FORMAT && found !== PENDING_RESTORE_FORMAT) {
-    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} and ${PENDING_RESTORE_FORMAT} only`;
+  if (![IDENTITY_FORMAT, PENDING_RESTORE_FORMAT, HELD_FORMAT].includes(found)) {
+    const message = `identity.json of the data directory has format version ${found}, this release reads ${IDENTITY_FORMAT} to ${HELD_FORMAT} only`;
     throw new DataDirectoryError('FORMAT_UNKNOWN', message);
   }
   const phase = parseChoice(fields, 'phase', ['founding', 'creating', 'restoring', 'joining', 'ready']);
@@ -138,6 +178,7 @@ export function parseIdentity(text: string): StoredIdentity {
     engine: parseChoice(fields, 'engine', ['rocksdb', 'classic-level', 'memory']),
     phase,
     ...((phase === 'joining' || pending !== undefined) && { pendingRestore: parsePendingRestore(pending) }),
+    ...(fields['guard'] !== undefined && { guard: parseGuard(Object(fields['guard'])) }),
     isAlone: fields['isAlone'] === true,
     founders: parseFounders(fields['datedFounders'] ?? fields['founders'] ?? {}),
   };
@@ -171,9 +212,36 @@ function parseFounders(value: unknown): BootstrapDisks {
 }
 
 function parsePendingRestore(value: unknown): PendingRestore {
-  const { restoreId, others }: Readonly<Record<string, unknown>> = Object(value);
+  const { restoreId, others, waitsFor = 'earlier', isImport, vote }: Readonly<Record<string, unknown>> = Object(value);
   if (typeof restoreId !== 'string' || !Array.isArray(others)) throw unreadable('pendingRestore is incomplete');
-  return { ...parseNamedPeer(value), restoreId, others: others.map(parseNamedPeer) };
+  return {
+    ...parseNamedPeer(value),
+    restoreId,
+    others: others.map(parseNamedPeer),
+    waitsFor: parseChoice({ waitsFor }, 'waitsFor', ['majority', 'earlier', 'none']),
+    isImport: isImport === true,
+    ...(vote !== undefined && { vote: parseVote(Object(vote)) }),
+  };
+}
+
+function parseVote(fields: Readonly<Record<string, unknown>>): FounderVote {
+  return { name: String(fields['name']), clusterId: parseId(fields, 'clusterId') };
+}
+
+function parseGuard(fields: Readonly<Record<string, unknown>>): ClusterGuard {
+  const { members, conflict } = fields;
+  if (!Array.isArray(members)) throw unreadable('guard lacks its members');
+  return {
+    origin: parseChoice(fields, 'origin', ['restore', 'bootstrap']),
+    members: members.map(parseNamedPeer),
+    ...(conflict !== undefined && { conflict: parseConflict(Object(conflict)) }),
+  };
+}
+
+function parseConflict(fields: Readonly<Record<string, unknown>>): ClusterConflict {
+  const { peerUrls } = fields;
+  if (!Array.isArray(peerUrls)) throw unreadable('conflict lacks its peerUrls');
+  return { clusterId: parseId(fields, 'clusterId'), peerUrls: peerUrls.map(String) };
 }
 
 function parseNamedPeer(value: unknown): NamedPeer {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { BootstrapRounds, type Question, verdictOf } from '../../../server/bootstrap/new-cluster.js';
+import { type Question, verdictOf } from '../../../server/bootstrap/rules/bootstrap-rules.js';
 import { areSameDisks, type BootstrapDisks } from '../../../server/storage/data-dir/bootstrap-disks.js';
-import { type BootstrapOptions, type Rounds, runBootstrap } from './run.js';
+import { type BootstrapOptions, realRounds, type Rounds, runBootstrap } from './run.js';
 import { runs } from '../../harness/seed.js';
 
 const SEEDS = runs({ always: 4_000, exploring: 20_000 });
@@ -61,7 +61,7 @@ describe('bootstrap in any order, while members crash and lose their disks', () 
       'a member votes with what it has forgotten',
       'may have seen it vote',
       (question) => {
-        const rounds = new BootstrapRounds(question);
+        const rounds = realRounds(question);
         const founders = own(question);
         return {
           get founders() {

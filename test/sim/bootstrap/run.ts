@@ -2,8 +2,9 @@
  * A small separate simulator for cluster bootstrap. In an order drawn from the seed, members start, query each other,
  * crash and lose their disks. The decisions come from the real bootstrap code; disks and responses are simulated.
  */
-import { type Responses, BootstrapRounds, type Question, type Verdict } from '../../../server/bootstrap/new-cluster.js';
-import { noPeerHasData } from '../../../server/bootstrap/join.js';
+import type { Question, Responses, Verdict } from '../../../server/bootstrap/rules/bootstrap-rules.js';
+import { decide } from '../../../server/bootstrap/rules/decide.js';
+import { noPeerHasData } from '../../../server/bootstrap/rules/join-rules.js';
 import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import type { Description } from '../../../server/storage/codec/description.js';
@@ -20,6 +21,20 @@ export interface Rounds {
   /** The initial members' disks that this member reports to its peers. */
   readonly founders: BootstrapDisks;
   evaluate(answers: Responses): Verdict;
+}
+
+export function realRounds(question: Question): Rounds {
+  let reported: BootstrapDisks = new Map([[question.memberId, question.disk]]);
+  return {
+    get founders() {
+      return reported;
+    },
+    evaluate(responses) {
+      const decision = decide({ kind: 'empty', question, reported, responses });
+      ({ reported } = decision);
+      return decision;
+    },
+  };
 }
 
 export interface BootstrapOptions {
@@ -170,7 +185,7 @@ class BootstrapRun {
       .filter((other) => other !== member)
       .map((other) => ({ id: other.id, name: `m${other.id}`, peerUrls: [], clientUrls: [] }));
     const question = { clusterId: CLUSTER_ID, memberId: id, name: `m${id}`, peerUrls: [], disk, others };
-    const rounds = this.#options.roundsOf?.(question) ?? new BootstrapRounds(question);
+    const rounds = this.#options.roundsOf?.(question) ?? realRounds(question);
     member.incarnation = { rounds, answers: new Map(), waitsUntil: 0, isLost: false };
     this.#trace(`m${id} starts with disk ${disk}`);
   }

@@ -306,6 +306,24 @@ export interface DescribeReply {
   members: MemberRecord[];
   /** The random IDs that identify the initial members' data directories. Before bootstrap, only the responder's own. */
   founders: FoundingDisk[];
+  /** Whether the responder knows a leader. Unset while it starts, and in older releases. */
+  hasLeader?:
+    | boolean
+    | undefined;
+  /** During a pending restore, the cluster ID of the founder that the responder has chosen, or 0. Unset in older releases. */
+  vote?:
+    | bigint
+    | undefined;
+  /** If the cluster is provisional, the members of which a majority has yet to join. */
+  awaitedMembers: AwaitedMember[];
+}
+
+/** A member as the flags of a restore named it. */
+export interface AwaitedMember {
+  /** The member's name. */
+  name: string;
+  /** The member's peer URLs. */
+  peerUrls: string[];
 }
 
 /** The ID that an initial member gave its disk at bootstrap. A member that returns without this ID has lost its data. */
@@ -2043,7 +2061,7 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
 };
 
 function createBaseDescribeReply(): DescribeReply {
-  return { clusterId: 0n, members: [], founders: [] };
+  return { clusterId: 0n, members: [], founders: [], hasLeader: undefined, vote: undefined, awaitedMembers: [] };
 }
 
 export const DescribeReply: MessageFns<DescribeReply> = {
@@ -2059,6 +2077,18 @@ export const DescribeReply: MessageFns<DescribeReply> = {
     }
     for (const v of message.founders) {
       FoundingDisk.encode(v!, writer.uint32(26).fork()).join();
+    }
+    if (message.hasLeader !== undefined) {
+      writer.uint32(32).bool(message.hasLeader);
+    }
+    if (message.vote !== undefined) {
+      if (BigInt.asUintN(64, message.vote) !== message.vote) {
+        throw new globalThis.Error("value provided for field message.vote of type fixed64 too large");
+      }
+      writer.uint32(41).fixed64(message.vote);
+    }
+    for (const v of message.awaitedMembers) {
+      AwaitedMember.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -2100,6 +2130,30 @@ export const DescribeReply: MessageFns<DescribeReply> = {
             message.founders.push(FoundingDisk.decode(reader, reader.uint32()));
             continue;
           }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasLeader = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 41) {
+              break;
+            }
+
+            message.vote = reader.fixed64() as bigint;
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.awaitedMembers.push(AwaitedMember.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -2120,6 +2174,76 @@ export const DescribeReply: MessageFns<DescribeReply> = {
     message.clusterId = (object.clusterId !== undefined && object.clusterId !== null) ? BigInt(object.clusterId) : 0n;
     message.members = object.members?.map((e) => MemberRecord.fromPartial(e)) || [];
     message.founders = object.founders?.map((e) => FoundingDisk.fromPartial(e)) || [];
+    message.hasLeader = object.hasLeader ?? undefined;
+    message.vote = (object.vote !== undefined && object.vote !== null) ? BigInt(object.vote) : undefined;
+    message.awaitedMembers = object.awaitedMembers?.map((e) => AwaitedMember.fromPartial(e)) || [];
+    return message;
+  },
+};
+
+function createBaseAwaitedMember(): AwaitedMember {
+  return { name: "", peerUrls: [] };
+}
+
+export const AwaitedMember: MessageFns<AwaitedMember> = {
+  encode(message: AwaitedMember, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    for (const v of message.peerUrls) {
+      writer.uint32(18).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AwaitedMember {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAwaitedMember();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.peerUrls.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<AwaitedMember>): AwaitedMember {
+    return AwaitedMember.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<AwaitedMember>): AwaitedMember {
+    const message = createBaseAwaitedMember();
+    message.name = object.name ?? "";
+    message.peerUrls = object.peerUrls?.map((e) => e) || [];
     return message;
   },
 };

@@ -104,12 +104,39 @@ describe('the identity file', () => {
     'a pending restore has a format that old builds refuse (%s)',
     async (phase) => {
       const file = new MemoryIdentityFile();
-      const pendingRestore = { name: 'a', peerUrls: [], restoreId: 'restore-1', others: [] };
+      const pendingRestore = {
+        name: 'a',
+        peerUrls: [],
+        restoreId: 'restore-1',
+        others: [],
+        waitsFor: 'earlier',
+        isImport: false,
+      } as const;
       await writeIdentity(file, { ...IDENTITY, phase, pendingRestore });
       expect(JSON.parse((await file.read()) ?? '')).toMatchObject({ formatVersion: 2 });
       expect(await readIdentity(file)).toEqual({ ...IDENTITY, phase, pendingRestore });
     },
   );
+
+  test('a wait for a majority and a conflict have a format that all older releases refuse', async () => {
+    const [peer, vote] = [
+      { name: 'b', peerUrls: ['http://b:1'] },
+      { name: 'a', clusterId: 0xabn },
+    ];
+    const pendingRestore = { ...peer, restoreId: 'r', others: [], waitsFor: 'majority', isImport: true, vote } as const;
+    const guard = { origin: 'restore', members: [peer] } as const;
+    const stopped = { ...guard, conflict: { clusterId: 0xcdn, peerUrls: peer.peerUrls } };
+    for (const [fields, formatVersion] of [
+      [{ pendingRestore }, 3],
+      [{ guard: stopped }, 3],
+      [{ guard }, 1],
+    ] as const) {
+      const file = new MemoryIdentityFile();
+      await writeIdentity(file, { ...IDENTITY, ...fields });
+      expect(JSON.parse((await file.read()) ?? '')).toMatchObject({ formatVersion });
+      expect(await readIdentity(file)).toEqual({ ...IDENTITY, ...fields });
+    }
+  });
 
   test('what a crash left aside is overwritten, never read', async () => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
@@ -121,7 +148,7 @@ describe('the identity file', () => {
 
   test('a file of another size is refused unread', async () => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
-    await writeFile(join(path, 'identity.json'), ' '.repeat(4097));
+    await writeFile(join(path, 'identity.json'), ' '.repeat(65_537));
     expect(await failureOf(readIdentity(identityFile))).toMatchObject({ code: 'IDENTITY_UNREADABLE' });
   });
 

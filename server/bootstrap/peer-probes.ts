@@ -1,0 +1,73 @@
+/** Keeps the latest description of each named peer, and of peers that dial this member from another cluster. */
+import { shareAddress } from '../lib/endpoint-url.js';
+import type { Description } from '../storage/codec/description.js';
+import type { NamedPeer } from '../storage/data-dir/identity.js';
+import type { Certificates } from '../tls/certificates.js';
+import { fetchDescriptionFrom } from './cluster-info.js';
+import type { GuardedMember } from './rules/guard-rules.js';
+import type { DescribedPeer } from './rules/other-clusters.js';
+
+/** Any program can dial the peer port, so the callers, their URLs and the rate of their probes are limited. */
+const CALLERS_MAX = 16;
+const CALLER_URLS_MAX = 4;
+const PROBE_PAUSE_MIN_MS = 100;
+/** A caller is forgotten when it has not dialed for this long. */
+const CALLER_IDLE_MS = 10_000;
+
+interface Target extends NamedPeer {
+  description?: Description | undefined;
+  probe?: Promise<void> | undefined;
+  probedAt?: number;
+  calledAt?: number;
+}
+
+export class PeerProbes {
+  readonly #named: readonly Target[];
+  readonly #certificates: Certificates | undefined;
+  readonly #onResponse: (() => void) | undefined;
+  #callers: Target[] = [];
+
+  constructor(named: readonly NamedPeer[], certificates: Certificates | undefined, onResponse?: () => void) {
+    this.#named = named.map((peer) => ({ ...peer }));
+    this.#certificates = certificates;
+    this.#onResponse = onResponse;
+  }
+
+  /** Returns the peers that responded to their latest probe. */
+  responses(): Pick<GuardedMember, 'named' | 'callers'> {
+    const described = ({ name, peerUrls, description }: Target): readonly DescribedPeer[] =>
+      description === undefined ? [] : [{ name, peerUrls, description }];
+    return { named: this.#named.flatMap(described), callers: this.#callers.flatMap(described) };
+  }
+
+  /** Probes every peer. A peer has at most one probe in flight, and a silent peer does not delay the others. */
+  async probeAll(): Promise<void> {
+    this.#callers = this.#callers.filter(({ calledAt = 0 }) => performance.now() - calledAt < CALLER_IDLE_MS);
+    await Promise.all([...this.#named, ...this.#callers].map((target) => this.#probe(target)));
+  }
+
+  /** Probes the peer that advertised `peerUrls` in a handshake. */
+  onCaller(peerUrls: readonly string[]): void {
+    const urls = peerUrls.slice(0, CALLER_URLS_MAX);
+    let target = [...this.#named, ...this.#callers].find((known) => shareAddress(known.peerUrls, urls));
+    if (target === undefined) {
+      if (urls.length === 0 || this.#callers.length >= CALLERS_MAX) return;
+      target = { name: '', peerUrls: urls };
+      this.#callers.push(target);
+    }
+    target.calledAt = performance.now();
+    const isDue = target.calledAt - (target.probedAt ?? -Infinity) >= PROBE_PAUSE_MIN_MS;
+    if (isDue) void this.#probe(target);
+  }
+
+  #probe(target: Target): Promise<void> {
+    const probe = async (): Promise<void> => {
+      const response = await fetchDescriptionFrom(target.peerUrls, this.#certificates);
+      target.description = typeof response === 'object' ? response : undefined;
+      target.probedAt = performance.now();
+      target.probe = undefined;
+      this.#onResponse?.();
+    };
+    return (target.probe ??= probe());
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * Decides whether a member with an empty data directory may bootstrap a cluster. Every initial member must respond,
+ * because a silent one may have data. In that case this member lost its disk, and must not vote under its old id after
+ * forgetting its log and its vote.
+ */
+import type { InitialMember } from '../../config/config.js';
+import { shareAddress } from '../../lib/endpoint-url.js';
+import type { MemberRecord } from '../../state/model/result.js';
+import type { Description } from '../../storage/codec/description.js';
+import { areSameDisks, type BootstrapDisks, isDated } from '../../storage/data-dir/bootstrap-disks.js';
+import { isRestoreId, type MemberIdentity } from '../../storage/data-dir/identity.js';
+
+/**
+ * The outcome of one round of polling the initial members.
+ * - `bootstrapped`: a peer has already bootstrapped the cluster, together with this member's current disk.
+ * - `ready`: no member has bootstrapped it, and all are about to.
+ * - `lost`: a running cluster (possibly a restored one) knows this member, but not with this disk.
+ */
+export type Verdict =
+  | { readonly kind: 'bootstrapped' | 'ready'; readonly founders: BootstrapDisks }
+  | { readonly kind: 'lost' }
+  | { readonly kind: 'wait'; readonly reasons: readonly string[] };
+
+export interface Question extends MemberIdentity {
+  readonly name: string;
+  /** The peer URLs that this member advertises. */
+  readonly peerUrls: readonly string[];
+  readonly disk: string;
+  readonly others: readonly InitialMember[];
+  /** Whether this member is a pod of a StatefulSet (`--peer-service`). */
+  readonly joinsByItself?: boolean;
+}
+
+/** The response of each initial member by name, or an error message if it did not respond. */
+export type Responses = ReadonlyMap<string, Description | string>;
+
+export const OTHER_CLUSTER = 'belongs to another cluster';
+
+export interface EmptyDisk {
+  readonly kind: 'empty';
+  readonly question: Question;
+  /** The `reported` disk IDs of the previous round. Initially only this member's own. */
+  readonly reported: BootstrapDisks;
+  readonly responses: Responses;
+}
+
+/** `reported` has the initial members' disk IDs that this member reports to its peers until the next round. */
+export type BootstrapDecision = Verdict & { readonly reported: BootstrapDisks };
+
+/**
+ * Evaluates one round of polling the other initial members. Returns `ready` (to bootstrap) only after two consecutive
+ * rounds report the same disk IDs. One round may mix responses from before and after a bootstrap; two equal rounds
+ * prove that all members' disks were empty at the same moment.
+ */
+export function decideBootstrap({ question, reported: before, responses }: EmptyDisk): BootstrapDecision {
+  const verdict = verdictOf(question, responses);
+  if (verdict.kind !== 'ready') return { ...verdict, reported: new Map([[question.memberId, question.disk]]) };
+  const reported = verdict.founders;
+  if (!areSameDisks(before, reported)) return { kind: 'wait', reasons: [], reported };
+  const apart = disagreeingPeers(question, reported, responses);
+  if (apart.length === 0) return { ...verdict, reported };
+  return { kind: 'wait', reasons: apart.map(({ name }) => `${name}: has not reached all initial members`), reported };
+}
+
+/**
+ * Returns the peers that have a timestamped disk id and have not reported the same set of disk ids as `founders`. The
+ * cluster's first revision derives from those timestamps, so all initial members must use the same set. A peer that
+ * has agreed cannot bootstrap with another set later, because that would need this member's agreement.
+ */
+function disagreeingPeers(
+  { others }: Question,
+  founders: BootstrapDisks,
+  answers: Responses,
+): readonly InitialMember[] {
+  return others.filter(({ id, name }) => {
+    const answer = answers.get(name);
+    const isAgreed = typeof answer === 'object' && areSameDisks(answer.founders, founders);
+    return isDated(founders.get(id) ?? '') && !isAgreed;
+  });
+}
+
+/** Evaluates the responses of a single round. */
+export function verdictOf(question: Question, answers: Responses): Verdict {
+  const { clusterId, memberId, disk, others } = question;
+  const founders = new Map([[memberId, disk]]);
+  const reasons: string[] = [];
+  let bootstrapped: BootstrapDisks | undefined;
+  for (const other of others) {
+    const answer = answers.get(other.name) ?? 'no answer';
+    if (typeof answer === 'string') {
+      reasons.push(`${other.name}: ${answer}`);
+      continue;
+    }
+    const theirs = answer.founders.get(other.id);
+    if (answer.members.length > 0) {
+      if (answer.clusterId === clusterId && answer.founders.get(memberId) === disk) bootstrapped = answer.founders;
+      // The peer knows this member under another disk ID, so this member has lost its data, whatever other peers
+      // report.
+      else if (knows(answer, question) || isOfSameSet(answer, other, question)) return { kind: 'lost' };
+      else reasons.push(`${other.name}: ${OTHER_CLUSTER}`);
+    } else if (answer.clusterId !== clusterId || theirs === undefined) {
+      reasons.push(`${other.name}: ${whyNotBootstrapping(answer)}`);
+    } else {
+      founders.set(other.id, theirs);
+    }
+  }
+  if (bootstrapped !== undefined) return { kind: 'bootstrapped', founders: bootstrapped };
+  return reasons.length > 0 ? { kind: 'wait', reasons } : { kind: 'ready', founders };
+}
+
+/** Returns why a peer that has no members takes no part in this member's bootstrap. */
+function whyNotBootstrapping({ founders }: Description): string {
+  if (founders.size === 0) return 'is waiting to join a cluster, or is its only initial member';
+  if ([...founders.values()].some(isRestoreId))
+    return 'was restored from a backup, and has not started its cluster yet';
+  return 'is about to bootstrap another cluster, with other members or another token';
+}
+
+/**
+ * Returns whether a peer's Describe response has this member's cluster ID, or lists this member by ID, name or peer
+ * address. A restored cluster has new IDs, and an unstarted member has only a URL.
+ */
+export function knows(answer: Description, { clusterId, memberId, name, peerUrls }: Question): boolean {
+  const isThis = (member: MemberRecord): boolean =>
+    member.name === name || member.id === memberId || shareAddress(member.peerUrls, peerUrls);
+  return answer.clusterId === clusterId || answer.members.some(isThis);
+}
+
+/**
+ * Returns whether the responding cluster includes `other`, a pod of this member's StatefulSet. The pods form one
+ * cluster, even if it does not list this member. IDs cannot decide that: they derive from the URL scheme, the port and
+ * the token, which may differ from those at the bootstrap or restore.
+ */
+function isOfSameSet(answer: Description, other: InitialMember, { joinsByItself }: Question): boolean {
+  return joinsByItself === true && answer.members.some(({ name }) => name === other.name);
+}

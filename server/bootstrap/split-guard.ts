@@ -1,0 +1,165 @@
+/**
+ * Stops a member whose cluster turns out to be a second one. The guard applies from a restore, or from the bootstrap of
+ * a single member, until enough members have joined. It probes the named members and the peers that dial this member.
+ */
+import type { ServerConfig } from '../config/config.js';
+import { FatalError } from '../host/exit-codes.js';
+import { systemClock, type Timer } from '../lib/clock.js';
+import { createDeferred } from '../lib/deferred.js';
+import { urlsOf } from '../membership/peers.js';
+import type { MemberInfo } from '../state/model/result.js';
+import {
+  type ClusterConflict,
+  type ClusterGuard,
+  hexId,
+  type IdentityFile,
+  type NamedPeer,
+  readIdentity,
+  type StoredIdentity,
+  writeIdentity,
+} from '../storage/data-dir/identity.js';
+import type { PeerParts } from './cluster-info.js';
+import { PeerProbes } from './peer-probes.js';
+import { decide } from './rules/decide.js';
+import { isSameMember } from './rules/other-clusters.js';
+
+/** The interval of the regular probes. A member of another cluster that dials this member is probed at once. */
+const PROBE_INTERVAL_MS = 1_000;
+
+export interface SplitGuardParts extends Omit<PeerParts, 'signal'> {
+  readonly config: ServerConfig;
+  readonly identityFile: IdentityFile;
+  readonly identity: StoredIdentity;
+}
+
+export class SplitGuard {
+  readonly #parts: SplitGuardParts;
+  readonly #own: NamedPeer;
+  readonly #probes: PeerProbes;
+  readonly #conflict = createDeferred<FatalError>();
+  #guard: ClusterGuard | undefined;
+  /** Returns the cluster's members. Set only while the guard runs. */
+  #members: (() => readonly MemberInfo[]) | undefined;
+  #timer: Timer | undefined;
+  #stored: Promise<void> = Promise.resolve();
+
+  constructor(parts: SplitGuardParts) {
+    const { config, identity, certificates } = parts;
+    const { members = [], conflict } = identity.guard ?? {};
+    this.#parts = parts;
+    this.#guard = identity.guard;
+    this.#own = { name: config.name, peerUrls: config.initialAdvertisePeerUrls.map(({ url }) => url) };
+    const named = members
+      .filter((member) => !isSameMember(member, this.#own))
+      .map((member) => ({ ...member, peerUrls: urlsOf(member, config.initialCluster) }));
+    if (conflict !== undefined) named.push({ name: '', peerUrls: conflict.peerUrls });
+    this.#probes = new PeerProbes(named, certificates, () => this.#check());
+  }
+
+  /** Resolves when the running member must stop. */
+  get conflict(): Promise<FatalError> {
+    return this.#conflict.promise;
+  }
+
+  /** The members of which a majority has yet to join. Empty unless the cluster is provisional. */
+  get awaitedMembers(): readonly NamedPeer[] {
+    return this.#guard?.members ?? [];
+  }
+
+  /** Returns the warning about a provisional cluster, for the log and for `quoratectl doctor`. */
+  warnings(): readonly string[] {
+    if (this.awaitedMembers.length === 0) return [];
+    const names = JSON.stringify(this.awaitedMembers.map(({ name }) => name).sort());
+    return [
+      `the restored cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster. Add them or, if they are gone for good, restart with ${this.#flag}`,
+    ];
+  }
+
+  /** Probes the named members once before this member serves. Rejects with FatalError if it must not. */
+  async beforeServing(members: readonly MemberInfo[]): Promise<void> {
+    const { config, identity, logger } = this.#parts;
+    if (config.confirmCluster !== undefined && config.confirmCluster !== identity.clusterId) {
+      const ids = `it names ${hexId(config.confirmCluster)}, but this member belongs to ${hexId(identity.clusterId)}`;
+      logger.warn(`confirm-cluster is ignored: ${ids}`);
+    }
+    await this.#probes.probeAll();
+    const error = this.#decide(members);
+    await this.#stored;
+    if (error !== undefined) throw error;
+    for (const warning of this.warnings()) logger.warn(warning);
+  }
+
+  start(members: () => readonly MemberInfo[]): void {
+    if (this.#guard === undefined) return;
+    this.#members = members;
+    const tick = (): void => {
+      this.#timer = systemClock.setTimer(tick, PROBE_INTERVAL_MS);
+      this.#check();
+      if (this.#members !== undefined) void this.#probes.probeAll();
+    };
+    tick();
+  }
+
+  stop(): void {
+    this.#members = undefined;
+    this.#timer?.cancel();
+  }
+
+  /** Resolves when the identity file has the guard's last decision. */
+  ended(): Promise<void> {
+    return this.#stored;
+  }
+
+  /** Reports that a member of another cluster, which advertises `peerUrls`, has dialed this member. */
+  onCaller(peerUrls: readonly string[]): void {
+    if (this.#members !== undefined) this.#probes.onCaller(peerUrls);
+  }
+
+  get #flag(): string {
+    return `--confirm-cluster=${hexId(this.#parts.identity.clusterId)}`;
+  }
+
+  #check(): void {
+    const error = this.#members && this.#decide(this.#members());
+    if (error !== undefined) this.#conflict.resolve(error);
+  }
+
+  /** Applies the guard's rules to the latest responses, and returns an error if the member must stop. */
+  #decide(members: readonly MemberInfo[]): FatalError | undefined {
+    const guard = this.#guard;
+    if (guard === undefined) return undefined;
+    const { config, identity, logger } = this.#parts;
+    const { clusterId } = identity;
+    const own = { clusterId, peerUrls: this.#own.peerUrls, isConfirmed: config.confirmCluster === clusterId };
+    const decision = decide({ kind: 'guarded', guard, members, ...own, ...this.#probes.responses() });
+    if (decision.kind === 'serve') return undefined;
+    this.stop();
+    this.#guard = decision.kind === 'stop' ? { ...guard, conflict: decision.conflict } : undefined;
+    // If the write fails, the stored guard remains, and the next start decides again.
+    this.#stored = this.#store().catch((error: unknown) => logger.error('cannot update identity.json', { error }));
+    if (decision.kind === 'stop') return this.#errorOf(guard, decision.conflict);
+    if (guard.members.length > 0) logger.info('the restored cluster is no longer provisional');
+    return undefined;
+  }
+
+  async #store(): Promise<void> {
+    const { identityFile, identity } = this.#parts;
+    await writeIdentity(identityFile, { ...identity, ...(await readIdentity(identityFile)), guard: this.#guard });
+  }
+
+  #errorOf({ origin }: ClusterGuard, { clusterId, peerUrls }: ClusterConflict): FatalError {
+    const { config, identity } = this.#parts;
+    const [own, other] = [hexId(identity.clusterId), hexId(clusterId)];
+    const cause = origin === 'restore' ? 'was restored from a backup' : 'was bootstrapped on an empty disk';
+    const rejoin = config.joinsByItself
+      ? ''
+      : ', replace this member there with `etcdctl member remove` and `member add`';
+    const sentences = [
+      `this member has stopped to prevent two clusters: its cluster ${own} ${cause}, but ${peerUrls.join()} was found running the cluster ${other}.`,
+      'The data of both clusters is kept. Choose one of them; writes that only the other has are lost.',
+      `To keep ${other}: move ${config.dataDir} away${rejoin}, and start this member again.`,
+      `To keep ${own}: stop all members of ${other}, move their data directories away, start this member with ${this.#flag}, and add them again.`,
+    ];
+    return new FatalError('clusterConflict', sentences.join(' '));
+  }
+}

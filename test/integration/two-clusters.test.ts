@@ -1,0 +1,274 @@
+/** Operator mistakes that could leave two clusters at the same addresses, with real members. */
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, it, type TestContext } from 'vitest';
+import { connect } from '../../client/index.js';
+import { createConfig } from '../../server/config/config.js';
+import type { RunningServer } from '../../server/host/running-server.js';
+import { importEtcd } from '../../server/import-etcd.js';
+import { silentLogger } from '../../server/lib/logger.js';
+import { restore } from '../../server/restore.js';
+import { startServer } from '../../server/server.js';
+import { freePort } from '../harness/ports.js';
+import {
+  callMember,
+  changeMembership,
+  idOf,
+  memberAdd,
+  memberList,
+  memberRemove,
+  untilVoting,
+} from './members-client.js';
+import { backUp, runCommand } from './restoring.js';
+
+const root = await mkdtemp(join(tmpdir(), 'quorate-two-clusters-'));
+const backup = join(root, 'backup.db');
+const NAMES = ['a', 'b', 'c'] as const;
+type Name = (typeof NAMES)[number];
+const ALONE = { 'initial-cluster': undefined };
+const url = async (): Promise<string> => `http://127.0.0.1:${await freePort()}`;
+
+/** Three machines whose members are stopped at the end of the test. */
+async function machines({ expect, onTestFinished }: TestContext) {
+  const folder = await mkdtemp(join(root, 'run-'));
+  const urls = { a: await url(), b: await url(), c: await url() };
+  const list = NAMES.map((name) => `${name}=${urls[name]}`).join();
+  const logs = { a: '', b: '', c: '' };
+  const stops = new Map<Name, () => Promise<void>>();
+  const stop = async (...names: readonly Name[]) => Promise.all(names.map(async (name) => stops.get(name)?.()));
+  onTestFinished(async () => void (await stop(...NAMES)));
+  const start = (name: Name, flags = {}): Promise<RunningServer> => {
+    logs[name] = '';
+    const log = (text: string, facts?: object): void => {
+      logs[name] += `${text} ${facts !== undefined && 'reasons' in facts ? facts.reasons : ''}\n`;
+    };
+    const config = createConfig({
+      name,
+      'data-dir': join(folder, name),
+      'heartbeat-interval': 50,
+      'election-timeout': 500,
+      'listen-client-urls': 'http://127.0.0.1:0',
+      'listen-peer-urls': urls[name],
+      'initial-cluster': list,
+      ...flags,
+    });
+    const stopping = new AbortController();
+    const resolveSrv = async (service: string) =>
+      (service.includes('-ssl') ? [] : NAMES).map((each) => ({
+        name: '127.0.0.1',
+        port: Number(new URL(urls[each]).port),
+        priority: 0,
+        weight: 0,
+      }));
+    const logger = { ...silentLogger, info: log, warn: log, error: log };
+    const server = startServer(config, { logger, resolveSrv, signal: stopping.signal });
+    const started = server.catch(() => undefined);
+    stops.set(name, async () => {
+      stopping.abort();
+      await (await started)?.stop();
+    });
+    return server;
+  };
+  const erase = (name: Name): Promise<void> => rm(join(folder, name), { recursive: true, force: true });
+  return {
+    urls,
+    logs,
+    start,
+    stop,
+    erase,
+    listed: `--initial-cluster=${list}`,
+    logged: (name: Name, text: string) => expect.poll(() => logs[name], { timeout: 30_000 }).toContain(text),
+    identity: async (name: Name) => JSON.parse(await readFile(join(folder, name, 'identity.json'), 'utf8')),
+    async restore(name: Name, flags: readonly string[], command = restore): Promise<void> {
+      await erase(name);
+      const own = [`--name=${name}`, `--data-dir=${join(folder, name)}`, `--listen-peer-urls=${urls[name]}`];
+      expect(await runCommand(command, [backup, ...own, ...flags])).toMatchObject({ reason: 'stopped' });
+    },
+    async runOriginal(): Promise<void> {
+      for (const server of await Promise.all(NAMES.map((name) => start(name)))) await write(server, 'original');
+      await stop(...NAMES);
+    },
+    async add(name: Name, to: RunningServer): Promise<RunningServer> {
+      await changeMembership(to, memberAdd, { peerURLs: [urls[name]], isLearner: false });
+      const server = await start(name, { 'initial-cluster-state': 'existing' });
+      await untilVoting(server, to);
+      return server;
+    },
+  };
+}
+
+async function write(server: RunningServer, value: string): Promise<void> {
+  const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
+  await client.kv.put('k', value).finally(() => client.close());
+}
+
+async function read(server: RunningServer): Promise<string | undefined> {
+  const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
+  return (await client.kv.get('k').finally(() => client.close()))?.text();
+}
+
+const clusterOf = async (server: RunningServer) =>
+  (await callMember(server, memberList, { linearizable: false })).header?.clusterId;
+const metrics = async (base?: string): Promise<string> => (await fetch(`${base}/metrics`)).text();
+
+beforeAll(async () => {
+  const any = 'http://127.0.0.1:0';
+  const source = await startServer(
+    createConfig({ 'data-dir': join(root, 'source'), 'listen-client-urls': any, 'listen-peer-urls': any }),
+  );
+  await write(source, 'saved');
+  await writeFile(backup, await backUp(source));
+  await source.stop();
+});
+afterAll(() => rm(root, { recursive: true, force: true }));
+
+describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
+  it('stops beside an intact majority, stays stopped, and serves its data again once it is confirmed', async (context) => {
+    const [{ expect }, site] = [context, await machines(context)];
+    await site.runOriginal();
+    await site.restore('a', [site.listed]);
+    const a = await site.start('a');
+    expect(await metrics(a.clientUrls[0])).toContain('quorate_cluster_provisional 1');
+    await site.start('b');
+    await site.logged('a', 'peer refused');
+    await write(a, 'provisional');
+    const c = await site.start('c');
+    expect(await a.done).toBe('clusterConflict');
+    expect(await read(c)).toBe('original');
+    const confirm = { 'confirm-cluster': /--confirm-cluster=(\w+), and add/.exec(site.logs.a)?.[1] };
+    await expect(site.start('a', confirm)).rejects.toMatchObject({ reason: 'clusterConflict' });
+    await site.stop('b', 'c');
+    await expect(site.start('a', { 'confirm-cluster': 'abc' })).rejects.toMatchObject({ reason: 'clusterConflict' });
+    expect(site.logs.a).toContain('confirm-cluster is ignored');
+    const metricsUrl = await url();
+    void site.start('a', { 'listen-metrics-urls': metricsUrl });
+    await site.logged('a', 'stopped to prevent two clusters');
+    expect(await metrics(metricsUrl)).toContain('quorate_cluster_conflict 1');
+    expect((await fetch(`${metricsUrl}/readyz`)).ok).toBe(false);
+    await site.stop('a');
+    const kept = await site.start('a', confirm);
+    expect(await read(kept)).toBe('provisional');
+    expect(await metrics(kept.clientUrls[0])).toContain('quorate_cluster_provisional 0');
+  });
+
+  it('stops when the intact members dial it, although no flag names them, and can rejoin them', async (context) => {
+    const [{ expect }, site] = [context, await machines(context)];
+    await site.runOriginal();
+    await site.restore('a', []);
+    const a = await site.start('a', ALONE);
+    const [b] = await Promise.all([site.start('b'), site.start('c')]);
+    expect(await a.done).toBe('clusterConflict');
+    await site.erase('a');
+    await read(b);
+    await changeMembership(b, memberRemove, { ID: await idOf(b, site.urls.a) });
+    expect(await read(await site.add('a', b))).toBe('original');
+  });
+
+  it('starts on the last member if the others refuse connections, and is confirmed when one joins', async (context) => {
+    const [{ expect }, site] = [context, await machines(context)];
+    for (const name of ['a', 'c'] as const) await site.restore(name, [site.listed]);
+    await write(await site.start('c'), 'provisional');
+    expect(await read(await site.start('a'))).toBe('provisional');
+    await site.logged('c', 'no longer provisional');
+    await site.stop('c');
+    expect(await site.identity('c')).not.toHaveProperty('guard');
+  });
+
+  it('is provisional on every member of a minority', async (context) => {
+    const [{ expect }, site] = [context, await machines(context)];
+    await site.restore('a', [`${site.listed},d=${await url()},e=${await url()}`]);
+    const a = await site.start('a');
+    const b = await site.add('b', a);
+    expect(await metrics(b.clientUrls[0])).toContain('quorate_cluster_provisional 1');
+    await site.add('c', a);
+    for (const name of NAMES) await site.logged(name, 'no longer provisional');
+  });
+});
+
+describe.concurrent('--wait-for-majority', { timeout: 120_000 }, () => {
+  it('never serves beside an intact majority', async (context) => {
+    const site = await machines(context);
+    await site.runOriginal();
+    await site.restore('a', [site.listed, '--wait-for-majority']);
+    void site.start('a');
+    await site.logged('a', 'only 1 of 3 members');
+    await Promise.all([site.start('b'), site.start('c')]);
+    await site.logged('a', 'b: belongs to another cluster');
+    context.expect(site.logs.a).not.toContain('serving');
+  });
+
+  it.for(['flags', 'DNS'])('serves with two restored members of three that %s name', async (source, context) => {
+    const [{ expect }, site] = [context, await machines(context)];
+    for (const name of ['b', 'c'] as const)
+      await site.restore(name, ['--wait-for-majority', ...(source === 'DNS' ? [] : [site.listed])]);
+    const flags = source === 'DNS' ? { ...ALONE, 'discovery-srv': 'example.test' } : {};
+    const first = site.start('b', flags);
+    await site.logged('b', 'only 1 of 3 members');
+    const [b, c] = await Promise.all([first, site.start('c', flags)]);
+    expect(await clusterOf(b)).toBe(await clusterOf(c));
+    expect(await read(c)).toBe('saved');
+  });
+
+  it('serves with an empty member beside a stale one', async (context) => {
+    const site = await machines(context);
+    await site.runOriginal();
+    await site.restore('a', [site.listed, '--wait-for-majority']);
+    await site.erase('b');
+    await site.start('c');
+    void site.start('b');
+    await site.logged('b', 'waiting to join');
+    context.expect(await read(await site.start('a'))).toBe('saved');
+  });
+});
+
+describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, () => {
+  it('form one cluster if each was restored alone and the start lists all', async (context) => {
+    const site = await machines(context);
+    for (const name of NAMES) await site.restore(name, []);
+    const servers = await Promise.all(NAMES.map((name) => site.start(name)));
+    context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
+  });
+
+  it('refuse a first start that contradicts the import, and change nothing', async (context) => {
+    const [{ expect }, site] = [context, await machines(context)];
+    await site.restore('a', [], importEtcd);
+    await expect(site.start('a')).rejects.toThrow(
+      'imported for the members ["a"], but the flags of this start name ["a","b","c"]',
+    );
+    expect(await read(await site.start('a', ALONE))).toBe('saved');
+  });
+
+  it('get a new cluster ID after a lost disk, and stop when a member of the grown cluster returns', async (context) => {
+    const [{ expect }, site] = [context, await machines(context)];
+    const first = await site.start('a', ALONE);
+    const earlier = await clusterOf(await site.add('b', first));
+    await site.stop('a', 'b');
+    await site.erase('a');
+    const second = await site.start('a', ALONE);
+    expect(await clusterOf(second)).not.toBe(earlier);
+    await site.start('b');
+    expect(await second.done).toBe('clusterConflict');
+  });
+
+  it('do not bootstrap after a lost disk while a member of their restored cluster runs', async (context) => {
+    const site = await machines(context);
+    await site.restore('a', []);
+    await site.add('b', await site.start('a', ALONE));
+    await site.stop('a');
+    await site.erase('a');
+    void site.start('a', ALONE);
+    // A busy machine can delay the peer's connection until after the bootstrap.
+    await context.expect
+      .poll(() => site.logs.a, { timeout: 30_000 })
+      .toMatch(/the cluster knows this member|prevent two clusters/);
+  });
+
+  it('keep serving if another cluster adds their address by mistake', async (context) => {
+    const site = await machines(context);
+    const [a, b] = await Promise.all([site.start('a', ALONE), site.start('b', ALONE)]);
+    await changeMembership(b, memberAdd, { peerURLs: [site.urls.a], isLearner: true });
+    await context.expect.poll(() => site.logs.a.split('peer refused').length, { timeout: 30_000 }).toBeGreaterThan(6);
+    await write(a, 'still serving');
+  });
+});

@@ -1,0 +1,248 @@
+/** One deliberate bug for each rule in server/bootstrap/rules, and the violation that the enumeration must report. */
+import type { Replacement } from '../mutants/mutant.js';
+import type { SCENARIOS } from './scenarios.js';
+
+interface RuleMutant extends Replacement {
+  readonly bug: string;
+  readonly scenario: keyof typeof SCENARIOS;
+  readonly violation: string;
+}
+
+const MAJORITY = 'with --wait-for-majority, only one history ever accepts writes';
+const DOCUMENTED = 'the documented procedures end with all members in one cluster';
+const ETCD = "etcd's procedure forms one cluster in every start order";
+const INTACT = 'a restored member gives way to an intact majority';
+const STALE = 'one stale member stops no restored cluster';
+
+const SECOND = 'a second history accepts writes';
+const TWO = 'two clusters keep accepting writes';
+const LEFT_OUT = 'a member is not in the serving cluster';
+const NONE = 'no cluster serves';
+const LOST = 'a member votes with a lost disk';
+
+export const RULE_MUTANTS: readonly RuleMutant[] = [
+  {
+    bug: 'a silent initial member counts as empty',
+    file: 'bootstrap-rules.ts',
+    find: 'reasons.push(`${other.name}: ${answer}`);',
+    replace: '',
+    scenario: MAJORITY,
+    violation: LOST,
+  },
+  {
+    bug: 'an initial member with a new disk resumes its bootstrap',
+    file: 'bootstrap-rules.ts',
+    find: ' && answer.founders.get(memberId) === disk',
+    replace: '',
+    scenario: MAJORITY,
+    violation: LOST,
+  },
+  {
+    bug: 'an empty member never notices the cluster that knows it',
+    file: 'bootstrap-rules.ts',
+    find: 'knows(answer, question) ||',
+    replace: '',
+    scenario: DOCUMENTED,
+    violation: LEFT_OUT,
+  },
+  {
+    bug: 'a joining member takes the ID of one that has run',
+    file: 'join-rules.ts',
+    find: " && name === ''",
+    replace: '',
+    scenario: MAJORITY,
+    violation: LOST,
+  },
+  {
+    bug: 'a start may contradict the import',
+    file: 'restore-rules.ts',
+    find: 'restore.isImport ?',
+    replace: 'false ?',
+    scenario: 'an import whose members contradict the flags never serves',
+    violation: 'a cluster accepts writes',
+  },
+  {
+    bug: 'a restored member never joins',
+    file: 'restore-rules.ts',
+    find: 'joinable.length > 0',
+    replace: 'false',
+    scenario: DOCUMENTED,
+    violation: LEFT_OUT,
+  },
+  {
+    bug: 'a member that has begun to join may found',
+    file: 'restore-rules.ts',
+    find: 'if (isJoining)',
+    replace: 'if (false)',
+    scenario: DOCUMENTED,
+    violation: SECOND,
+  },
+  {
+    bug: 'restored members do not vote',
+    file: 'restore-rules.ts',
+    find: 'first !== undefined',
+    replace: 'false',
+    scenario: DOCUMENTED,
+    violation: LEFT_OUT,
+  },
+  {
+    bug: 'a member forgets its vote',
+    file: 'restore-rules.ts',
+    find: 'restore.vote !== undefined',
+    replace: 'restore.vote !== undefined && described.some(({ name }) => name === restore.vote.name)',
+    scenario: DOCUMENTED,
+    violation: SECOND,
+  },
+  {
+    bug: 'a vote is never withdrawn',
+    file: 'restore-rules.ts',
+    find: 'if (hasGivenUp)',
+    replace: 'if (false)',
+    scenario: ETCD,
+    violation: LEFT_OUT,
+  },
+  {
+    bug: 'a vote for another member counts',
+    file: 'restore-rules.ts',
+    find: 'description.vote === clusterId',
+    replace: 'true',
+    scenario: DOCUMENTED,
+    violation: SECOND,
+  },
+  {
+    bug: 'a founder ignores an undecided restored member',
+    file: 'restore-rules.ts',
+    find: 'if (id === restore.restoreId)',
+    replace: 'if (false)',
+    scenario: ETCD,
+    violation: SECOND,
+  },
+  {
+    bug: 'a founder ignores a member that loads its data',
+    file: 'restore-rules.ts',
+    find: 'if (id === FOUNDED)',
+    replace: 'if (false)',
+    scenario: ETCD,
+    violation: SECOND,
+  },
+  {
+    bug: '--wait-for-majority is satisfied by one member',
+    file: 'restore-rules.ts',
+    find: 'isMajority(agreeing, total)',
+    replace: 'true',
+    scenario: MAJORITY,
+    violation: SECOND,
+  },
+  {
+    bug: 'an empty member counts as a vote',
+    file: 'restore-rules.ts',
+    find: 'isMajority(1 + voters.length, total)',
+    replace: 'isAgreed',
+    scenario: DOCUMENTED,
+    violation: SECOND,
+  },
+  {
+    bug: 'a majority of votes waits for the lost first member',
+    file: 'restore-rules.ts',
+    find: 'isMajority(1 + voters.length, total)',
+    replace: 'false',
+    scenario: DOCUMENTED,
+    violation: LEFT_OUT,
+  },
+  {
+    bug: 'empty members do not count for the majority',
+    file: 'restore-rules.ts',
+    find: ' + empty.length',
+    replace: '',
+    scenario: DOCUMENTED,
+    violation: LEFT_OUT,
+  },
+  {
+    bug: 'no response counts as a refusal',
+    file: 'restore-rules.ts',
+    find: "(connection === 'silent' && name > restore.name)",
+    replace: "connection === 'silent'",
+    scenario: ETCD,
+    violation: SECOND,
+  },
+  {
+    bug: 'a refusal does not count as stopped',
+    file: 'restore-rules.ts',
+    find: "connection === 'refused' ||",
+    replace: '',
+    scenario: 'a restored member serves alone if the others refuse connections',
+    violation: NONE,
+  },
+  {
+    bug: 'a member that was restored alone waits for its peers',
+    file: 'restore-rules.ts',
+    find: "return restore.waitsFor === 'none'",
+    replace: 'return false',
+    scenario: 'a member that was restored alone serves although the others are silent',
+    violation: NONE,
+  },
+  {
+    bug: 'a stale member keeps a majority from founding',
+    file: 'restore-rules.ts',
+    find: 'toleratesStale = isAgreed ||',
+    replace: 'toleratesStale =',
+    scenario: STALE,
+    violation: NONE,
+  },
+  {
+    bug: 'a provisional cluster ignores the named members',
+    file: 'guard-rules.ts',
+    find: '[...named, ...callers',
+    replace: '[...callers',
+    scenario: INTACT,
+    violation: TWO,
+  },
+  {
+    bug: 'a guarded member ignores the peers that dial it',
+    file: 'guard-rules.ts',
+    find: 'hadMemberAt(caller, peerUrls)',
+    replace: 'false',
+    scenario: INTACT,
+    violation: TWO,
+  },
+  {
+    bug: 'a stopped member forgets the conflict',
+    file: 'guard-rules.ts',
+    find: 'guard.conflict !== undefined && !isConfirmed',
+    replace: 'false',
+    scenario: INTACT,
+    violation: 'a stopped member serves again',
+  },
+  {
+    bug: 'a minority confirms a cluster',
+    file: 'guard-rules.ts',
+    find: 'started.length), guard.members.length)',
+    replace: 'started.length), 1)',
+    scenario: INTACT,
+    violation: TWO,
+  },
+  {
+    bug: 'a cluster is never confirmed',
+    file: 'guard-rules.ts',
+    find: '&& hasGrown(member)',
+    replace: '&& false',
+    scenario: DOCUMENTED,
+    violation: 'the cluster stays provisional',
+  },
+  {
+    bug: 'a stale member stops a provisional cluster',
+    file: 'guard-rules.ts',
+    find: "guard.origin === 'restore' ||",
+    replace: '',
+    scenario: STALE,
+    violation: 'a member has stopped',
+  },
+  {
+    bug: 'a second bootstrap tolerates a member of the earlier cluster',
+    file: 'guard-rules.ts',
+    find: "guard.origin === 'restore' ||",
+    replace: 'true ||',
+    scenario: 'the only initial member gives way to any member of its earlier cluster',
+    violation: 'the new cluster runs beside',
+  },
+];
