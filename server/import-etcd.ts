@@ -5,7 +5,7 @@ import { openBackupInput, openBackupStream } from './backup/backup-input.js';
 import { compareRestored } from './backup/compare-restored.js';
 import { type SourceSettings, sourceSnapshot, sourceStatus } from './backup/etcd-source.js';
 import { parseImportArgs } from './backup/import-args.js';
-import { parseRestoreArgs, type RestoreArgs, restoreConfig } from './backup/restore-args.js';
+import { type RestoreArgs, restoreConfig } from './backup/restore-args.js';
 import { restoreBackup } from './backup/restore-backup.js';
 import { failureOf } from './backup/restore-failure.js';
 import { ConfigError, type ServerConfig } from './config/config.js';
@@ -27,6 +27,7 @@ For a cluster, import the same file on every member, with the same --initial-clu
   --key FILE          key of the client certificate (PEM). Default: ETCDCTL_KEY
   --user NAME[:PASS]  a user with the role root. Default: ETCDCTL_USER
   --password PASS     the user's password. Default: ETCDCTL_PASSWORD
+  --wait-for-majority serve only after a majority of the members has agreed on the imported cluster. Recommended
 
 All other flags are those of a restore, such as --bump-revision, --data-dir and --name. See quorate restore --help.
 `;
@@ -47,11 +48,10 @@ export async function importEtcd(host: RestoreHost): Promise<ExitReason> {
   }
   let origin = 'etcd';
   try {
-    const { source, others } = parseImportArgs(host.args, host.environment);
-    const args = parseRestoreArgs(others);
+    const args = parseImportArgs(host.args, host.environment);
+    const { source } = args;
     if (args.file !== '') origin = args.file;
-    else if (source === undefined)
-      throw new ConfigError(['pass a snapshot file as the first argument, or --endpoints']);
+    else if (source === undefined) throw new ConfigError(['pass a snapshot file or --endpoints']);
     const config = restoreConfig(args, host);
     if (args.replaces && existsSync(join(config.dataDir, 'member'))) {
       throw new ConfigError([`--replace would move etcd's files out of ${config.dataDir}: use another --data-dir`]);
@@ -77,6 +77,7 @@ async function runImport(
     ...args,
     config,
     clock,
+    isImport: true,
     openInput: (directory) =>
       args.file === '' && source !== undefined
         ? openBackupStream(sourceSnapshot(source), directory)

@@ -20,6 +20,8 @@ FILE may be compressed with gzip, and may be a pipe, or - for stdin.
   --replace           replace existing data once the restore has succeeded, and keep it in <data-dir>.before-restore. Fails while a
                       member runs on the data directory or a peer accepts connections
   --skip-hash-check   accept a file without a checksum, such as a copy of etcd's member/snap/db
+  --wait-for-majority serve only after a majority of --initial-cluster has agreed on the restored cluster. Recommended: without it, a
+                      restored member may serve alone while the other members still hold the old cluster
 
 All other flags, variables and the config file are the server's: --data-dir, --name, --initial-cluster and so on. See quorate --help.
 Certificate and password files are not read, and need not exist.
@@ -33,16 +35,18 @@ export async function restore(host: RestoreHost): Promise<ExitReason> {
     host.printOut(USAGE);
     return 'stopped';
   }
+  let file = '';
   try {
     const parsed = parseRestoreArgs(host.args);
-    if (parsed.file === '') throw new ConfigError(['the first argument must be the backup file: quorate restore FILE']);
+    file = parsed.file;
+    if (file === '') throw new ConfigError(['the backup file is missing: quorate restore FILE']);
     const config = restoreConfig(parsed, host);
-    const openInput = (directory: string) => openBackupInput(parsed.file, directory);
+    const openInput = (directory: string) => openBackupInput(file, directory);
     const summary = await restoreBackup({ ...parsed, config, clock: host.clock, openInput });
     host.printOut(`${summary.join('\n')}\n`);
     return 'stopped';
   } catch (error: unknown) {
-    const [reason, message] = failureOf(error, host.args[0] ?? '');
+    const [reason, message] = failureOf(error, file);
     host.printError(`quorate: ${message}\n`);
     return reason;
   }

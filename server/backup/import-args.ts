@@ -1,44 +1,46 @@
 /** The flags of `quorate import-etcd` that select a running etcd. They have the names and variables of etcdctl's. */
 import { readFileSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
+import { CommandLine } from '../config/command-line.js';
 import { ConfigError } from '../config/config.js';
 import type { Environment } from '../config/config-sources.js';
 import { type EndpointUrl, isSecure, parseEndpointUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
 import type { SourceSettings } from './etcd-source.js';
+import { readRestoreArgs, RESTORE_FLAGS, type RestoreArgs } from './restore-args.js';
 
-export interface ImportArgs {
+const SOURCE_FLAGS = {
+  endpoints: 'value',
+  cacert: 'value',
+  cert: 'value',
+  key: 'value',
+  user: 'value',
+  password: 'secret',
+} as const;
+
+export interface ImportArgs extends RestoreArgs {
   /** Undefined without `--endpoints`. */
   readonly source: SourceSettings | undefined;
-  /** The remaining arguments, which are those of `quorate restore`. */
-  readonly others: readonly string[];
 }
 
 /** Parses the flags and reads the certificate files. Throws ConfigError. */
 export function parseImportArgs(args: readonly string[], environment: Environment): ImportArgs {
-  const given = new Map<string, string>();
-  const others: string[] = [];
-  const rest = args.values();
-  for (const arg of rest) {
-    const [, name, inline] = /^--?(endpoints|cacert|cert|key|user|password)(?:=(.*))?$/s.exec(arg) ?? [];
-    if (name === undefined) {
-      others.push(arg);
-      continue;
-    }
-    const value: string = inline ?? rest.next().value ?? '';
-    if (value === '') throw new ConfigError([`--${name} needs a value`]);
-    given.set(name, name === 'endpoints' && given.has(name) ? `${given.get(name)},${value}` : value);
+  const line = new CommandLine(args, { ...RESTORE_FLAGS, ...SOURCE_FLAGS }, { takesFile: true });
+  return { ...readRestoreArgs(line), source: readSource(line, environment) };
+}
+
+function readSource(line: CommandLine<string>, environment: Environment): SourceSettings | undefined {
+  const listed = line.all('endpoints').join();
+  if (listed === '') {
+    const given = Object.keys(SOURCE_FLAGS).filter((name) => line.get(name) !== undefined);
+    if (given.length > 0) throw new ConfigError(given.map((name) => `--${name} needs --endpoints`));
+    return undefined;
   }
-  const listed = given.get('endpoints');
-  if (listed === undefined) {
-    if (given.size > 0) throw new ConfigError([...given.keys()].map((name) => `--${name} needs --endpoints`));
-    return { source: undefined, others };
-  }
-  const setting = (name: string): string => given.get(name) ?? environment[`ETCDCTL_${name.toUpperCase()}`] ?? '';
+  const setting = (name: string): string => line.get(name) ?? environment[`ETCDCTL_${name.toUpperCase()}`] ?? '';
   const hasFiles = ['cacert', 'cert', 'key'].some((name) => setting(name) !== '');
   const endpoints = listed.split(',').map((text) => endpointOf(text, hasFiles));
   const secureContext = endpoints.some(isSecure) ? contextOf(setting) : undefined;
-  return { source: { endpoints, secureContext, login: loginOf(setting('user'), setting('password')) }, others };
+  return { endpoints, secureContext, login: loginOf(setting('user'), setting('password')) };
 }
 
 function endpointOf(text: string, hasFiles: boolean): EndpointUrl {

@@ -1,14 +1,26 @@
 /** The command line of `quorate restore`. It accepts the server's options, so that both can share flags and variables. */
+import { CommandLine } from '../config/command-line.js';
 import { ConfigError, loadConfig, type ServerConfig } from '../config/config.js';
 import type { Environment } from '../config/config-sources.js';
 
 /** Upper limit of `--bump-revision`: more revisions than any cluster creates between a backup and its restore. */
 const BUMP_MAX = 1_000_000_000_000_000;
 
+export const RESTORE_FLAGS = {
+  'bump-revision': 'value',
+  replace: 'switch',
+  'skip-hash-check': 'switch',
+  'wait-for-majority': 'switch',
+  // Two flags of etcdutl are ignored: a revision bump always compacts, and the map size only tunes bbolt.
+  'mark-compacted': 'switch',
+  'initial-memory-map-size': 'value',
+} as const;
+
 export interface RestoreArgs {
   readonly file: string;
   readonly isChecked: boolean;
   readonly replaces: boolean;
+  readonly waitsForMajority: boolean;
   readonly bumpRevision: number | undefined;
   /** The remaining arguments, which are parsed as server flags. */
   readonly others: readonly string[];
@@ -28,41 +40,25 @@ export function restoreConfig({ others }: RestoreArgs, host: ConfigHost): Server
   return loaded.config;
 }
 
-/** Parses the restore flags. Throws ConfigError. */
+/** Parses the arguments after the word `restore`. Throws ConfigError. */
 export function parseRestoreArgs(args: readonly string[]): RestoreArgs {
-  const [first = ''] = args;
-  const file = first.startsWith('-') && first !== '-' ? '' : first;
-  const others: string[] = [];
-  let isChecked = true;
-  let replaces = false;
-  let bump: string | undefined;
-  const rest = args.slice(file === '' ? 0 : 1);
-  for (let place = 0; place < rest.length; place += 1) {
-    const arg = rest[place] ?? '';
-    const [, name, value] =
-      /^--?(replace|skip-hash-check|mark-compacted|bump-revision|initial-memory-map-size)(?:=(.*))?$/s.exec(arg) ?? [];
-    if (name === undefined) others.push(arg);
-    // etcdutl's `--initial-memory-map-size` only tunes bbolt, so it is ignored with its value.
-    else if (name === 'initial-memory-map-size') place += value === undefined ? 1 : 0;
-    else if (name === 'bump-revision') {
-      bump = value ?? rest[place + 1] ?? '';
-      if (value === undefined) place += 1;
-    } else {
-      // etcdutl's `--mark-compacted` is accepted and ignored: a revision bump always compacts the earlier revisions.
-      const isOn = switchOf(name, value);
-      if (name === 'skip-hash-check') isChecked = !isOn;
-      if (name === 'replace') replaces = isOn;
-    }
-  }
-  return { file, isChecked, replaces, bumpRevision: bump === undefined ? undefined : numberOf(bump), others };
+  return readRestoreArgs(new CommandLine(args, RESTORE_FLAGS, { takesFile: true }));
 }
 
-function switchOf(name: string, text = 'true'): boolean {
-  if (text === 'true' || text === 'false') return text === 'true';
-  throw new ConfigError([`--${name}: ${JSON.stringify(text)}: must be true or false`]);
+/** Validates the flags that restore and import share. Throws ConfigError. */
+export function readRestoreArgs(line: CommandLine<keyof typeof RESTORE_FLAGS>): RestoreArgs {
+  const bump = line.get('bump-revision');
+  return {
+    file: line.file,
+    isChecked: !line.isOn('skip-hash-check'),
+    replaces: line.isOn('replace'),
+    waitsForMajority: line.isOn('wait-for-majority'),
+    bumpRevision: bump === undefined ? undefined : parseBump(bump),
+    others: line.others,
+  };
 }
 
-function numberOf(text: string): number {
+function parseBump(text: string): number {
   if (/^\d{1,16}$/.test(text) && Number(text) <= BUMP_MAX) return Number(text);
   throw new ConfigError([`--bump-revision: ${JSON.stringify(text)}: must be a whole number from 0 to ${BUMP_MAX}`]);
 }

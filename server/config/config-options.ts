@@ -341,6 +341,9 @@ function tokenKind() {
   });
 }
 
+/** Parses a boolean flag of a subcommand like those of the server. */
+export const switchSchema = flag();
+
 function flag(byDefault = false) {
   const words = z.enum(['true', 't', '1', 'false', 'f', '0']).transform((text) => ['true', 't', '1'].includes(text));
   return z.preprocess(lowerCase, z.union([z.boolean(), words], 'must be true or false')).prefault(byDefault);

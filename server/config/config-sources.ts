@@ -2,11 +2,11 @@
  * Collects raw option values: flags override environment variables, which override the config file. Values are
  * validated later. An unknown flag or key is an error, so that a misspelled option does not silently keep its default.
  */
-import { parseArgs } from 'node:util';
 import { messageOf } from '../lib/quorate-error.js';
 import { readConfigFile } from './config-file.js';
-import { isOptionName, isSwitch, optionNames, optionsSchema, type OptionName } from './config-options.js';
-import { etcdFlags, classifyEtcdOption, renamedOptions } from './etcd-options.js';
+import { isOptionName, optionNames, optionsSchema, type OptionName } from './config-options.js';
+import { classifyEtcdOption, renamedOptions } from './etcd-options.js';
+import { readFlags, serverFlags } from './flags.js';
 import { suggestion } from './nearest-name.js';
 
 /** A raw option value and its source: "--name", "QUORATE_NAME" or "/etc/quorate.yml:3: name". */
@@ -82,7 +82,7 @@ function meansDefault(name: OptionName, isDuration: boolean, value: string | rea
 
 export function collectGiven(args: readonly string[], environment: Environment): Given {
   const flags = new Collection();
-  const { action, configFile } = readFlags(args, flags);
+  const { action, configFile } = collectFlags(args, flags);
   if (action !== 'run') return { action, own: new Collection(), etcd: new Collection() };
   const file = new Collection();
   const path = configFile || unquote(environment['QUORATE_CONFIG_FILE'] ?? '');
@@ -107,47 +107,19 @@ function unquote(text: string): string {
   return (straight ?? curly ?? trimmed).trim();
 }
 
-/** Maps each accepted flag to whether it is a boolean, which needs no value. */
-const flagSwitches: ReadonlyMap<string, boolean> = new Map([
-  ...etcdFlags,
-  ...optionNames.map((name) => [name, isSwitch(name)] as const),
-  ['config-file', false],
-]);
-
 /** Collects the flags. The returned `configFile` is empty if `--config-file` was not given. */
-function readFlags(args: readonly string[], into: Collection): { action: Given['action']; configFile: string } {
-  const { tokens } = parseArgs({ args: args.map(twoDashes), options: flagSyntax(), strict: false, tokens: true });
+function collectFlags(args: readonly string[], into: Collection): { action: Given['action']; configFile: string } {
   let action: Given['action'] = 'run';
   let configFile = '';
-  for (const token of tokens) {
-    if (token.kind === 'positional')
-      into.problems.push(`"${token.value}" is not a flag: this command takes flags only`);
-    if (token.kind !== 'option') continue;
-    const { name, rawName } = token;
-    const value = token.value ?? (flagSwitches.get(name) === true ? 'true' : undefined);
-    if (name === 'help' || name === 'version') action = name;
-    else if (!flagSwitches.has(name)) into.take(name, '', rawName);
-    else if (value === undefined || (token.inlineValue === false && value.startsWith('--')))
-      into.problems.push(`${rawName} needs a value`);
+  for (const { name, text, value } of readFlags(args)) {
+    if (name === undefined) into.problems.push(`"${text}" is not a flag: this command takes flags only`);
+    else if (name === 'help' || name === 'version') action = name;
+    else if (!serverFlags.has(name)) into.take(name, '', text);
+    else if (value === undefined) into.problems.push(`${text} needs a value`);
     else if (name === 'config-file') configFile = unquote(value);
-    else into.take(name, unquote(value), rawName);
+    else into.take(name, unquote(value), text);
   }
   return { action, configFile };
-}
-
-/** Rewrites `-name` to `--name`. etcd accepts a single dash, and old systemd units use it. */
-function twoDashes(arg: string): string {
-  const name = /^-([a-z][a-z-]+)(=|$)/.exec(arg)?.[1];
-  return name !== undefined && flagSwitches.has(name) ? `-${arg}` : arg;
-}
-
-function flagSyntax() {
-  const syntax: Record<string, { type: 'string' | 'boolean'; short?: string }> = {
-    help: { type: 'boolean', short: 'h' },
-    version: { type: 'boolean' },
-  };
-  for (const [name, isAlone] of flagSwitches) syntax[name] = { type: isAlone ? 'boolean' : 'string' };
-  return syntax;
 }
 
 /** Reads the QUORATE_* variables. An empty variable counts as unset, so that a deployment can blank it out. */
@@ -184,7 +156,7 @@ const NOT_ETCD_SETTINGS =
 /** Reads the ETCD_* variables, and then ETCD_CONFIG_FILE, which overrides them as in etcd. */
 function readEtcdEnvironment(environment: Environment, ownConfigFile: string): Settings {
   const etcd = new Collection();
-  const flagOf = new Map([...flagSwitches.keys()].map((name) => [environmentName(name, 'ETCD'), name]));
+  const flagOf = new Map([...serverFlags.keys()].map((name) => [environmentName(name, 'ETCD'), name]));
   let path = '';
   for (const variable of Object.keys(environment).filter((name) => name.startsWith('ETCD_'))) {
     const [name, value] = [flagOf.get(variable), unquote(environment[variable] ?? '')];

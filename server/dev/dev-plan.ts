@@ -1,6 +1,6 @@
 /** Turns the arguments of `quorate dev` into the flags and the environment of each member. It starts and writes nothing. */
 import { join } from 'node:path';
-import { parseArgs } from 'node:util';
+import { CommandLine } from '../config/command-line.js';
 import { ConfigError, loadConfig, type ServerConfig } from '../config/config.js';
 import { optionNames, type OptionName } from '../config/config-options.js';
 import { collectGiven, type Environment, environmentName } from '../config/config-sources.js';
@@ -39,7 +39,7 @@ const IN_MEMORY = ':memory:';
 /** The client ports without `--port`. The examples in the documentation use them. */
 const DEFAULT_PORTS = [2379, 22_379, 32_379];
 const PORT_MAX = 65_535;
-const OWN_FLAGS = { members: { type: 'string' }, port: { type: 'string' }, 'data-dir': { type: 'string' } } as const;
+const OWN_FLAGS = { members: 'value', port: 'value', 'data-dir': 'value' } as const;
 /** The options that `quorate dev` sets for each member. */
 const FIXED_OPTIONS = [
   'name',
@@ -91,8 +91,8 @@ export function planDev(
 ): DevPlan | { readonly action: 'help' | 'version' } {
   const { inherits, overridable, logDefaults, isLoopbackOnly } = RULES[command];
   const inherited = Object.fromEntries(Object.entries(environment).filter(([name]) => inherits(name)));
-  const { own, others } = splitFlags(args);
-  const { action, own: given } = collectGiven(others, inherited);
+  const own = new CommandLine(args, OWN_FLAGS);
+  const { action, own: given } = collectGiven(own.others, inherited);
   if (action !== 'run') return { action };
   const fixed = FIXED_OPTIONS.flatMap((name) => given.values.get(name)?.source ?? []).filter(
     (source) => !overridable.some((name) => source === `--${name}`),
@@ -103,7 +103,7 @@ export function planDev(
   const layout = parseLayout(own.get('members') ?? '1', own.get('port'));
   const dataDir = own.get('data-dir') === IN_MEMORY ? undefined : own.get('data-dir');
   const logFlags = logDefaults.filter(([name]) => !given.values.has(name)).map(([name, value]) => `--${name}=${value}`);
-  const members = planMembers(layout, dataDir, [...logFlags, ...others]);
+  const members = planMembers(layout, dataDir, [...logFlags, ...own.others]);
   const configs = members.flatMap((member) => {
     const loaded = loadConfig(member.args, inherited);
     return loaded.action === 'run' ? [loaded.config] : [];
@@ -118,20 +118,6 @@ export function planDev(
     environment: inherited,
     ignored: [...settingVariables(environment).filter((name) => !inherits(name)), ...fixed],
   };
-}
-
-/** Separates the flags of `quorate dev` from the arguments that it passes to the members. */
-function splitFlags(args: readonly string[]): { own: ReadonlyMap<string, string>; others: readonly string[] } {
-  const own = new Map<string, string>();
-  const taken = new Set<number>();
-  for (const token of parseArgs({ args: [...args], options: OWN_FLAGS, strict: false, tokens: true }).tokens) {
-    if (token.kind !== 'option' || !Object.hasOwn(OWN_FLAGS, token.name)) continue;
-    const { name, index, value = '', inlineValue } = token;
-    if (value === '' || value.startsWith('--')) throw new ConfigError([`--${name} needs a value`]);
-    own.set(name, value);
-    taken.add(index).add(inlineValue === true ? index : index + 1);
-  }
-  return { own, others: args.filter((_, index) => !taken.has(index)) };
 }
 
 function parseLayout(count: string, port: string | undefined): DevLayout {

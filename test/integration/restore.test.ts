@@ -135,7 +135,7 @@ describe('a backup that cannot be restored', () => {
 
   it('is named, as are wrong options', async () => {
     expect((await runRestore(join(folder, 'none.db'), '--data-dir', target())).error).toContain('no such file');
-    expect((await runRestore('--data-dir', target())).error).toContain('the first argument must be the backup file');
+    expect((await runRestore('--data-dir', target())).error).toContain('the backup file is missing');
     const { reason, error } = await runRestore(backupFile(), '--bump-revision=-1', '--data-dir', target());
     expect([reason, error]).toEqual(['badConfig', expect.stringContaining('--bump-revision: "-1": must be')]);
     expect((await runRestore(backupFile(), '--data-dri', target())).error).toContain('data-dir');
