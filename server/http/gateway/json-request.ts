@@ -25,7 +25,12 @@ export class BadJson extends Error {
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 /** Matches an integer that may be too large for a JavaScript number. */
 const LONG_INTEGER = /^-?\d{16,}$/;
-/** The key of the object that carries a long integer's digits through JSON.parse. No real field has this name. */
+/** Matches a number of 15 or 16 digits in scientific notation. Lua uses that notation from 15 digits, and keeps only 14. */
+const SCIENTIFIC = /^\d(?:\.(\d+))?e\+?0?(1[45])$/i;
+/** Matches all JSON that contains a LONG_INTEGER or SCIENTIFIC number. */
+const LONG_NUMBER_HINT = /\d(?:\d{15}|[eE]\+?0?1[45]\b)/;
+const REVISION_FIELD = /(^|_)rev(ision)?$/;
+/** The key of the object that carries a long number's text through JSON.parse. No real field has this name. */
 const DIGITS = '#';
 
 /**
@@ -46,9 +51,21 @@ export function messageFromJson(type: DescMessage, text: string, heap = new Heap
 
 function parse(text: string): JsonValue {
   const json = JSON.parse(text) as JsonValue;
-  if (!/\d{16}/.test(text)) return json;
-  const exact = text.replace(TOKENS, (token) => (LONG_INTEGER.test(token) ? `{"${DIGITS}":"${token}"}` : token));
+  if (!LONG_NUMBER_HINT.test(text)) return json;
+  const exact = text.replace(TOKENS, (token) => (LONG_INTEGER.test(token) || isRounded(token) ? `{"${DIGITS}":"${token}"}` : token));
   return JSON.parse(exact) as JsonValue;
+}
+
+/** Returns whether a long number lacks its last digits, as 1.2345678901234e+14 does. */
+function isRounded(text: string): boolean {
+  const [, fraction = '', exponent = '0'] = SCIENTIFIC.exec(text) ?? [];
+  return fraction.length < Number(exponent);
+}
+
+/** With a rounded revision, a watch would skip or repeat events, and a compaction would delete other history. */
+function refuseRoundedRevision({ name }: DescField, text: string): void {
+  if (!isRounded(text) || !REVISION_FIELD.test(name)) return;
+  throw new BadJson(`${name}: ${text} is a rounded revision: send all of its digits, as a string`);
 }
 
 function knownFields(type: DescMessage, json: JsonValue, depth = 0): JsonValue {
@@ -75,13 +92,15 @@ function oneValue(field: DescField, value: JsonValue, depth: number): JsonValue 
     );
   if (field.scalar === ScalarType.BYTES && typeof value === 'number')
     throw new BadJson(`${field.name}: ${value} must be a string in base64`);
+  if (typeof value === 'string') refuseRoundedRevision(field, value);
   if (!isObject(value)) return value;
   const { [DIGITS]: digits } = value;
   if (typeof digits !== 'string') return value;
   // Reject a long JSON number in a string or bytes field, where its digits would pass as text or base64.
   if (field.scalar === ScalarType.BYTES || field.scalar === ScalarType.STRING)
     throw new BadJson(`${field.name}: ${digits} must be a string`);
-  return digits;
+  refuseRoundedRevision(field, digits);
+  return isRounded(digits) ? Number(digits) : digits;
 }
 
 function isObject(value: JsonValue): value is JsonObject {

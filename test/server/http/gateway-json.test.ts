@@ -43,6 +43,27 @@ describe('a request', () => {
     expect(read('/v3/kv/range', '')).toEqual({});
   });
 
+  it.each([
+    ['watch', '{"create_request":{"start_revision":N}}'],
+    ['kv/range', '{"revision":N}'],
+    ['kv/range', '{"minModRevision":N}'],
+    ['kv/range', '{"max_create_revision":N}'],
+    ['kv/txn', '{"compare":[{"mod_revision":N}]}'],
+    ['kv/txn', '{"success":[{"request_range":{"revision":N}}]}'],
+    ['kv/compaction', '{"revision":N}'],
+    ['election/resign', '{"leader":{"rev":N}}'],
+  ])('to %s is rejected if the revision in %s is rounded', (path, body) => {
+    const send = (number: string): string => JSON.stringify(read(`/v3/${path}`, body.replace('N', number)));
+    for (const rounded of ['1.2345678901234e+14', '"1.2345678901234e+14"', '1.25e+014', '1.23456789012345E15'])
+      expect(() => send(rounded)).toThrow('is a rounded revision');
+    for (const exact of ['123456789012340', '1.23456789012341E14', '1e3', '1e18'])
+      expect(send(exact)).toContain(`"${Number(exact)}"`);
+  });
+
+  it('may have a rounded number in a field that is not a revision', () => {
+    expect(read('/v3/kv/range', '{"limit":1e+14,"key":"1e14"}')).toEqual({ limit: '100000000000000', key: '1e14' });
+  });
+
   it('keeps every digit of a number', () => {
     const id = '7587862094584023171';
     expect(read('/v3/lease/revoke', `{"ID": ${id}}`)).toEqual({ ID: id });
