@@ -3,24 +3,36 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { openBackupInput, openBackupStream } from './backup/backup-input.js';
 import { compareRestored } from './backup/compare-restored.js';
-import { type SourceSettings, sourceSnapshot, sourceStatus } from './backup/etcd-source.js';
+import { type SourceSettings, sourceMembers, sourceSnapshot, sourceStatus } from './backup/etcd-source.js';
 import { parseImportArgs } from './backup/import-args.js';
+import { chooseMembers } from './backup/import-members.js';
 import { type RestoreArgs, restoreConfig } from './backup/restore-args.js';
 import { restoreBackup } from './backup/restore-backup.js';
 import { failureOf } from './backup/restore-failure.js';
+import { refuseRunningPeers } from './backup/running-peers.js';
 import { ConfigError, type ServerConfig } from './config/config.js';
 import type { ExitReason } from './host/exit-codes.js';
 import { messageOf } from './lib/quorate-error.js';
 import type { RestoreHost } from './restore.js';
-import { backupRevision } from './storage/etcd-snapshot/restored-state.js';
+import { ownRecords } from './storage/etcd-snapshot/own-state.js';
+import { backupRevision, defaultBump } from './storage/etcd-snapshot/restored-state.js';
+import { savedMembers } from './storage/etcd-snapshot/saved-members.js';
 import { BackupError } from './storage/storage-errors.js';
+
+/**
+ * The default of `--bump-revision`. It covers 27 hours of 10,000 writes per second after the snapshot. The clock-derived
+ * revision of a restore would have 15 digits, and Lua clients such as APISIX write only 14.
+ */
+const REVISION_MARGIN = 1_000_000_000;
 
 const USAGE = `Usage: quorate import-etcd [FILE] [--endpoints URLS] [flags]
 
 Creates a data directory from a running etcd or from its snapshot file, and compares the result with the snapshot. etcd is only read.
 Stop etcd's clients first. With both FILE and --endpoints, it imports the file and checks whether etcd has newer writes.
-For a cluster, import the same file on every member, with the same --initial-cluster.
+For a cluster, import the same file on every member. Without --initial-cluster or --peer-service, the members are etcd's, and --name or
+--initial-advertise-peer-urls selects this one. If they match no member of etcd, the new cluster has a single member.
 
+  --bump-revision N   continue N revisions after the snapshot's last revision. Default: ${REVISION_MARGIN}, or as in a restore for Quorate's data
   --endpoints URLS    client URLs of etcd, separated by commas
   --cacert FILE       CA certificate that verifies etcd (PEM). Default: ETCDCTL_CACERT
   --cert FILE         client certificate (PEM). Default: ETCDCTL_CERT
@@ -29,12 +41,12 @@ For a cluster, import the same file on every member, with the same --initial-clu
   --password PASS     the user's password. Default: ETCDCTL_PASSWORD
   --wait-for-majority serve only after a majority of the members has agreed on the imported cluster. Recommended
 
-All other flags are those of a restore, such as --bump-revision, --data-dir and --name. See quorate restore --help.
+All other flags are those of a restore, such as --data-dir and --name. See quorate restore --help.
 `;
 
 const NEXT_STEPS = [
   'next steps:',
-  '  1. import the same snapshot on the other members of --initial-cluster, if there are any',
+  '  1. import the same snapshot on the other members, if there are any',
   '  2. stop all etcd members, and keep their data directories',
   "  3. start quorate on every member, with etcd's flags and the --data-dir of the import",
   '  4. check `etcdctl member list` and `etcdctl endpoint health --cluster`, then start the clients',
@@ -69,9 +81,9 @@ async function runImport(
   config: ServerConfig,
   args: RestoreArgs,
   source: SourceSettings | undefined,
-  { clock }: RestoreHost,
+  { clock, environment }: RestoreHost,
 ): Promise<readonly string[]> {
-  const comparison: string[] = [];
+  const notes: string[] = [];
   let revision = 0;
   const summary = await restoreBackup({
     ...args,
@@ -84,18 +96,31 @@ async function runImport(
         : openBackupInput(args.file, directory),
     inspect: async (backup) => {
       revision = backupRevision(backup);
-      if (source !== undefined) refuseReuse(revision, (await sourceStatus(source)).revision, args);
-      return async (engine) => void comparison.push(await compareRestored(backup, engine));
+      // Queues and partitions use revisions as fencing tokens, so data of Quorate keeps the default of a restore.
+      const isFromEtcd = ownRecords(backup).next().done === true;
+      const bumpRevision = args.bumpRevision ?? (isFromEtcd ? REVISION_MARGIN : undefined);
+      const status = source && (await sourceStatus(source));
+      if (status !== undefined) refuseReuse(revision, status.revision, bumpRevision ?? defaultBump(revision, clock.wallTime()));
+      // The live list comes first, because a snapshot of etcd can still contain members from before a restore.
+      const members = (status && (await sourceMembers(status.endpoint, source))) ?? savedMembers(backup);
+      const chosen = chooseMembers(members, args.others, environment);
+      if (args.replaces) await refuseRunningPeers(chosen.config);
+      return {
+        config: chosen.config,
+        bumpRevision,
+        verify: async (engine) => void notes.push(await compareRestored(backup, engine), ...chosen.notes),
+      };
     },
   });
-  return [...summary, ...comparison, await laterWrites(revision, source)];
+  return [...summary, ...notes, await laterWrites(revision, source)];
 }
 
-/** Throws BackupError if `--bump-revision` would let the new cluster issue revisions that etcd has already issued. */
-function refuseReuse(saved: number, current: number, { bumpRevision = Infinity }: RestoreArgs): void {
+/** Throws BackupError if the new cluster would issue revisions that etcd has already issued. */
+function refuseReuse(saved: number, current: number, bumpRevision: number): void {
   if (saved + bumpRevision >= current) return;
   const problem = `etcd was written to after the snapshot, so --bump-revision=${bumpRevision} would reuse revisions`;
-  throw new BackupError('OUTDATED', `${problem}: the snapshot has revision ${saved}, etcd has ${current}`);
+  const advice = 'Save a new snapshot, or raise --bump-revision on all members';
+  throw new BackupError('OUTDATED', `${problem}: the snapshot has revision ${saved}, etcd has ${current}. ${advice}`);
 }
 
 /** Describes whether etcd has created revisions since the snapshot. The import has succeeded, so it never rejects. */

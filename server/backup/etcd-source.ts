@@ -1,13 +1,15 @@
-/** Reads from a running etcd. It calls only Authenticate, Range and Snapshot, which change no key, lease or user. */
+/** Reads from a running etcd. It calls only Authenticate, Range, MemberList and Snapshot, which change no key, lease or user. */
 import type { SecureContext } from 'node:tls';
 import { Client, credentials, Metadata, type MethodDefinition } from '@grpc/grpc-js';
 import { AuthService } from '@quorate/proto/etcd/auth.js';
+import { ClusterService } from '@quorate/proto/etcd/cluster.js';
 import { KVService, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { MaintenanceService, type SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
 import { addressOf, type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
 import { safeInteger } from '../lib/integers.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { DialCredentials } from '../rpc/grpc-js/dial-credentials.js';
+import type { SourceMember } from '../storage/etcd-snapshot/saved-members.js';
 import { BackupError } from '../storage/storage-errors.js';
 
 const REQUEST_TIMEOUT_MS = 10_000;
@@ -45,6 +47,24 @@ export async function sourceStatus(settings: SourceSettings): Promise<SourceStat
     }
   }
   throw new BackupError('UNREADABLE', `no endpoint served a read: ${reasons.join('; ')}`);
+}
+
+/** Returns the member list, or undefined if the endpoint does not report it. A gRPC proxy lists itself, without peer URLs. */
+export async function sourceMembers(
+  endpoint: EndpointUrl,
+  settings: SourceSettings,
+): Promise<readonly SourceMember[] | undefined> {
+  const client = clientOf(endpoint, settings);
+  try {
+    const metadata = await logIn(client, settings);
+    const { members } = await call(client, ClusterService.memberList, { linearizable: true }, metadata);
+    if (members.every(({ peerURLs }) => peerURLs.length === 0)) return undefined;
+    return members.map(({ name, peerURLs }) => ({ name, peerUrls: peerURLs }));
+  } catch {
+    return undefined;
+  } finally {
+    client.close();
+  }
 }
 
 /** Yields the chunks of a snapshot file from an up-to-date member. With authentication, that needs the role root. */

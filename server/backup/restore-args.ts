@@ -32,7 +32,7 @@ interface ConfigHost {
 }
 
 /** Builds the member's configuration and prints the warnings about etcd's settings. Throws ConfigError. */
-export function restoreConfig({ others }: RestoreArgs, host: ConfigHost): ServerConfig {
+export function restoreConfig({ others }: Pick<RestoreArgs, 'others'>, host: ConfigHost): ServerConfig {
   const loaded = loadConfig(others, host.environment, 'restore');
   if (loaded.action !== 'run') throw new ConfigError([`--${loaded.action} cannot be combined with restore`]);
   if (loaded.config.dataDir === ':memory:') throw new ConfigError(['data-dir: cannot restore into ":memory:"']);

@@ -28,9 +28,12 @@ export interface RestoreJob extends PendingJob, Pick<RestoreArgs, 'isChecked' | 
   readonly clock: Pick<Clock, 'wallTime'>;
   /** Opens the backup. It may use the volume of `directory` for a temporary copy. */
   readonly openInput: (directory: string) => Promise<FileHandle>;
-  /** Runs before the data directory is written. It may return a check of the restored data. */
-  readonly inspect?: (backup: BoltReader) => Promise<RestoreMemberOptions['verify']>;
+  /** Runs before the data directory is written. */
+  readonly inspect?: (backup: BoltReader) => Promise<Inspection>;
 }
+
+/** The settings that depend on the backup, except for the data directory, and a check of the restored data. */
+type Inspection = Pick<RestoreJob, 'config' | 'bumpRevision'> & Pick<RestoreMemberOptions, 'verify'>;
 
 /** Runs the restore, and returns the lines of its summary. */
 export async function restoreBackup(job: RestoreJob): Promise<readonly string[]> {
@@ -41,12 +44,12 @@ export async function restoreBackup(job: RestoreJob): Promise<readonly string[]>
 }
 
 async function restoreTo(path: string, job: RestoreJob): Promise<readonly string[]> {
-  const { config, isChecked, bumpRevision, clock } = job;
+  const { isChecked, clock } = job;
   const opened = await openBackupFile(await job.openInput(path), { isChecked });
   try {
     const { backup } = opened;
-    const verify = await job.inspect?.(backup);
-    const pendingRestore = pendingRestoreOf(job, backup);
+    const { config, bumpRevision, verify }: Inspection = (await job.inspect?.(backup)) ?? job;
+    const pendingRestore = pendingRestoreOf({ ...job, config, bumpRevision }, backup);
     const directory = await openDataDirectory(path);
     const made = await readIdentity(directory.identityFile);
     const { engine: name } = chooseEngine(config.storageEngine, made?.engine, thisHost());

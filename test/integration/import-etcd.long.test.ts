@@ -1,20 +1,21 @@
-/** `quorate import-etcd` against one real etcd 3.5 member with TLS, a user and a lease. */
+/** `quorate import-etcd` against real etcd 3.5: one member with TLS, a user and a lease, and a cluster of three. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { connect } from '../../client/index.js';
 import { createConfig } from '../../server/config/config.js';
 import { importEtcd } from '../../server/import-etcd.js';
 import { startServer } from '../../server/server.js';
 import { Authority } from '../harness/certificates.js';
 import { until } from '../harness/cluster.js';
-import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
+import { newerEtcdFolder, requirePeer, useMembers } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
 import { type RunningProcess, startProcess } from '../harness/process.js';
-import { runCommand } from './restoring.js';
+import { backUp, runCommand, runRestore } from './restoring.js';
 
 describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
   let [folder, endpoint, lease] = ['', '', ''];
@@ -119,5 +120,49 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
     expect(await errorOf(`--endpoints=${endpoint}`, root)).toContain('no endpoint served a read');
     expect(existsSync(join(folder, 'none'))).toBe(false);
     expect((await runImport('etcd', ...live(), '--replace')).error).toContain("would move etcd's files");
+  });
+});
+
+describe.skipIf(!requirePeer('etcd'))('an import from three members', () => {
+  const source = useMembers('etcd', 3);
+  const pathOf = (name: string): string => `${source().members[0]?.spec.dataDir}-${name}`;
+  const runImport = (name: string, ...args: readonly string[]) => runCommand(importEtcd, [...args, `--data-dir=${pathOf(name)}`]);
+  beforeAll(async () => writeFile(pathOf('etcd.db'), await backUp({ clientUrls: [`http://${source().endpoints[0]}`] })));
+
+  it('takes the same members and revision from the snapshot and from the endpoints', async () => {
+    const [first, second] = source().members.map(({ spec }) => spec);
+    const { out: byName } = await runImport('name', pathOf('etcd.db'), '--name=m1');
+    const { out: byUrl } = await runImport('url', `--endpoints=${first?.endpoint}`, `--initial-advertise-peer-urls=${second?.peerUrl}`);
+    expect(byName).toContain(`"m1" of the source's members ${first?.initialCluster}.`);
+    expect(byUrl).toContain(`"m2" of the source's members ${first?.initialCluster}.`);
+    for (const out of [byName, byUrl]) expect(out).toContain('continues after revision 1000000001\n');
+    const identity = await readFile(join(pathOf('url'), 'identity.json'), 'utf8');
+    expect(identity).toContain(/[0-9a-f]{64}/.exec(byName)?.[0]);
+    for (const { spec } of source().members) expect(identity).toContain(spec.peerUrl);
+  });
+
+  it('keeps revisions small, and fencing tokens rising through a later restore or import', async () => {
+    async function use(name: string): Promise<{ revision: number; token: number }> {
+      const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
+      const server = await startServer(createConfig({ ...urls, 'data-dir': pathOf(name) }));
+      const client = await connect(server, { connectTimeout: 30_000, timeout: 30_000 });
+      try {
+        await writeFile(pathOf(`${name}.db`), await backUp(server));
+        const { revision } = await client.kv.put('k', 'v');
+        return { revision, token: await client.mutex('m').run(({ token }) => token) };
+      } finally {
+        await client.close();
+        await server.stop();
+      }
+    }
+    expect((await runImport('single', pathOf('etcd.db'))).out).toContain('a cluster with a single member');
+    const single = await use('single');
+    await runRestore(pathOf('single.db'), '--bump-revision=1000000000', `--data-dir=${pathOf('restored')}`);
+    await runImport('again', pathOf('single.db'));
+    const restored = await use('restored');
+    const again = await use('again');
+    expect([single.revision, restored.revision]).toEqual([1_000_000_002, 2_000_000_002]);
+    expect(again.revision).toBeGreaterThan(restored.revision);
+    expect(Math.min(restored.token, again.token)).toBeGreaterThan(single.token);
   });
 });

@@ -88,8 +88,7 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   for (const some of leasesIn(backup, options.startIndex))
     await write(some.map((lease) => ({ kind: 'putLease', lease })));
   const found = history.finish();
-  const defaultBump = Math.max(BUMP_MIN, numberAt(options.nowMs) - found.revision);
-  const bump = options.bumpRevision ?? defaultBump;
+  const bump = options.bumpRevision ?? defaultBump(found.revision, options.nowMs);
   const revision = checkedNumber(found.revision + bump, found.revision);
   const compactedRevision = bump > 0 ? revision : found.compacted;
   // Clients may know fencing tokens and IDs that were issued after the backup, even if no revision was created since.
@@ -102,6 +101,11 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   const users = await restoreUsers(backup, options, write);
   const counts = { revision: found.revision, revisions: history.count, leases: leases.size, users, locks };
   return { revision, compactedRevision, found: counts, warnings: history.warnings };
+}
+
+/** Returns the amount that a restore adds to the backup's revision without `--bump-revision`. */
+export function defaultBump(revision: number, nowMs: number): number {
+  return Math.max(BUMP_MIN, numberAt(nowMs) - revision);
 }
 
 /** Returns the revision at which the backup was taken. Throws BackupError. */
