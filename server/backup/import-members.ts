@@ -24,7 +24,10 @@ export function chooseMembers(
   environment: Environment,
 ): ImportMembers {
   const load = (...more: readonly string[]): ServerConfig =>
-    restoreConfig({ others: [...flags.filter((flag) => flag !== '--'), ...more] }, { environment, printError: () => undefined });
+    restoreConfig(
+      { others: [...flags.filter((flag) => flag !== '--'), ...more] },
+      { environment, printError: () => undefined },
+    );
   const { own, etcd } = collectGiven(flags, environment);
   const isSet = (name: OptionName): boolean => ((own.values.get(name) ?? etcd.values.get(name))?.value ?? '') !== '';
   const config = load();
@@ -32,11 +35,16 @@ export function chooseMembers(
   const members = listed.filter(({ name }) => name !== '');
   if (config.joinsByItself || members.length === 1) return unchanged();
 
-  const list = members.flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`)).sort().join();
+  const list = members
+    .flatMap(({ name, peerUrls }) => peerUrls.map((url) => `${name}=${url}`))
+    .sort()
+    .join();
   const self = members.find((member) => isThisMember(member, config, isSet));
   if (isSet('initial-cluster')) {
     if (self === undefined || config.initialCluster.length >= members.length) return unchanged();
-    return unchanged(`warning: --initial-cluster omits members of the source (${list}). All imports must use the same list`);
+    return unchanged(
+      `warning: --initial-cluster omits members of the source (${list}). All imports must use the same list`,
+    );
   }
   if (members.length === 0)
     return unchanged(`the snapshot lists no members, ${SINGLE}. For several members, pass --initial-cluster`);
@@ -67,7 +75,10 @@ function isThisMember(member: SourceMember, config: ServerConfig, isSet: (name: 
   if (isSet('name') && member.name !== config.name) return false;
   const own = config.initialAdvertisePeerUrls;
   const urls = member.peerUrls.map((url) => url.toLowerCase());
-  const isAtAddress = shareAddress(urls, own.map(({ url }) => url));
+  const isAtAddress = shareAddress(
+    urls,
+    own.map(({ url }) => url),
+  );
   if (isSet('initial-advertise-peer-urls')) return isAtAddress;
   if (!isSet('listen-peer-urls')) return isSet('name');
   // A member may listen on 0.0.0.0 or an IP address and advertise a DNS name, so only the port can contradict a name.

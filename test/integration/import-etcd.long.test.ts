@@ -126,13 +126,20 @@ describe.skipIf(!requirePeer('etcd 3.5'))('quorate import-etcd', () => {
 describe.skipIf(!requirePeer('etcd'))('an import from three members', () => {
   const source = useMembers('etcd', 3);
   const pathOf = (name: string): string => `${source().members[0]?.spec.dataDir}-${name}`;
-  const runImport = (name: string, ...args: readonly string[]) => runCommand(importEtcd, [...args, `--data-dir=${pathOf(name)}`]);
-  beforeAll(async () => writeFile(pathOf('etcd.db'), await backUp({ clientUrls: [`http://${source().endpoints[0]}`] })));
+  const runImport = (name: string, ...args: readonly string[]) =>
+    runCommand(importEtcd, [...args, `--data-dir=${pathOf(name)}`]);
+  beforeAll(async () =>
+    writeFile(pathOf('etcd.db'), await backUp({ clientUrls: [`http://${source().endpoints[0]}`] })),
+  );
 
   it('takes the same members and revision from the snapshot and from the endpoints', async () => {
     const [first, second] = source().members.map(({ spec }) => spec);
     const { out: byName } = await runImport('name', pathOf('etcd.db'), '--name=m1');
-    const { out: byUrl } = await runImport('url', `--endpoints=${first?.endpoint}`, `--initial-advertise-peer-urls=${second?.peerUrl}`);
+    const { out: byUrl } = await runImport(
+      'url',
+      `--endpoints=${first?.endpoint}`,
+      `--initial-advertise-peer-urls=${second?.peerUrl}`,
+    );
     expect(byName).toContain(`"m1" of the source's members ${first?.initialCluster}.`);
     expect(byUrl).toContain(`"m2" of the source's members ${first?.initialCluster}.`);
     for (const out of [byName, byUrl]) expect(out).toContain('continues after revision 1000000001\n');

@@ -52,7 +52,9 @@ export function messageFromJson(type: DescMessage, text: string, heap = new Heap
 function parse(text: string): JsonValue {
   const json = JSON.parse(text) as JsonValue;
   if (!LONG_NUMBER_HINT.test(text)) return json;
-  const exact = text.replace(TOKENS, (token) => (LONG_INTEGER.test(token) || isRounded(token) ? `{"${DIGITS}":"${token}"}` : token));
+  const exact = text.replace(TOKENS, (token) =>
+    LONG_INTEGER.test(token) || isRounded(token) ? `{"${DIGITS}":"${token}"}` : token,
+  );
   return JSON.parse(exact) as JsonValue;
 }
 

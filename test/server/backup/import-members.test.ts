@@ -39,6 +39,9 @@ it('--peer-service wins', () => {
   expect(config.initialCluster).toHaveLength(3);
 });
 
-it.each([member('c', 5), member('with space', 5)])('a source with the member $name needs --initial-cluster', (other) => {
-  expect(() => chooseMembers([...source, other], ['--name=b'], {})).toThrow('pass --initial-cluster');
-});
+it.each([member('c', 5), member('with,comma', 5)])(
+  'a source with the member $name needs --initial-cluster',
+  (other) => {
+    expect(() => chooseMembers([...source, other], ['--name=b'], {})).toThrow('pass --initial-cluster');
+  },
+);
