@@ -60,7 +60,7 @@ async function addFile(source: string, place: string, target: string, isCommonJs
   let code = (await readFile(source, 'utf8'))
     .replace(/^\/\/# sourceMappingURL=.*$/m, '')
     .replaceAll("'@quorate/proto/", `'${up}/proto/`)
-    .replaceAll("'@quorate/client/internal/saved-text'", `'${up}/client/lib/saved-text.js'`)
+    .replaceAll(/'@quorate\/client\/internal\/([\w-]+)'/g, `'${up}/client/lib/$1.js'`)
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
   if (isCommonJs && place.endsWith('.js')) {
     for (const name of modulesOnly) code = code.replaceAll(`from '${name}'`, `from '${up}/${name}/index.js'`);

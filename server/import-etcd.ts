@@ -12,6 +12,7 @@ import { failureOf } from './backup/restore-failure.js';
 import { refuseRunningPeers } from './backup/running-peers.js';
 import { ConfigError, type ServerConfig } from './config/config.js';
 import type { ExitReason } from './host/exit-codes.js';
+import { NO_VERIFICATION } from './lib/connection-settings.js';
 import { messageOf } from './lib/quorate-error.js';
 import type { RestoreHost } from './restore.js';
 import { ownRecords } from './storage/etcd-snapshot/own-state.js';
@@ -33,7 +34,7 @@ For a cluster, import the same file on every member. Without --initial-cluster o
 --initial-advertise-peer-urls selects this one. If they match no member of etcd, the new cluster has a single member.
 
   --bump-revision N   continue N revisions after the snapshot's last revision. Default: ${REVISION_MARGIN}, or as in a restore for Quorate's data
-  --endpoints URLS    client URLs of etcd, separated by commas
+  --endpoints URLS    client URLs of etcd, separated by commas. Default without FILE: ETCDCTL_ENDPOINTS
   --cacert FILE       CA certificate that verifies etcd (PEM). Default: ETCDCTL_CACERT
   --cert FILE         client certificate (PEM). Default: ETCDCTL_CERT
   --key FILE          key of the client certificate (PEM). Default: ETCDCTL_KEY
@@ -65,6 +66,7 @@ export async function importEtcd(host: RestoreHost): Promise<ExitReason> {
     if (args.file !== '') origin = args.file;
     else if (source === undefined) throw new ConfigError(['pass a snapshot file or --endpoints']);
     const config = restoreConfig(args, host);
+    if (source?.tls.rejectUnauthorized === false) host.printError(`quorate: warning: ${NO_VERIFICATION}\n`);
     if (args.replaces && existsSync(join(config.dataDir, 'member'))) {
       throw new ConfigError([`--replace would move etcd's files out of ${config.dataDir}: use another --data-dir`]);
     }
@@ -100,7 +102,8 @@ async function runImport(
       const isFromEtcd = ownRecords(backup).next().done === true;
       const bumpRevision = args.bumpRevision ?? (isFromEtcd ? REVISION_MARGIN : undefined);
       const status = source && (await sourceStatus(source));
-      if (status !== undefined) refuseReuse(revision, status.revision, bumpRevision ?? defaultBump(revision, clock.wallTime()));
+      if (status !== undefined)
+        refuseReuse(revision, status.revision, bumpRevision ?? defaultBump(revision, clock.wallTime()));
       // The live list comes first, because a snapshot of etcd can still contain members from before a restore.
       const members = (status && (await sourceMembers(status.endpoint, source))) ?? savedMembers(backup);
       const chosen = chooseMembers(members, args.others, environment);

@@ -3,6 +3,7 @@ import type { Credentials } from '../calls/authenticator.js';
 import type { NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
+import { type Login, NO_VERIFICATION } from '../lib/connection-settings.js';
 import type { Logger } from '../lib/logger.js';
 import type { Random } from '../lib/random.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';
@@ -76,7 +77,7 @@ export const CONNECT_OPTIONS: NamesOf<ConnectOptions> = {
   random: true,
   strictOptions: true,
 };
-export const AUTH_OPTIONS: NamesOf<Credentials> = { user: true, password: true };
+export const AUTH_OPTIONS: NamesOf<Login> = { user: true, password: true, fallback: true };
 
 /** Validates the options that would otherwise throw in a background callback, where the user cannot catch the error. */
 export function checkTypes({ logger, name, signal, strictOptions = false }: ConnectOptions): void {
@@ -126,6 +127,7 @@ export const TLS_OPTIONS: NamesOf<TlsOptions> = {
   certFile: true,
   keyFile: true,
   serverName: true,
+  insecureSkipVerify: true,
 };
 
 /**
@@ -140,8 +142,9 @@ export function tlsWarnings(
   if (tls === false) {
     return [isSecure === true ? 'the endpoints use https, but tls is false: all traffic is unencrypted' : undefined];
   }
-  const { cert, certFile, key, keyFile }: TlsOptions = tls === true ? {} : tls;
+  const { cert, certFile, key, keyFile, insecureSkipVerify }: TlsOptions = tls === true ? {} : tls;
   return [
+    insecureSkipVerify === true ? NO_VERIFICATION : undefined,
     isSecure === false ? 'the endpoints use http, but tls is set: the client connects with TLS only' : undefined,
     ((certFile ?? cert) === undefined) === ((keyFile ?? key) === undefined)
       ? undefined

@@ -1,6 +1,7 @@
 /** Obtains an auth token with a user name and password, and replaces the token when a member rejects it. */
 import type { MemberRotation } from '../core/member-rotation.js';
 import { QuorateError } from '../core/quorate-error.js';
+import type { Login } from '../lib/connection-settings.js';
 import { AuthenticateRequest, AuthenticateResponse } from '../wire/auth-wire.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import { decoded } from '../wire/generated-message.js';
@@ -103,13 +104,15 @@ export class Authenticator implements Tokens {
     }
   }
 
-  #authenticate(member: string): Promise<string | Fault> {
-    const { user: name, password } = this.#credentials;
+  #authenticate(member: string, login: Login = this.#credentials): Promise<string | Fault> {
+    const { user: name, password, fallback } = login;
     return new Promise((resolve) => {
       const body = AuthenticateRequest.encode({ name, password }).finish();
       this.#connectionTo(member).unary(METHOD, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
-        if (status.name === 'OK' && response !== undefined) resolve(tokenIn(response));
-        else resolve(faultOf(status));
+        if (status.name === 'OK' && response !== undefined) return resolve(tokenIn(response));
+        const fault = faultOf(status);
+        const isRejected = fault.code === 'AUTHENTICATION_FAILED' || fault.code === 'NO_PASSWORD_USER';
+        resolve(isRejected && fallback !== undefined ? this.#authenticate(member, fallback) : fault);
       });
     });
   }

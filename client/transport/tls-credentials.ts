@@ -22,6 +22,8 @@ export interface TlsOptions {
   readonly keyFile?: string;
   /** The name to check the members' certificates against. Default: the host of the endpoint. */
   readonly serverName?: string;
+  /** Accepts any certificate, so an attacker on the network can impersonate a member. Default: false. */
+  readonly insecureSkipVerify?: boolean;
 }
 
 type Connector = experimental.SecureConnector;
@@ -102,7 +104,7 @@ export class TlsCredentials extends ChannelCredentials {
     ...[, , callCredentials = CallCredentials.createEmpty()]: Parameters<ChannelCredentials['_createSecureConnector']>
   ): Connector {
     return {
-      connect: async (socket) => secured(socket, this.#host, await this.#material.read()),
+      connect: (socket) => secured(socket, this.#host, this.#material),
       waitForReady: () => Promise.resolve(),
       getCallCredentials: () => callCredentials,
       destroy: () => undefined,
@@ -132,10 +134,12 @@ async function readOption<T>(
   }
 }
 
-function secured(socket: Socket, host: string, secureContext: SecureContext): ReturnType<Connector['connect']> {
+async function secured(socket: Socket, host: string, material: TlsMaterial): ReturnType<Connector['connect']> {
+  const secureContext = await material.read();
+  const trust = material.tls.insecureSkipVerify === true ? { rejectUnauthorized: false } : {};
   const name = isIP(host) === 0 ? { servername: host } : {};
   return new Promise((resolve, reject) => {
-    const identity = { host, checkServerIdentity: identityProblem };
+    const identity = { host, checkServerIdentity: identityProblem, ...trust };
     const secure = connect({ secureContext, ...name, ...identity, socket, ALPNProtocols: ['h2'] }, () =>
       resolve({ socket: secure, secure: true }),
     );

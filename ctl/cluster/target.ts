@@ -1,10 +1,19 @@
 /** Converts the settings into connection options for the SDK. */
-import { readFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
 import { type Credentials, type Endpoints, parseEndpoints, type TlsOptions } from '@quorate/client';
+import {
+  chooseLogin,
+  chooseTls,
+  type ConnectionSettings,
+  DEFAULT_ENDPOINT,
+  NO_DISCOVERY,
+  NO_VERIFICATION,
+  readVariables,
+} from '@quorate/client/internal/connection-settings';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
-import { type Settings, splitLogin, timeoutOf } from '../settings/settings.js';
+import { type Settings, timeoutOf } from '../settings/settings.js';
 
 export interface Target extends Pick<Endpoints, 'addresses'> {
   readonly tls: TlsOptions | undefined;
@@ -23,36 +32,43 @@ export async function targetOf(settings: Settings, host: Host): Promise<Target> 
     throw usageError('--endpoints must not contain a user or password', 'use --user and --password-file');
   }
   const { addresses, isSecure } = parseEndpoints(settings.get('endpoints')?.value);
-  const files = {
-    caFile: settings.get('caFile')?.value,
-    certFile: settings.get('certFile')?.value,
-    keyFile: settings.get('keyFile')?.value,
-  };
-  const tlsFiles = Object.fromEntries(Object.entries(files).filter(([, path]) => path !== undefined));
-  // As in etcdctl, an `http` endpoint turns TLS off: the configured certificates may be for another cluster.
-  const hasTls = isSecure ?? Object.keys(tlsFiles).length > 0;
-  if (hasTls && (files.certFile === undefined) !== (files.keyFile === undefined))
+  const values: ConnectionSettings = Object.fromEntries([...settings].map(([name, { value }]) => [name, value]));
+  const tls = chooseTls(values, isSecure);
+  if (settings.get('endpoints')?.from === 'default') warnOfUnusedEndpoints(host);
+  if (tls?.insecureSkipVerify === true) host.printError(`quoratectl: ${NO_VERIFICATION}\n`);
+  if ((tls?.certFile === undefined) !== (tls?.keyFile === undefined))
     throw usageError('a client certificate needs its private key: give both --cert and --key');
   return {
     addresses,
-    tls: hasTls ? tlsFiles : undefined,
-    auth: await credentialsFrom(settings, host),
+    tls,
+    auth: await credentialsFrom(settings, values, host),
     timeoutMs: timeoutOf(settings),
     memberTimeoutMs: settings.get('timeout')?.from === 'default' ? MEMBER_TIMEOUT_MS : timeoutOf(settings),
   };
 }
 
-async function credentialsFrom(settings: Settings, host: Host): Promise<Credentials | undefined> {
-  const login = settings.get('user');
-  const [file, given] = [settings.get('passwordFile'), settings.get('password')];
-  if (login === undefined) {
-    const source = file ?? given;
-    if (source === undefined) return undefined;
+function warnOfUnusedEndpoints(host: Host): void {
+  const { endpoints = DEFAULT_ENDPOINT, discoverySrv } = readVariables(host.environment, 'ETCDCTL');
+  const warn = (reason: string): void => host.printError(`quoratectl: using ${DEFAULT_ENDPOINT}. ${reason}\n`);
+  if (endpoints !== DEFAULT_ENDPOINT)
+    warn('ETCDCTL_ENDPOINTS is ignored with --context or with a QUORATE_ login or certificate: pass --endpoints');
+  else if (discoverySrv !== undefined) warn(NO_DISCOVERY);
+}
+
+async function credentialsFrom(
+  settings: Settings,
+  values: ConnectionSettings,
+  host: Host,
+): Promise<Credentials | undefined> {
+  const { user } = values;
+  if (user === undefined) {
+    const source = settings.get('passwordFile') ?? settings.get('password');
+    // etcdctl accepts a password without a user.
+    if (source === undefined || source.from === 'ETCDCTL_PASSWORD') return undefined;
     throw usageError(`${source.from} sets a password, but no user is set`, 'add --user NAME');
   }
-  const [user, password = given?.value] = splitLogin(login.value);
-  if (password !== undefined) return { user, password };
-  if (file !== undefined) return { user, password: await passwordIn(file.value) };
+  const login = chooseLogin(values, settings.get('user')?.from === 'ETCDCTL_USER' ? 'ETCDCTL' : 'QUORATE', passwordIn);
+  if (login !== undefined) return login;
   if (host.isInputTerminal) return { user, password: await host.readSecret(`Password for ${user}: `) };
   throw usageError(
     `no password was given for ${user}`,
@@ -60,9 +76,9 @@ async function credentialsFrom(settings: Settings, host: Host): Promise<Credenti
   );
 }
 
-async function passwordIn(file: string): Promise<string> {
+function passwordIn(file: string): string {
   try {
-    return decodeSavedSecret(await readFile(file));
+    return decodeSavedSecret(readFileSync(file));
   } catch (error) {
     throw new Failure('usage', `cannot read the password: ${String(error)}`, { cause: error });
   }

@@ -1,11 +1,11 @@
 /** The `auth`, `user` and `role` commands. */
 import type { Access, Permission } from '@quorate/client';
+import { splitLogin } from '@quorate/client/internal/connection-settings';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
 import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../cluster/ranges.js';
 import { failureOf, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';
-import { splitLogin } from '../settings/settings.js';
 import type { Call, Command } from './command.js';
 
 type Keys = Pick<Permission, 'key' | 'rangeEnd'>;

@@ -3,6 +3,12 @@
  * current context. A context selected with `--context` overrides the environment, because the user chose that cluster
  * explicitly.
  */
+import {
+  type ConnectionSettings,
+  DEFAULT_ENDPOINT,
+  readVariables,
+  VARIABLES,
+} from '@quorate/client/internal/connection-settings';
 import { durationOf, type ParsedOptions } from '../core/options.js';
 import { Failure } from '../core/failure.js';
 import type { Environment } from '../core/host.js';
@@ -14,8 +20,8 @@ export interface Setting {
   readonly from: string;
 }
 
-/** All settings. `password` and `output` cannot be stored in a context. */
-export type SettingName = ContextField | 'password' | 'output';
+/** All settings. Only a ContextField can be stored in a context. */
+export type SettingName = ContextField | keyof ConnectionSettings | 'output';
 export type Settings = ReadonlyMap<SettingName, Setting>;
 
 export const flagOf: Readonly<Record<ContextField, string>> = {
@@ -28,24 +34,11 @@ export const flagOf: Readonly<Record<ContextField, string>> = {
   timeout: 'timeout',
 };
 
-const variables: Readonly<Record<SettingName, string>> = {
-  endpoints: 'ENDPOINTS',
-  user: 'USER',
-  password: 'PASSWORD',
-  passwordFile: 'PASSWORD_FILE',
-  caFile: 'CACERT',
-  certFile: 'CERT',
-  keyFile: 'KEY',
-  timeout: 'TIMEOUT',
-  output: 'OUTPUT',
-};
-
 /** Credentials, which must not be sent to a cluster other than the one that they were configured for. */
 const credentialSettings: readonly SettingName[] = ['user', 'password', 'passwordFile', 'certFile', 'keyFile'];
-const connectionSettings: readonly SettingName[] = ['endpoints', 'caFile', ...credentialSettings];
 
 const defaults: Readonly<Partial<Record<SettingName, string>>> = {
-  endpoints: '127.0.0.1:2379',
+  endpoints: DEFAULT_ENDPOINT,
   timeout: '5s',
   output: 'table',
 };
@@ -85,9 +78,14 @@ export function settingsFrom({ opts, environment, contexts, makesContexts = fals
   for (const field of contextFields) add(field, opts.text(flagOf[field]), `--${flagOf[field]}`);
   add('output', opts.text('output'), '--output');
   if (named !== undefined) addContext();
-  for (const [key, variable, value] of fromEnvironment(environment)) {
-    if (named === undefined || !connectionSettings.includes(key)) add(key, value, variable);
+  else {
+    // A variable of etcdctl must not change the TLS mode of a context's cluster.
+    const usesContext = (): boolean => !settings.has('endpoints') && context?.endpoints !== undefined;
+    for (const [key, variable, value] of fromEnvironment(environment))
+      if (!key.startsWith('insecure') || !usesContext()) add(key, value, variable);
   }
+  add('timeout', environment['QUORATE_TIMEOUT'], 'QUORATE_TIMEOUT');
+  add('output', environment['QUORATE_OUTPUT'], 'QUORATE_OUTPUT');
   if (named === undefined) addContext();
   for (const [key, value] of Object.entries(defaults)) add(key as SettingName, value, 'default');
   return settings;
@@ -98,14 +96,9 @@ export function settingsFrom({ opts, environment, contexts, makesContexts = fals
  * variable sets any of them, so that the settings of two clusters never mix.
  */
 function fromEnvironment(environment: Environment): readonly (readonly [SettingName, string, string])[] {
-  const valueOf = (prefix: string, key: SettingName): string | undefined =>
-    isSet(environment[`${prefix}_${variables[key]}`]);
-  const isOwn = connectionSettings.some((key) => valueOf('QUORATE', key) !== undefined);
-  const prefixOf = (key: SettingName): string => (connectionSettings.includes(key) && !isOwn ? 'ETCDCTL' : 'QUORATE');
-  return (Object.keys(variables) as SettingName[]).flatMap((key) => {
-    const value = valueOf(prefixOf(key), key);
-    return value === undefined ? [] : [[key, `${prefixOf(key)}_${variables[key]}`, value] as const];
-  });
+  const prefix = Object.keys(readVariables(environment, 'QUORATE')).length > 0 ? 'QUORATE' : 'ETCDCTL';
+  const values = Object.entries(readVariables(environment, prefix)) as [keyof ConnectionSettings, string][];
+  return values.map(([key, value]) => [key, `${prefix}_${VARIABLES[key]}`, value]);
 }
 
 function isSet(value: string | undefined): string | undefined {
@@ -116,10 +109,4 @@ function isSet(value: string | undefined): string | undefined {
 export function timeoutOf(settings: Settings): number {
   const { value = '5s', from = '' } = settings.get('timeout') ?? {};
   return durationOf(from === '--timeout' ? from : `the timeout (${from})`, value);
-}
-
-/** Splits etcdctl's `NAME:PASSWORD` form. The password is undefined if the text has no colon. */
-export function splitLogin(text: string): readonly [user: string, password: string | undefined] {
-  const colon = text.indexOf(':');
-  return colon === -1 ? [text, undefined] : [text.slice(0, colon), text.slice(colon + 1)];
 }

@@ -1,10 +1,11 @@
 /** Reads from a running etcd. It calls only Authenticate, Range, MemberList and Snapshot, which change no key, lease or user. */
-import type { SecureContext } from 'node:tls';
+import type { ConnectionOptions } from 'node:tls';
 import { Client, credentials, Metadata, type MethodDefinition } from '@grpc/grpc-js';
 import { AuthService } from '@quorate/proto/etcd/auth.js';
 import { ClusterService } from '@quorate/proto/etcd/cluster.js';
 import { KVService, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { MaintenanceService, type SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
+import type { Login } from '../lib/connection-settings.js';
 import { addressOf, type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
 import { safeInteger } from '../lib/integers.js';
 import { messageOf } from '../lib/quorate-error.js';
@@ -18,8 +19,8 @@ const CHUNK_TIMEOUT_MS = 60_000;
 
 export interface SourceSettings {
   readonly endpoints: readonly EndpointUrl[];
-  readonly secureContext: SecureContext | undefined;
-  readonly login: { readonly name: string; readonly password: string } | undefined;
+  readonly tls: Pick<ConnectionOptions, 'secureContext' | 'rejectUnauthorized'>;
+  readonly login: Login | undefined;
 }
 
 export interface SourceStatus {
@@ -92,16 +93,23 @@ export async function* sourceSnapshot(settings: SourceSettings): AsyncGenerator<
   }
 }
 
-function clientOf(endpoint: EndpointUrl, { secureContext }: SourceSettings): Client {
-  const dial = isSecure(endpoint)
-    ? new DialCredentials(endpoint.host, { secureContext })
-    : credentials.createInsecure();
-  return new Client(addressOf(endpoint), dial, { 'grpc.enable_http_proxy': 0, 'grpc.use_local_subchannel_pool': 1 });
+function clientOf(endpoint: EndpointUrl, { tls }: SourceSettings): Client {
+  const dial = isSecure(endpoint) ? new DialCredentials(endpoint.host, tls) : credentials.createInsecure();
+  const target = endpoint.path === undefined ? addressOf(endpoint) : `unix:${endpoint.path}`;
+  return new Client(target, dial, { 'grpc.enable_http_proxy': 0, 'grpc.use_local_subchannel_pool': 1 });
 }
 
-async function logIn(client: Client, { login }: SourceSettings): Promise<Metadata> {
+async function logIn(client: Client, { login }: Pick<SourceSettings, 'login'>): Promise<Metadata> {
   const metadata = new Metadata();
-  if (login !== undefined) metadata.set('token', (await call(client, AuthService.authenticate, login)).token);
+  if (login === undefined) return metadata;
+  const { user: name, password, fallback } = login;
+  try {
+    metadata.set('token', (await call(client, AuthService.authenticate, { name, password })).token);
+  } catch (error: unknown) {
+    const message = messageOf(error);
+    if (fallback !== undefined && message.includes('authentication failed')) return logIn(client, { login: fallback });
+    if (!message.includes('authentication is not enabled')) throw error;
+  }
   return metadata;
 }
 

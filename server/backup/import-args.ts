@@ -1,11 +1,21 @@
 /** The flags of `quorate import-etcd` that select a running etcd. They have the names and variables of etcdctl's. */
 import { readFileSync } from 'node:fs';
-import { createSecureContext, type SecureContext } from 'node:tls';
+import { createSecureContext } from 'node:tls';
 import { CommandLine } from '../config/command-line.js';
 import { ConfigError } from '../config/config.js';
 import type { Environment } from '../config/config-sources.js';
-import { type EndpointUrl, isSecure, parseEndpointUrl } from '../lib/endpoint-url.js';
+import {
+  chooseLogin,
+  chooseTls,
+  type ConnectionSettings,
+  DEFAULT_ENDPOINT,
+  NO_DISCOVERY,
+  readVariables,
+  type TlsChoice,
+} from '../lib/connection-settings.js';
+import { type EndpointUrl, isSecure, parseClientUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
+import { decodeSavedSecret } from '../lib/saved-text.js';
 import type { SourceSettings } from './etcd-source.js';
 import { readRestoreArgs, RESTORE_FLAGS, type RestoreArgs } from './restore-args.js';
 
@@ -19,7 +29,7 @@ const SOURCE_FLAGS = {
 } as const;
 
 export interface ImportArgs extends RestoreArgs {
-  /** Undefined without `--endpoints`. */
+  /** The running etcd. With a file, only `--endpoints` selects one, because etcd may already be stopped. */
   readonly source: SourceSettings | undefined;
 }
 
@@ -30,48 +40,65 @@ export function parseImportArgs(args: readonly string[], environment: Environmen
 }
 
 function readSource(line: CommandLine<string>, environment: Environment): SourceSettings | undefined {
-  const listed = line.all('endpoints').join();
-  if (listed === '') {
-    const given = Object.keys(SOURCE_FLAGS).filter((name) => line.get(name) !== undefined);
+  const variables = readVariables(environment, 'ETCDCTL');
+  const listed = line.all('endpoints').join() || (line.file === '' ? defaultEndpoints(variables) : undefined);
+  const given = Object.keys(SOURCE_FLAGS).filter((name) => line.get(name) !== undefined);
+  if (listed === undefined) {
     if (given.length > 0) throw new ConfigError(given.map((name) => `--${name} needs --endpoints`));
     return undefined;
   }
-  const setting = (name: string): string => line.get(name) ?? environment[`ETCDCTL_${name.toUpperCase()}`] ?? '';
-  const hasFiles = ['cacert', 'cert', 'key'].some((name) => setting(name) !== '');
-  const endpoints = listed.split(',').map((text) => endpointOf(text, hasFiles));
-  const secureContext = endpoints.some(isSecure) ? contextOf(setting) : undefined;
-  return { endpoints, secureContext, login: loginOf(setting('user'), setting('password')) };
+  const settings: ConnectionSettings = {
+    ...variables,
+    caFile: line.get('cacert') ?? variables.caFile,
+    certFile: line.get('cert') ?? variables.certFile,
+    keyFile: line.get('key') ?? variables.keyFile,
+    user: line.get('user') ?? variables.user,
+    password: line.get('password') ?? variables.password,
+  };
+  const texts = listed
+    .split(',')
+    .map((text) => text.trim())
+    .filter((text) => text !== '');
+  const prefersTls = chooseTls(settings, undefined) !== undefined;
+  const endpoints = texts.map((text) => orConfigError('--endpoints', () => parseEndpoint(text, prefersTls)));
+  const plain = endpoints.find((endpoint) => !isSecure(endpoint));
+  if (plain !== undefined && ['cacert', 'cert', 'key'].some((name) => given.includes(name)))
+    throw new ConfigError([`--endpoints: ${plain.url} does not use TLS, but --cacert, --cert or --key is set`]);
+  if (settings.user === undefined && given.includes('password')) throw new ConfigError(['--password needs --user']);
+  const tls = chooseTls(settings, endpoints.some(isSecure));
+  return { endpoints, tls: tls === undefined ? {} : loadTls(tls), login: readLogin(settings) };
 }
 
-function endpointOf(text: string, hasFiles: boolean): EndpointUrl {
-  if (/^unixs?:\/\//i.test(text)) {
-    const advice = 'Save a snapshot with `etcdctl snapshot save` and import the file instead';
-    throw new ConfigError([`--endpoints: cannot import from the Unix socket ${text}. ${advice}`]);
-  }
-  const endpoint = orConfigError('--endpoints', () =>
-    parseEndpointUrl(text.includes('://') ? text : `${hasFiles ? 'https' : 'http'}://${text}`),
-  );
-  if (isSecure(endpoint) || !hasFiles) return endpoint;
-  throw new ConfigError([`--endpoints: ${endpoint.url} does not use TLS, but --cacert, --cert or --key is set`]);
+function defaultEndpoints(variables: ConnectionSettings): string | undefined {
+  if (variables.endpoints !== undefined || Object.keys(variables).length === 0) return variables.endpoints;
+  if (variables.discoverySrv !== undefined) throw new ConfigError([NO_DISCOVERY]);
+  return DEFAULT_ENDPOINT;
 }
 
-function contextOf(setting: (name: string) => string): SecureContext {
-  const [ca, cert, key] = ['cacert', 'cert', 'key'].map((name) =>
-    setting(name) === '' ? undefined : orConfigError(`--${name}`, () => readFileSync(setting(name))),
+/** As in etcdctl, the TLS settings decide for `unix://` and for an endpoint without a scheme. */
+function parseEndpoint(text: string, prefersTls: boolean): EndpointUrl {
+  const url = text.replace(/^(unixs?):(?!\/\/|\d+$)/i, '$1://');
+  if (!url.includes('://')) return parseClientUrl(`${prefersTls ? 'https' : 'http'}://${url}`);
+  return parseClientUrl(prefersTls ? url.replace(/^unix:/i, 'unixs:') : url);
+}
+
+function loadTls({ caFile, certFile, keyFile, insecureSkipVerify = false }: TlsChoice): SourceSettings['tls'] {
+  const [ca, cert, key] = Object.entries({ cacert: caFile, cert: certFile, key: keyFile }).map(([name, path]) =>
+    path === undefined ? undefined : orConfigError(`--${name}`, () => readFileSync(path)),
   );
   if ((cert === undefined) !== (key === undefined)) throw new ConfigError(['--cert and --key must be set together']);
-  return orConfigError('--cacert, --cert and --key', () =>
+  const secureContext = orConfigError('--cacert, --cert and --key', () =>
     createSecureContext({ ca, cert, key, allowPartialTrustChain: ca !== undefined }),
   );
+  return { secureContext, ...(insecureSkipVerify && { rejectUnauthorized: false }) };
 }
 
-function loginOf(user: string, password: string): SourceSettings['login'] {
-  if (user === '' && password === '') return undefined;
-  if (user === '') throw new ConfigError(['--password needs --user']);
-  if (password !== '') return { name: user, password };
-  const colon = user.indexOf(':');
-  if (colon === -1) throw new ConfigError(['--user needs a password: use NAME:PASSWORD or ETCDCTL_PASSWORD']);
-  return { name: user.slice(0, colon), password: user.slice(colon + 1) };
+function readLogin(settings: ConnectionSettings): SourceSettings['login'] {
+  const login = chooseLogin(settings, 'ETCDCTL', (path) =>
+    orConfigError('ETCDCTL_PASSWORD_FILE', () => decodeSavedSecret(readFileSync(path))),
+  );
+  if (login !== undefined || settings.user === undefined) return login;
+  throw new ConfigError(['--user needs a password: use NAME:PASSWORD or ETCDCTL_PASSWORD']);
 }
 
 function orConfigError<T>(flag: string, read: () => T): T {

@@ -24,6 +24,7 @@ const connectOptions: Readonly<Record<OptionName, true>> = {
   },
   ...{ leaseRenewer: true, clock: true, random: true, transport: true },
   ...{ tls: true, 'tls.ca': true, 'tls.cert': true, 'tls.key': true, 'tls.serverName': true },
+  ...{ tls: true, 'tls.ca': true, 'tls.cert': true, 'tls.key': true, 'tls.insecureSkipVerify': true },
   ...{ 'tls.caFile': true, 'tls.certFile': true, 'tls.keyFile': true },
   ...{ auth: true, 'auth.user': true, 'auth.password': true },
 };

@@ -26,11 +26,15 @@ export function runRestore(...args: readonly string[]): Promise<RestoreResult> {
   return runCommand(restore, args);
 }
 
-export async function runCommand(command: typeof restore, args: readonly string[]): Promise<RestoreResult> {
+export async function runCommand(
+  command: typeof restore,
+  args: readonly string[],
+  environment: Readonly<Record<string, string>> = {},
+): Promise<RestoreResult> {
   let [out, error] = ['', ''];
   const reason = await command({
     args,
-    environment: {},
+    environment,
     clock: systemClock,
     printOut: (text) => void (out += text),
     printError: (text) => void (error += text),

@@ -20,12 +20,15 @@ describe('the settings of the environment', () => {
     ],
     [{ QUORATE_ENDPOINTS: 'http://a', QUORATE_CACERT: 'ca' }, { endpoints: 'http://a' }],
     [{ QUORATE_ENDPOINTS: 'a', ETCDCTL_ENDPOINTS: 'b', ETCDCTL_USER: 'u:p' }, { endpoints: 'a' }],
+    [{ ETCDCTL_CACERT: 'ca' }, { endpoints: '127.0.0.1:2379', tls: { caFile: 'ca' } }],
+    [{ QUORATE_ENDPOINTS: 'a', QUORATE_USER: ':' }, { endpoints: 'a' }],
     [{ QUORATE_ENDPOINTS: '', ETCDCTL_ENDPOINTS: 'b' }, { endpoints: 'b' }],
   ])('are those of %o', (environment, settings) => {
     expect(environmentSettings(environment, read)).toEqual(settings);
   });
 
   it.each([
+    [{ ETCDCTL_DISCOVERY_SRV: 'example.test' }, 'is not supported'],
     [{}, 'no endpoint given'],
     [{ QUORATE_ENDPOINTS: 'a', QUORATE_USER: 'u' }, 'QUORATE_USER is set without a password'],
   ])('are refused for %o', (environment, message) => {

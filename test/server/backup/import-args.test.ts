@@ -2,6 +2,13 @@
 import { expect, it } from 'vitest';
 import { parseImportArgs } from '../../../server/backup/import-args.js';
 
-it.each(['unix:///run/etcd.sock', 'unixs://localhost:2379'])('the error for %s recommends a snapshot file', (url) => {
-  expect(() => parseImportArgs(['--endpoints', url], {})).toThrow(/etcdctl snapshot save.*import the file/);
+it('ETCDCTL_ENDPOINTS applies only without a file', () => {
+  const environment = { ETCDCTL_ENDPOINTS: 'a:1' };
+  expect(parseImportArgs([], environment).source?.endpoints).toMatchObject([{ url: 'http://a:1' }]);
+  expect(parseImportArgs(['etcd.db'], environment).source).toBeUndefined();
+});
+
+it("etcdctl's other variables select its default endpoint, except for DNS discovery", () => {
+  expect(parseImportArgs([], { ETCDCTL_USER: 'u:p' }).source?.endpoints).toMatchObject([{ port: 2379 }]);
+  expect(() => parseImportArgs([], { ETCDCTL_DISCOVERY_SRV: 'example.test' })).toThrow('is not supported');
 });

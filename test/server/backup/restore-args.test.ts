@@ -29,5 +29,5 @@ describe.each([
 
 it.each(['--replace', '-name', ' "quoted" '])('the import takes the password %j literally', (password) => {
   const { source } = parseImportArgs(['--endpoints=127.0.0.1:1', '--user=root', '--password', password], {});
-  expect(source?.login).toEqual({ name: 'root', password });
+  expect(source?.login).toEqual({ user: 'root', password });
 });

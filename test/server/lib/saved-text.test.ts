@@ -27,6 +27,7 @@ it('text in another encoding is refused, unless invalid bytes may be replaced', 
 
 it.each([
   ['server/lib/saved-text.ts', 'client/lib/saved-text.ts'],
+  ['server/lib/connection-settings.ts', 'client/lib/connection-settings.ts'],
   ['server/tls/pem.ts', 'client/transport/pem.ts'],
   ['server/rpc/grpc-js/abortable-target.ts', 'client/transport/abortable-target.ts'],
 ])('%s equals %s', (server, client) => {

@@ -1,0 +1,28 @@
+/** The cluster and TLS mode that quoratectl selects from mixed sources. These tests open no connection. */
+import { expect, it } from 'vitest';
+import { targetOf } from '../../ctl/cluster/target.js';
+import type { Environment, Host } from '../../ctl/core/host.js';
+import { ParsedOptions } from '../../ctl/core/options.js';
+import { flagOf, settingsFrom } from '../../ctl/settings/settings.js';
+
+async function select(environment: Environment, current?: string) {
+  const opts = new ParsedOptions(new Map(), [...Object.values(flagOf), 'context', 'output']);
+  const contexts = { current, byName: new Map([['prod', { endpoints: 'https://prod' }]]) };
+  const warnings: string[] = [];
+  const host: Partial<Host> = { environment, printError: (text) => void warnings.push(text) };
+  return { ...(await targetOf(settingsFrom({ opts, environment, contexts }), host as Host)), warnings };
+}
+
+it.each([
+  [{ ETCDCTL_ENDPOINTS: 'etcd', QUORATE_USER: 'u:p' }, 'ETCDCTL_ENDPOINTS is ignored'],
+  [{ ETCDCTL_DISCOVERY_SRV: 'example.test' }, 'is not supported'],
+])('%j keeps the default endpoint, with a warning', async (environment, text) => {
+  expect(await select(environment)).toMatchObject({
+    addresses: ['127.0.0.1:2379'],
+    warnings: [expect.stringContaining(text)],
+  });
+});
+
+it("etcdctl's variable does not disable TLS verification for a context", async () => {
+  expect((await select({ ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'true' }, 'prod')).tls).toEqual({});
+});
