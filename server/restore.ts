@@ -10,7 +10,7 @@ import type { HostProcess } from './run.js';
 const USAGE = `Usage: quorate restore FILE [flags]
 
 Creates a data directory of a new cluster from a backup that \`etcdctl snapshot save\` took from Quorate or from etcd 3.4 or newer.
-Restore the same file on every member with the same --initial-cluster: the restored member whose name sorts first founds the cluster,
+Restore the same file on every member with the same --initial-cluster: one of the restored members founds the cluster,
 and the others join it. Or restore one member, start the others with empty data directories, and add them.
 FILE may be compressed with gzip, and may be a pipe, or - for stdin.
 

@@ -2,8 +2,8 @@
  * Restores a backup into a member's data directory. If the restore runs on several members, only one copy is used: the
  * others are discarded at the first start (bootstrap/restored-cluster.ts), so the members' states cannot differ.
  */
-import { randomBytes } from 'node:crypto';
 import { type FileHandle, rm } from 'node:fs/promises';
+import { randomId } from '../config/cluster-ids.js';
 import type { ServerConfig } from '../config/config.js';
 import { heapLimitBytes } from '../host/heap-limit.js';
 import type { Clock } from '../lib/clock.js';
@@ -54,7 +54,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
     const made = await readIdentity(directory.identityFile);
     const { engine: name } = chooseEngine(config.storageEngine, made?.engine, thisHost());
     const location = directory.engineLocation(name);
-    const identity = { clusterId: newId(), memberId: newId() };
+    const identity = { clusterId: randomId(), memberId: randomId() };
     const leased = new LeasedKeys();
     const heap = new HeapEstimate();
     const restored = await restoreMember({
@@ -73,18 +73,10 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       lastReservedId: LAST_RESERVED,
       ...(bumpRevision !== undefined && { bumpRevision }),
     });
-    return [
-      ...summaryOf(restored, heap, config, identity),
-      ...(pendingRestore === undefined ? [] : pendingSummary(pendingRestore)),
-    ];
+    return [...summaryOf(restored, heap, config, identity), ...pendingSummary(pendingRestore)];
   } finally {
     await opened.close();
   }
-}
-
-/** Returns a random cluster or member id. It is never 0, which means "none". */
-function newId(): bigint {
-  return randomBytes(8).readBigUInt64BE() | 1n;
 }
 
 /**

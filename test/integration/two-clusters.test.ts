@@ -11,15 +11,7 @@ import { silentLogger } from '../../server/lib/logger.js';
 import { restore } from '../../server/restore.js';
 import { startServer } from '../../server/server.js';
 import { freePort } from '../harness/ports.js';
-import {
-  callMember,
-  changeMembership,
-  idOf,
-  memberAdd,
-  memberList,
-  memberRemove,
-  untilVoting,
-} from './members-client.js';
+import { callMember, changeMembership, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
 import { backUp, runCommand } from './restoring.js';
 
 const root = await mkdtemp(join(tmpdir(), 'quorate-two-clusters-'));
@@ -92,7 +84,10 @@ async function machines({ expect, onTestFinished }: TestContext) {
     async add(name: Name, to: RunningServer): Promise<RunningServer> {
       await changeMembership(to, memberAdd, { peerURLs: [urls[name]], isLearner: false });
       const server = await start(name, { 'initial-cluster-state': 'existing' });
-      await untilVoting(server, to);
+      const members = async () => (await callMember(server, memberList, { linearizable: false })).members;
+      await expect
+        .poll(members, { timeout: 30_000 })
+        .toContainEqual(expect.objectContaining({ name, isLearner: false }));
       return server;
     },
   };

@@ -74,7 +74,8 @@ function enumerateSetup(decide: Decide, setup: Setup, { always, settled, finishe
 const oneCluster: Check = (world) => servingClusters(world).length > 1 && 'two clusters keep accepting writes';
 
 const invariants: Check = ({ members }, { disks }) => {
-  for (const [at, { process, stored }] of members.entries()) {
+  for (const [at, { process, stored, decided }] of members.entries()) {
+    if (decided?.kind === 'found' && stored.phase === 'joining') return 'a member founds a cluster on discarded data';
     if (process !== 'running') continue;
     if (stored.guard?.conflict !== undefined) return 'a stopped member serves again';
     const hasOldId = stored.clusterId === ORIGINAL && stored.memberId === BigInt(at + 1);

@@ -74,8 +74,8 @@ export const RULE_MUTANTS: readonly RuleMutant[] = [
     file: 'restore-rules.ts',
     find: 'if (isJoining)',
     replace: 'if (false)',
-    scenario: DOCUMENTED,
-    violation: SECOND,
+    scenario: 'any disks end in at most one cluster',
+    violation: 'founds a cluster on discarded data',
   },
   {
     bug: 'restored members do not vote',
@@ -115,7 +115,7 @@ export const RULE_MUTANTS: readonly RuleMutant[] = [
     find: 'if (id === restore.restoreId)',
     replace: 'if (false)',
     scenario: ETCD,
-    violation: SECOND,
+    violation: LEFT_OUT,
   },
   {
     bug: 'a founder ignores a member that loads its data',
@@ -123,7 +123,7 @@ export const RULE_MUTANTS: readonly RuleMutant[] = [
     find: 'if (id === FOUNDED)',
     replace: 'if (false)',
     scenario: ETCD,
-    violation: SECOND,
+    violation: LEFT_OUT,
   },
   {
     bug: '--wait-for-majority is satisfied by one member',

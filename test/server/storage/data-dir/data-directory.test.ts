@@ -158,7 +158,7 @@ describe('the identity file', () => {
     ['no JSON', '{', 'IDENTITY_UNREADABLE'],
     ['no object', '7', 'IDENTITY_UNREADABLE'],
     ['null', 'null', 'IDENTITY_UNREADABLE'],
-    ['another format', JSON.stringify({ ...good, formatVersion: 3 }), 'FORMAT_UNKNOWN'],
+    ['another format', JSON.stringify({ ...good, formatVersion: 4 }), 'FORMAT_UNKNOWN'],
     ['no format', JSON.stringify({ ...good, formatVersion: undefined }), 'IDENTITY_UNREADABLE'],
     ['an id that is a number', JSON.stringify({ ...good, clusterId: 5 }), 'IDENTITY_UNREADABLE'],
     ['an id that is no hexadecimal number', JSON.stringify({ ...good, memberId: '0x1' }), 'IDENTITY_UNREADABLE'],
