@@ -59,7 +59,7 @@ export function pendingSummary({ name, others, restoreId, waitsFor }: PendingRes
   const names = JSON.stringify([name, ...others.map((other) => other.name)].sort());
   return [
     waitsFor === 'majority'
-      ? `"${name}" serves once a majority of ${names} runs with this backup or with an empty data directory`
+      ? `"${name}" serves once a majority of ${names} runs with this backup, or all others run with empty data directories`
       : `warning: without --wait-for-majority, "${name}" may serve alone. Its cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster`,
     `this ID must be equal on all members that restore: ${restoreId}`,
   ];

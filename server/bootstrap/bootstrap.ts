@@ -2,7 +2,7 @@
 import { randomId } from '../config/cluster-ids.js';
 import type { ServerConfig } from '../config/config.js';
 import type { PeerParts } from './cluster-info.js';
-import { type DiscoveryParts, withDiscovered } from './dns-discovery.js';
+import { type DiscoveryParts, discoverOnce, withDiscovered } from './dns-discovery.js';
 import { guardIdentity } from './guarded-identity.js';
 import { agreeOnBootstrap } from './new-cluster.js';
 import { joinCluster } from './join.js';
@@ -35,10 +35,11 @@ export async function bootstrapOrJoin(
   const identityFile = await guardIdentity(file);
   const stored = await readIdentity(identityFile);
   checkRestored(stored);
-  const { waitsFor, others } = stored?.pendingRestore ?? {};
-  const joined = await (config.discoverySrv !== '' && waitsFor === 'majority' && others?.length === 0
+  const restore = stored?.pendingRestore;
+  const needsDns = config.discoverySrv !== '' && restore?.others.length === 0;
+  const joined = await (needsDns && restore.waitsFor === 'majority'
     ? withDiscovered(config, parts, (found, signal) => settleRestore(found, identityFile, { ...parts, signal }))
-    : settleRestore(config, identityFile, parts));
+    : settleRestore(needsDns ? await discoverOnce(config, parts) : config, identityFile, parts));
   if (joined !== undefined) return joinedState(joined);
   const exists = stored?.phase === 'ready';
   if (exists || config.discoverySrv === '') return begin(config, engine, identityFile, parts);

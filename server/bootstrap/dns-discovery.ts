@@ -54,6 +54,17 @@ export async function withDiscovered<T>(
   }
 }
 
+/** Returns `config` with the members that one DNS lookup finds, or unchanged if it finds no usable list. */
+export async function discoverOnce(
+  config: ServerConfig,
+  { resolveSrv, logger, signal }: DiscoveryParts,
+): Promise<ServerConfig> {
+  const found = await new StartupWait(POLL_INTERVAL_MS, signal).orStopped(resolveMembers(config, resolveSrv));
+  if ('all' in found) return withMembers(config, found);
+  logger.warn('starting without the members in DNS', { domain: config.discoverySrv, reasons: found.reasons });
+  return config;
+}
+
 interface Discovered {
   /** The peer URLs of all records, sorted. */
   readonly all: readonly EndpointUrl[];

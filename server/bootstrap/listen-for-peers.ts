@@ -4,8 +4,8 @@
  */
 import type { ServerConfig } from '../config/config.js';
 import { type PeerParts, withDescriptionServer } from './cluster-info.js';
-import { PeerProbes } from './peer-probes.js';
-import { hadMemberAt } from './rules/guard-rules.js';
+import { CALLER_URLS_MAX, PeerProbes } from './peer-probes.js';
+import { listedAt } from './rules/guard-rules.js';
 import { StartupWait } from './startup-wait.js';
 
 export interface ListenParts extends PeerParts {
@@ -31,12 +31,13 @@ export async function listenForPeers(parts: ListenParts): Promise<readonly strin
     (hello) => {
       if (hello.clusterId !== clusterId && hello.to !== memberId) return probes.onCaller(hello.peerUrls);
       isCalled = true;
-      callers.push(...hello.peerUrls);
+      callers.push(...hello.peerUrls.slice(0, CALLER_URLS_MAX));
     },
   );
-  // After a restore or a replacement, this member had random IDs. Only the callers' member lists then identify it.
+  // After a restore or a replacement, the IDs are random. Only the callers' member lists then identify this member.
   await probes.probeAll();
   const own = parts.config.initialAdvertisePeerUrls.map(({ url }) => url);
-  for (const caller of probes.responses().callers) if (hadMemberAt(caller, own)) callers.push(...caller.peerUrls);
+  for (const caller of probes.responses().callers)
+    if (listedAt(caller, own).length > 0) callers.push(...caller.peerUrls);
   return isCalled || callers.length > 0 ? [...new Set(callers)] : undefined;
 }

@@ -26,8 +26,15 @@ export interface MemberState {
 export async function loadMember(
   { store, identityFile }: OpenedStore,
   config: ServerConfig,
-  { logger, signal, certificates, heap }: StartContext,
+  { logger, signal, certificates, heap, peerPort }: StartContext,
 ): Promise<MemberState> {
+  const identity = await readIdentity(identityFile);
+  assert(identity !== undefined, 'an open store has an identity');
+  const peerParts = { certificates: certificates.peer, logger, signal };
+  const guard = new SplitGuard({ ...peerParts, config, identityFile, identity });
+  // A service manager restarts a stopped member again and again, which should not load the state each time.
+  const wasStopped = identity.guard?.conflict !== undefined;
+  if (wasStopped) await guard.beforeServing([]);
   const found = await store.load();
   const { clusterId, memberId, boot, hardState, applied } = found;
   const machine = await loadState(store, heap);
@@ -38,11 +45,8 @@ export async function loadMember(
   if ((clusterId !== config.clusterId && config.initialCluster.length > 1) || memberId !== config.memberId) {
     logger.info('using the identity in the data directory: the bootstrap flags are ignored');
   }
-  const identity = await readIdentity(identityFile);
-  assert(identity !== undefined, 'an open store has an identity');
-  const peerParts = { certificates: certificates.peer, logger, signal };
-  const guard = new SplitGuard({ ...peerParts, config, identityFile, identity });
-  await guard.beforeServing(machine.members());
+  if (!wasStopped) await guard.beforeServing(machine.members());
+  if (config.forceNewCluster) peerPort.close();
   const forced = await forceNewCluster({
     store,
     identityFile,

@@ -9,7 +9,7 @@ import type { DescribedPeer } from './rules/other-clusters.js';
 
 /** Any program can dial the peer port, so the callers, their URLs and the rate of their probes are limited. */
 const CALLERS_MAX = 16;
-const CALLER_URLS_MAX = 4;
+export const CALLER_URLS_MAX = 4;
 const PROBE_PAUSE_MIN_MS = 100;
 /** A caller is forgotten when it has not dialed for this long. */
 const CALLER_IDLE_MS = 10_000;
@@ -22,7 +22,7 @@ interface Target extends NamedPeer {
 }
 
 export class PeerProbes {
-  readonly #named: readonly Target[];
+  #named: readonly Target[];
   readonly #certificates: Certificates | undefined;
   readonly #onResponse: (() => void) | undefined;
   #callers: Target[] = [];
@@ -38,6 +38,11 @@ export class PeerProbes {
     const described = ({ name, peerUrls, description }: Target): readonly DescribedPeer[] =>
       description === undefined ? [] : [{ name, peerUrls, description }];
     return { named: this.#named.flatMap(described), callers: this.#callers.flatMap(described) };
+  }
+
+  /** From now on, only peers that dial this member are probed. */
+  forgetNamed(): void {
+    this.#named = [];
   }
 
   /** Probes every peer. A peer has at most one probe in flight, and a silent peer does not delay the others. */

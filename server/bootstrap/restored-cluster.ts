@@ -33,7 +33,7 @@ const ADVICE =
 export interface RestoredParts extends PeerParts {
   /** Deletes the engine's files. */
   readonly discardData: () => Promise<void>;
-  /** Stays open while a founder loads its data, or its peers would count it as stopped and found another cluster. */
+  /** Stays open while a provisional member loads its data, or restored peers would count it as stopped. */
   readonly peerPort: StartupPeerPort;
 }
 
@@ -48,7 +48,13 @@ export async function settleRestore(
   parts: RestoredParts,
 ): Promise<Joined | undefined> {
   const found = await readIdentity(identityFile);
-  if (found?.pendingRestore === undefined) return undefined;
+  if (found?.pendingRestore === undefined) {
+    if (found?.phase === 'ready' && found.guard !== undefined && found.guard.members.length > 0)
+      await parts.peerPort.open(config.listenPeerUrls, parts, ({ hasPendingRestore }) =>
+        hasPendingRestore ? descriptionOf(found) : 'is starting',
+      );
+    return undefined;
+  }
   const { pendingRestore, clusterId } = found;
   if (config.name !== pendingRestore.name) {
     const message = `the data directory was restored for "${pendingRestore.name}"; this start is for "${config.name}": check --data-dir and --name`;
@@ -70,6 +76,8 @@ export async function settleRestore(
   };
   const polls = named.others.map((other) => pollerOf({ ...other, peerUrls: urlsOf(other, initialCluster) }, parts));
   if (polls.length > 0) await peerPort.open(config.listenPeerUrls, parts, () => descriptionOf(stored));
+  else if (named.waitsFor === 'majority')
+    logger.warn('--wait-for-majority has no effect: neither the restore nor this start names another member');
   for (;;) {
     const peers = await unlessChanged(Promise.all(polls.map((poll) => poll())));
     const isJoining = stored.phase === 'joining';

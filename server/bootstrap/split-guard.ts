@@ -1,6 +1,7 @@
 /**
  * Stops a member whose cluster turns out to be a second one. The guard applies from a restore, or from the bootstrap of
  * a single member, until enough members have joined. It probes the named members and the peers that dial this member.
+ * Afterwards, neither cluster is known to be the wrong one, so the member only reports a second cluster that dials it.
  */
 import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
@@ -40,6 +41,7 @@ export class SplitGuard {
   #guard: ClusterGuard | undefined;
   /** Returns the cluster's members. Set only while the guard runs. */
   #members: (() => readonly MemberInfo[]) | undefined;
+  #rival: ClusterConflict | undefined;
   #timer: Timer | undefined;
   #stored: Promise<void> = Promise.resolve();
 
@@ -66,8 +68,19 @@ export class SplitGuard {
     return this.#guard?.members ?? [];
   }
 
-  /** Returns the warning about a provisional cluster, for the log and for `quoratectl doctor`. */
+  /** Whether a second cluster can serve beside this member's confirmed cluster. */
+  get hasRival(): boolean {
+    return this.#rival !== undefined;
+  }
+
+  /** Returns the warning about a provisional or a second cluster, for the log and for `quoratectl doctor`. */
   warnings(): readonly string[] {
+    if (this.#rival !== undefined) {
+      const { clusterId, peerUrls } = this.#rival;
+      return [
+        `two clusters accept writes: ${peerUrls.join()} runs the cluster ${hexId(clusterId)}, which lists the address of this member. Stop all members of one cluster`,
+      ];
+    }
     if (this.awaitedMembers.length === 0) return [];
     const names = JSON.stringify(this.awaitedMembers.map(({ name }) => name).sort());
     return [
@@ -90,7 +103,7 @@ export class SplitGuard {
   }
 
   start(members: () => readonly MemberInfo[]): void {
-    if (this.#guard === undefined) return;
+    if (this.#parts.config.dataDir === ':memory:') return;
     this.#members = members;
     const tick = (): void => {
       this.#timer = systemClock.setTimer(tick, PROBE_INTERVAL_MS);
@@ -127,13 +140,21 @@ export class SplitGuard {
   /** Applies the guard's rules to the latest responses, and returns an error if the member must stop. */
   #decide(members: readonly MemberInfo[]): FatalError | undefined {
     const guard = this.#guard;
-    if (guard === undefined) return undefined;
     const { config, identity, logger } = this.#parts;
     const { clusterId } = identity;
-    const own = { clusterId, peerUrls: this.#own.peerUrls, isConfirmed: config.confirmCluster === clusterId };
+    const own = {
+      clusterId,
+      initialId: config.memberId,
+      peerUrls: this.#own.peerUrls,
+      isConfirmed: config.confirmCluster === clusterId,
+    };
     const decision = decide({ kind: 'guarded', guard, members, ...own, ...this.#probes.responses() });
-    if (decision.kind === 'serve') return undefined;
-    this.stop();
+    const hadRival = this.hasRival;
+    this.#rival = decision.kind === 'report' ? decision.conflict : undefined;
+    if (this.hasRival && !hadRival) logger.error(this.warnings().join());
+    if (guard === undefined || decision.kind === 'serve') return undefined;
+    if (decision.kind === 'stop') this.stop();
+    this.#probes.forgetNamed();
     this.#guard = decision.kind === 'stop' ? { ...guard, conflict: decision.conflict } : undefined;
     // If the write fails, the stored guard remains, and the next start decides again.
     this.#stored = this.#store().catch((error: unknown) => logger.error('cannot update identity.json', { error }));

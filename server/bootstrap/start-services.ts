@@ -77,8 +77,7 @@ export async function startServices(
   const isEnablingAuth = (): boolean => gate?.isOpen === false;
   const diagnosis = diagnosisOf({ ...opened, ...context, ...sources, space, times, guard, isEnablingAuth });
   const build = { version: ownVersion(), node: process.versions.node, store: opened.engine };
-  const isProvisional = (): boolean => guard.awaitedMembers.length > 0;
-  page.attach({ isProvisional, node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
+  page.attach({ guard, node, member, space, times, store, transport, heartbeatMs, quotaBytes, build });
   let clients: ClientServer;
   try {
     gate = initialRootOf(config, { node, clock, clusterId, logger });

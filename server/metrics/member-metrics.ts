@@ -85,11 +85,11 @@ export function addHasLeader(metrics: MetricSet, read: () => boolean): void {
   metrics.gauge('etcd_server_has_leader', '1 if this member knows a leader.', () => Number(read()));
 }
 
-function addLeadership(metrics: MetricSet, { node, stats, heartbeatMs, isProvisional }: Sources): void {
+function addLeadership(metrics: MetricSet, { node, stats, heartbeatMs, guard }: Sources): void {
   metrics.gauge(
     'quorate_cluster_provisional',
     '1 until a majority of the named members has joined a restored cluster.',
-    () => Number(isProvisional()),
+    () => Number(guard.awaitedMembers.length > 0),
   );
   let changes = 0;
   let lastLeader = 0n;

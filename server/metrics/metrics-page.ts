@@ -37,7 +37,7 @@ export class MetricsPage {
   readonly grants: GrantStats;
   readonly #cluster: ClusterStats;
   #node: RaftNode | undefined;
-  #hasConflict = false;
+  #hasConflict = (): boolean => false;
   #building: Promise<HttpResponse> | undefined;
 
   constructor(parts: MetricsPageParts) {
@@ -51,8 +51,8 @@ export class MetricsPage {
     addCertificateMetrics(this.#ofProcess, certificates);
     this.#ofProcess.gauge(
       'quorate_cluster_conflict',
-      '1 if this member has stopped because it found another cluster.',
-      () => Number(this.#hasConflict),
+      '1 if this member has found a second cluster among its peers.',
+      () => Number(this.#hasConflict()),
     );
     // Startup can wait indefinitely for peers or the disk. Export has_leader=0 now: a missing series raises no alert.
     addHasLeader(this.#ofMember, () => false);
@@ -70,7 +70,7 @@ export class MetricsPage {
 
   /** Exports that the member does not start, because it has found another cluster. */
   reportConflict(): void {
-    this.#hasConflict = true;
+    this.#hasConflict = () => true;
   }
 
   /** Registers the metrics of a member. Call it before the node starts. */
@@ -81,6 +81,7 @@ export class MetricsPage {
     const metrics = new MetricSet();
     this.#ofMember = metrics;
     this.#node = node;
+    this.#hasConflict = () => member.guard.hasRival;
     const begin = (): void => this.grants.begin(node.machine);
     begin();
     node.onEvents(() => undefined, begin);

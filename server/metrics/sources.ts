@@ -19,7 +19,7 @@ export interface MemberSources {
   readonly times: Pick<RevisionTimes, 'historyMs'>;
   readonly store: MemberStore;
   readonly transport: Pick<PeerTransport, 'levelOf'>;
-  readonly isProvisional: () => boolean;
+  readonly guard: { readonly awaitedMembers: readonly unknown[]; readonly hasRival: boolean };
   readonly heartbeatMs: number;
   /** 0 means no quota. */
   readonly quotaBytes: number;

@@ -131,7 +131,7 @@ it('a member first waits for the first member, and does not join one that restor
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);
   await restore('c', 'mixed', backup, '--bump-revision=0');
-  expect(await reasonToWait('b', 'mixed')).toContain('"reasons":["a: ');
+  expect(await reasonToWait('b', 'mixed')).toContain('"a: ');
   const a = await start('a', 'mixed');
   expect(await reasonToWait('b', 'mixed')).toContain('from the same backup with the same --bump-revision');
   expect(await reasonToWait('c', 'mixed')).toContain('from the same backup with the same --bump-revision');

@@ -145,6 +145,11 @@ describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
     const kept = await site.start('a', confirm);
     expect(await read(kept)).toBe('provisional');
     expect(await metrics(kept.clientUrls[0])).toContain('quorate_cluster_provisional 0');
+    await Promise.all([site.start('b'), site.start('c')]);
+    await site.logged('a', 'two clusters accept writes');
+    expect(await metrics(kept.clientUrls[0])).toContain('quorate_cluster_conflict 1');
+    await site.stop('b', 'c');
+    await expect.poll(() => metrics(kept.clientUrls[0]), { timeout: 30_000 }).toContain('quorate_cluster_conflict 0');
   });
 
   it('stops when the intact members dial it, although no flag names them, and can rejoin them', async (context) => {
@@ -257,6 +262,31 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     await context.expect
       .poll(() => site.logs.a, { timeout: 30_000 })
       .toMatch(/the cluster knows this member|prevent two clusters/);
+  });
+
+  it('do not bootstrap after the grown cluster has replaced them', async (context) => {
+    const site = await machines(context);
+    const a = await site.start('a', ALONE);
+    const b = await site.add('b', a);
+    await site.add('c', a);
+    await site.stop('a');
+    await site.erase('a');
+    await write(b, 'grown');
+    await changeMembership(b, memberRemove, { ID: await idOf(b, site.urls.a) });
+    await changeMembership(b, memberAdd, { peerURLs: [site.urls.a], isLearner: false });
+    void site.start('a', ALONE);
+    await context.expect
+      .poll(() => site.logs.a, { timeout: 30_000 })
+      .toMatch(/the cluster knows this member|prevent two clusters/);
+  });
+
+  it('form one cluster if each was restored alone and DNS lists all', async (context) => {
+    const site = await machines(context);
+    for (const name of NAMES) await site.restore(name, []);
+    const servers = await Promise.all(
+      NAMES.map((name) => site.start(name, { ...ALONE, 'discovery-srv': 'example.test' })),
+    );
+    context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
   });
 
   it('keep serving if another cluster adds their address by mistake', async (context) => {

@@ -24,7 +24,7 @@ export function inOtherClusters(peers: readonly DescribedPeer[], clusterId: bigi
 /** Returns whether the described cluster has a leader, or enough running members among `peers` to elect one. */
 export function canServe({ clusterId, members, hasLeader }: Description, peers: readonly DescribedPeer[]): boolean {
   if (hasLeader === true) return true;
-  const listed = members.filter(({ isRemoved }) => isRemoved !== true);
+  const listed = members.filter(({ name, isRemoved }) => isRemoved !== true && name !== '');
   // A starting member may list only itself until it has applied its log. If it is really alone, it soon has a leader.
   if (listed.length === 1 && hasLeader === false) return false;
   const running = peers.filter(({ description }) => description.clusterId === clusterId);

@@ -99,9 +99,8 @@ function obstaclesToFounding(disk: RestoredDisk): readonly string[] {
   const agreeing = 1 + voters.length + empty.length;
   const isAgreed = isMajority(agreeing, total);
   const others = inOtherClusters(described, clusterId);
-  const toleratesStale = isAgreed || restore.waitsFor === 'none';
   const clusters = others
-    .filter(({ description }) => !toleratesStale || canServe(description, others))
+    .filter(({ description }) => canServe(description, others))
     .map(({ name, description }) => `${name}: ${obstacleToJoining(description, restore)}`);
   // Each member has one vote, so no second founder has a majority of votes. An empty member agrees with every founder.
   if (restore.waitsFor === 'majority' && isMajority(1 + voters.length, total)) return clusters;
@@ -113,6 +112,8 @@ function obstaclesToFounding(disk: RestoredDisk): readonly string[] {
   ];
   if (restore.waitsFor === 'majority' && !isAgreed)
     reasons.push(`--wait-for-majority: only ${agreeing} of ${total} members run with this backup or with no data`);
+  else if (restore.waitsFor === 'majority' && absent.some(({ name }) => name < restore.name))
+    reasons.push('to start without the members that do not respond, restore the backup on the empty members too');
   return reasons;
 }
 

@@ -134,6 +134,9 @@ ${CORRUPTION_ADVICE}`;
 
 /** Replaces a file atomically: writes and fsyncs a temporary file, renames it, and fsyncs the directory. */
 async function replaceFile(path: string, text: string): Promise<void> {
+  const size = Buffer.byteLength(text);
+  if (size > IDENTITY_BYTES_MAX)
+    throw new RangeError(`${path} would have ${size} bytes, the limit is ${IDENTITY_BYTES_MAX}`);
   const aside = `${path}.tmp`;
   const file = await open(aside, 'w', FILE_MODE);
   try {

@@ -50,6 +50,7 @@ export const SCENARIOS = {
       ...ordersOf(MAJORITY, MAJORITY, 'gone').map((setup): Setup => ({ ...setup, stopped: 'silent' })),
       ...ordersOf('intact', 'intact', 'empty'),
       ...ordersOf('restored', 'empty', 'empty'),
+      ...ordersOf('restored alone', 'empty', 'empty'),
       allOf('intact'),
     ],
     always: oneHistory,
@@ -80,8 +81,12 @@ export const SCENARIOS = {
     finished: (world) => servingClusters(world).join() !== `${ORIGINAL}` && 'the intact members do not serve',
   },
   'one stale member stops no restored cluster': {
-    setups: [...ordersOf('restored', 'empty', 'intact'), ...ordersOf(MAJORITY, MAJORITY, 'intact')],
-    always: ({ members }) => members.some(({ process }) => process === 'exited') && 'a member has stopped',
+    setups: [
+      ...ordersOf('restored', 'gone', 'intact'),
+      ...ordersOf('restored', 'empty', 'intact'),
+      ...ordersOf(MAJORITY, MAJORITY, 'intact'),
+    ],
+    always: ({ members }) => members.some(({ stored }) => stored.guard?.conflict !== undefined) && 'a member has stopped',
     finished: serves,
   },
   'an import whose members contradict the flags never serves': {
@@ -89,7 +94,10 @@ export const SCENARIOS = {
     always: noHistory,
   },
   'the only initial member gives way to any member of its earlier cluster': {
-    setups: ordersOf('empty and started alone', 'intact', 'intact'),
+    setups: [
+      ...ordersOf('empty and started alone', 'intact', 'intact'),
+      ...ordersOf('added again and started alone', 'intact', 'intact'),
+    ],
     settled: ({ members }) =>
       new Set(members.filter(({ process }) => process === 'running').map(({ stored }) => stored.clusterId)).size > 1 &&
       'the new cluster runs beside a member of the earlier one',

@@ -26,7 +26,13 @@ const RESTORES = {
 } satisfies Record<string, Partial<PendingRestore>>;
 
 /** A `gone` member never starts. The flags of a member that is "started alone" name no other member. */
-export type Disk = keyof typeof RESTORES | 'empty' | 'empty and started alone' | 'intact' | 'gone';
+export type Disk =
+  | keyof typeof RESTORES
+  | 'empty'
+  | 'empty and started alone'
+  | 'added again and started alone'
+  | 'intact'
+  | 'gone';
 
 export interface Setup {
   readonly disks: readonly Disk[];
@@ -82,7 +88,16 @@ export function initialWorld({ disks }: Setup): World {
   const members = disks.map(
     (disk, at): Member => ({ stored: storedOf(disk, at), process: disk === 'gone' ? 'exited' : 'down' }),
   );
-  return { members, clusters: { [`${ORIGINAL}`]: INITIAL }, histories: [] };
+  const original = INITIAL.flatMap((member, at) =>
+    disks[at] === 'added again and started alone'
+      ? [removed(member), { ...member, id: BigInt(20 + at), name: '' }]
+      : [member],
+  );
+  return { members, clusters: { [`${ORIGINAL}`]: original }, histories: [] };
+}
+
+function removed({ id }: MemberRecord): MemberRecord {
+  return { id, name: '', peerUrls: [], clientUrls: [], isRemoved: true };
 }
 
 function storedOf(disk: Disk, at: number): StoredIdentity {
@@ -148,7 +163,8 @@ export class MemberSteps {
       return ['starts', this.#with({ stored, process: stored.pendingRestore === undefined ? fresh : 'restoring' })];
     }
     const cluster = this.#serving.find((id) => !this.world.clusters[id]?.some((one) => one.id === this.#addedId));
-    if (process !== 'joining' || cluster === undefined) return undefined;
+    const waits = process === 'joining' || (process === 'bootstrapping' && cluster !== `${ORIGINAL}`);
+    if (!waits || cluster === undefined) return undefined;
     return ['is added', this.#with(this.#member, { [cluster]: this.#withAdded(cluster, '') })];
   }
 
@@ -258,9 +274,21 @@ export class MemberSteps {
     }
     if (guard === undefined) return { kind: 'serve' };
     const members = (this.world.clusters[`${clusterId}`] ?? []).filter(({ isRemoved }) => isRemoved !== true);
-    const [named, callers] =
-      guard.members.length > 0 ? [responding, []] : [[], process === 'running' ? responding : []];
-    return this.decide({ kind: 'guarded', guard, clusterId, peerUrls, members, isConfirmed: false, named, callers });
+    const dialing = responding.filter(({ description }) =>
+      description.members.some((one) => one.peerUrls === peerUrls),
+    );
+    const [named, callers] = guard.members.length > 0 ? [responding, []] : [[], process === 'running' ? dialing : []];
+    return this.decide({
+      kind: 'guarded',
+      guard,
+      clusterId,
+      initialId: item(INITIAL, this.at).id,
+      peerUrls,
+      members,
+      isConfirmed: false,
+      named,
+      callers,
+    });
   }
 
   /** Returns the description of the first peer at `urls` whose cluster can commit a new member. */
@@ -300,8 +328,8 @@ export class MemberSteps {
       case 'found': {
         const restore = stored.pendingRestore as PendingRestore;
         const isNamed = withMembersOfFlags(restore, this.#config).others.length > 0;
-        const removed = restore.others.length === 0 ? [] : INITIAL.toSpliced(this.at, 1);
-        const members = [...removed.map((other) => ({ ...other, isRemoved: true })), founder];
+        const former = restore.others.length === 0 ? [] : INITIAL.toSpliced(this.at, 1);
+        const members = [...former.map(removed), founder];
         // The founder keeps its peer port open while it loads the data, so it stays in this state.
         const guard = { origin: 'restore', members: isNamed ? PEERS : [] } as const;
         return next('restoring', { pendingRestore: undefined, guard }, { [`${stored.clusterId}`]: members });
@@ -320,6 +348,7 @@ export class MemberSteps {
         return next('exited', { guard: stored.guard && { ...stored.guard, conflict: ANY_CONFLICT } });
       case 'refuse':
         return next('exited');
+      case 'report':
       case 'serve':
         return next('running');
       case 'wait':

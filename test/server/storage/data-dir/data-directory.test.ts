@@ -146,8 +146,9 @@ describe('the identity file', () => {
     expect(await readIdentity(identityFile)).toEqual(IDENTITY);
   });
 
-  test('a file of another size is refused unread', async () => {
+  test('an oversized file is neither written nor read', async () => {
     const { identityFile, path } = await openDataDirectory(join(root, 'data'));
+    await expect(identityFile.write(' '.repeat(65_537))).rejects.toThrow('the limit is 65536');
     await writeFile(join(path, 'identity.json'), ' '.repeat(65_537));
     expect(await failureOf(readIdentity(identityFile))).toMatchObject({ code: 'IDENTITY_UNREADABLE' });
   });
