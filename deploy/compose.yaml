@@ -4,9 +4,8 @@ name: quorate
 
 x-member: &member
   image: quorate:0.3.0
-  build:
-    context: ..
-    dockerfile: deploy/docker/Dockerfile
+  # No registry has this image. Only quorate-0 builds it, because parallel builds of one tag conflict.
+  pull_policy: never
   restart: unless-stopped
   stop_grace_period: 30s
   read_only: true
@@ -34,6 +33,9 @@ x-environment: &environment
 services:
   quorate-0:
     <<: *member
+    build:
+      context: ..
+      dockerfile: deploy/docker/Dockerfile
     hostname: quorate-0
     environment:
       <<: *environment

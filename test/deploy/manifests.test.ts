@@ -154,6 +154,12 @@ it('compose starts three members that know each other', async () => {
   }
 });
 
+it('compose builds the image in one service, and pulls it in none', async () => {
+  const services = Object.values<object>(parse(await read('compose.yaml'), { merge: true }).services);
+  expect(services.filter((service) => 'build' in service)).toHaveLength(1);
+  for (const service of services) expect(service).toMatchObject({ image: 'quorate:0.3.0', pull_policy: 'never' });
+});
+
 it('the systemd unit waits without a timeout for a notification from a child process', async () => {
   const unit = await read('systemd/quorate.service');
   for (const line of ['Type=notify', 'NotifyAccess=all', 'TimeoutStartSec=infinity']) {
