@@ -1,17 +1,18 @@
 # Alert rules for Quorate. They are sufficient on their own, and can be combined with the published etcd alerts.
 # The first five rules select members by job name, which must contain "etcd" or "quorate".
+# The labels namespace (which may be absent) and job identify a cluster.
 groups:
   - name: quorate
     rules:
       - alert: QuorateNoLeader
         # Fires if no member reports a leader, or if too few members are up for a quorum. Members that are down export no metrics.
         expr: |
-          max by (job) (etcd_server_has_leader{job=~".*(etcd|quorate).*"}) == 0
-            or sum by (job) (up{job=~".*(etcd|quorate).*"}) <= count by (job) (up{job=~".*(etcd|quorate).*"}) / 2
+          max by (namespace, job) (etcd_server_has_leader{job=~".*(etcd|quorate).*"}) == 0
+            or sum by (namespace, job) (up{job=~".*(etcd|quorate).*"}) <= count by (namespace, job) (up{job=~".*(etcd|quorate).*"}) / 2
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Cluster {{ $labels.job }} has no leader or has lost its quorum. Writes, reads and locks are blocked.
+          summary: Cluster {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} has no leader or has lost its quorum. Writes, reads and locks are blocked.
           description: "Run `quoratectl doctor` to find the missing members, and restart them with their data. No acknowledged write is lost."
       - alert: QuorateMemberDown
         expr: up{job=~".*(etcd|quorate).*"} == 0
@@ -23,17 +24,17 @@ groups:
       - alert: QuorateMemberMissing
         # Covers members that are no scrape target, such as one without a pod. QuorateMemberDown reports targets that are down.
         expr: |
-          sum by (job) ((1 - etcd_network_active_peers{job=~".*(etcd|quorate).*"}) and on (job, instance) etcd_server_is_leader == 1)
-            > sum by (job) (1 - up{job=~".*(etcd|quorate).*"})
+          sum by (namespace, job) ((1 - etcd_network_active_peers{job=~".*(etcd|quorate).*"}) and on (namespace, job, instance) etcd_server_is_leader == 1)
+            > sum by (namespace, job) (1 - up{job=~".*(etcd|quorate).*"})
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The leader of {{ $labels.job }} cannot reach {{ $value }} of its peers. Unreachable voters still count toward the quorum.
+          summary: The leader of {{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.job }} cannot reach {{ $value }} of its peers. Unreachable voters still count toward the quorum.
           description: "`quoratectl doctor` names the members. Start them, or remove them with `quoratectl members remove`."
       - alert: QuorateMemberCutOff
         expr: |
           etcd_server_has_leader{job=~".*(etcd|quorate).*"} == 0
-            and on (job) max by (job) (etcd_server_has_leader{job=~".*(etcd|quorate).*"}) == 1
+            and on (namespace, job) max by (namespace, job) (etcd_server_has_leader{job=~".*(etcd|quorate).*"}) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -49,7 +50,7 @@ groups:
           description: Check whether other programs write to the disk, or the member lacks CPU. `quoratectl doctor` distinguishes the two.
       - alert: QuorateLockAwaitedLong
         # Elections are excluded, because candidates wait for as long as another candidate leads. Adjust the threshold to your locks.
-        expr: max by (job, kind) (quorate_grant_oldest_wait_seconds{kind!="election"}) > 600
+        expr: max by (namespace, job, kind) (quorate_grant_oldest_wait_seconds{kind!="election"}) > 600
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -57,28 +58,28 @@ groups:
           description: "`quoratectl locks ls --older 10m --waiting` lists these locks, and `quoratectl locks show NAME` shows the holder."
       - alert: QuorateLockHeldLong
         # Adjust the threshold to your locks.
-        expr: max by (job, kind) (quorate_grant_oldest_hold_seconds{kind!="election"}) > 86400
+        expr: max by (namespace, job, kind) (quorate_grant_oldest_hold_seconds{kind!="election"}) > 86400
         for: 1m
         labels: { severity: info }
         annotations:
           summary: A client has held a {{ $labels.kind }} for {{ $value | humanizeDuration }}.
           description: "`quoratectl locks ls --older 24h` lists these locks. No action is needed if they are meant to be long-lived."
       - alert: QuorateGrantsLost
-        expr: sum by (job) (increase(quorate_grants_ended_total{cause="expired"}[10m])) > 5
+        expr: sum by (namespace, job) (increase(quorate_grants_ended_total{cause="expired"}[10m])) > 5
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Clients are losing locks because their leases expire ({{ $value | humanize }} in 10 minutes).
           description: Check for paused, overloaded or partitioned clients. They may still be running the work that the locks protected.
       - alert: QuorateLeasesRenewedLate
-        expr: histogram_quantile(0.1, sum by (job, le) (rate(quorate_lease_margin_ratio_bucket[10m]))) < 0.3
+        expr: histogram_quantile(0.1, sum by (namespace, job, le) (rate(quorate_lease_margin_ratio_bucket[10m]))) < 0.3
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: One lease renewal in ten arrives with only {{ $value | humanizePercentage }} of the TTL left. Clients may soon lose locks.
           description: Check for overloaded clients and slow networks. `quoratectl doctor` shows whether a member is slow.
       - alert: QuorateFenceRefused
-        expr: sum by (job, by) (increase(quorate_fence_refusals_total[10m])) > 0
+        expr: sum by (namespace, job, by) (increase(quorate_fence_refusals_total[10m])) > 0
         labels: { severity: info }
         annotations:
           summary: Fencing rejected a request from a client that no longer held its lock.
@@ -86,8 +87,8 @@ groups:
       - alert: QuorateNoSpace
         # Covers the quota, the disk and the heap. The first condition fires even if no client is writing.
         expr: |
-          max by (job) (quorate_members_without_space) > 0
-            or sum by (job) (increase(quorate_requests_refused_total{reason="no_space"}[5m])) > 0
+          max by (namespace, job) (quorate_members_without_space) > 0
+            or sum by (namespace, job) (increase(quorate_requests_refused_total{reason="no_space"}[5m])) > 0
         labels: { severity: critical }
         annotations:
           summary: The cluster rejects puts because a member is out of space. Delete keys and compact.
@@ -139,7 +140,7 @@ groups:
         annotations:
           # The leader reports only the follower's ID. The query finds the instance in the follower's own etcd_server_id.
           summary: >-
-            Member {{ with query (printf "last_over_time(etcd_server_id{job=%q,server_id=%q}[1h])" $labels.job $labels.To) }}
+            Member {{ with query (printf "last_over_time(etcd_server_id{namespace=%q,job=%q,server_id=%q}[1h])" $labels.namespace $labels.job $labels.To) }}
             {{- . | first | label "instance" }}{{ else }}{{ $labels.To }}{{ end }} is {{ $value | humanize }} log entries behind, and the lag is growing.
           description: Check the follower's disk and its network connection to the leader. `quoratectl members ls` shows which member has the ID {{ $labels.To }}.
       - alert: QuorateWatcherBehind

@@ -25,6 +25,7 @@ it.skipIf(!requirePeer('promtool'))(
         lag('b2'),
         lag('c3'),
         { series: `etcd_server_id{job="${job}",instance="m2:2381",server_id="b2"}`, values: '1x40' },
+        { series: `etcd_server_id{job="${job}",namespace="other",instance="y:2381",server_id="c3"}`, values: '1x40' },
         { series: `etcd_server_id{job="other",instance="x:2381",server_id="c3"}`, values: '1x40' },
       ],
       alert_rule_test: [
