@@ -49,6 +49,7 @@ topologySpreadConstraints:
 priorityClassName: high
 podAnnotations: { example.com/team: billing }
 podLabels: { team: billing }
+commonLabels: { team: shop, tier: data }
 podSecurityContext: { supplementalGroups: [7] }
 securityContext: { readOnlyRootFilesystem: false }
 helperResources: { limits: { memory: 1Gi } }
@@ -199,8 +200,8 @@ async function renderKind(kind: string, values: string, chart = ownChart): Promi
 
 describe.skipIf(tools === undefined)('the chart', () => {
   it('renders the same objects with the values of the first release, as --reuse-values passes them', async () => {
-    const added =
-      `fullnameOverride clusterDomain helperResources tls.certManager auth restore podLabels podSecurityContext
+    const added = `selectorName commonLabels
+      fullnameOverride clusterDomain helperResources tls.certManager auth restore podLabels podSecurityContext
       securityContext platformAssignsIds extraVolumes extraVolumeMounts prometheusRule.backupOnly`.split(/\s+/);
     const without = (keys: string[]) => [...added, ...keys].flatMap((key) => ['--set', `${key}=null`]);
     expect(await render(ownChart, ...without(['backup']))).toEqual(await render(ownChart));

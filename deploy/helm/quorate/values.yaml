@@ -6,15 +6,17 @@ foundingSize: 3
 leaveOnScaleDown: true
 # Name of the StatefulSet, and prefix of all other names (NAME below). Never change it after installation: the volumes are named after it.
 fullnameOverride: ""
+# The label app.kubernetes.io/name in all selectors. Empty uses "quorate", or the alias of a subchart. Immutable after installation.
+selectorName: ""
 # DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
 image:
-  repository: quorate
+  repository: quorate # prefixed with global.imageRegistry, unless it starts with a registry
   tag: "" # defaults to the chart's appVersion
   digest: "" # sha256:...; overrides the tag
   pullPolicy: IfNotPresent
-imagePullSecrets: []
+imagePullSecrets: [] # in addition to global.imagePullSecrets
 
 # Resources of each member. All current keys and values must fit into memory: see docs/operations/sizing.md.
 # Do not set a CPU limit, because a throttled leader misses heartbeats.
@@ -92,6 +94,7 @@ affinity: {}
 topologySpreadConstraints: [] # empty spreads the pods over nodes and zones where possible
 priorityClassName: ""
 podAnnotations: {} # of the members
+commonLabels: {} # of all objects and pods, but not of the claims that the StatefulSet creates
 podLabels: {} # of all pods
 
 # These fields override the chart's security contexts, which meet the Pod Security level `restricted` and run as user 65532.

@@ -9,18 +9,35 @@ have a default for every value that was added after the first release.
 {{- else if contains .Chart.Name .Release.Name -}}
 {{- .Release.Name -}}
 {{- else -}}
-{{- printf "%s-%s" .Release.Name .Chart.Name | trunc 52 | trimSuffix "-" -}}
+{{- printf "%s-%s" .Release.Name .Chart.Name | lower | replace "_" "-" | trunc 52 | trimSuffix "-" -}}
 {{- end -}}
 {{- end -}}
 
-{{/* Pod selector labels. A selector is immutable, so these labels must not depend on a version or a value. */}}
+{{/*
+The label app.kubernetes.io/name. In a subchart, .Chart.Name is the alias, which separates the clusters of one release.
+Earlier charts used "quorate" under every alias, so an installed StatefulSet keeps its label.
+*/}}
+{{- define "quorate.selectorName" -}}
+{{- $name := .Values.selectorName | default .Chart.Name }}
+{{- if and (not .Values.selectorName) (ne $name "quorate") }}
+  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
+  {{- $name = dig "spec" "selector" "matchLabels" "app.kubernetes.io/name" $name $set }}
+{{- end }}
+{{- toYaml $name }}
+{{- end -}}
+
+{{/* Pod selector labels. A selector is immutable, so an upgrade must not change them. */}}
 {{- define "quorate.selector" -}}
-app.kubernetes.io/name: quorate
+app.kubernetes.io/name: {{ include "quorate.selectorName" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 app.kubernetes.io/component: member
 {{- end -}}
 
 {{- define "quorate.labels" -}}
+{{ include "quorate.mergeLabels" (list (include "quorate.chartLabels" .) .Values.commonLabels) }}
+{{- end -}}
+
+{{- define "quorate.chartLabels" -}}
 {{ include "quorate.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
@@ -67,11 +84,21 @@ resources:
 {{- end -}}
 
 {{- define "quorate.image" -}}
-{{- with .Values.image -}}
-{{- if .digest -}}
-{{ .repository }}@{{ .digest }}
+{{- $repository := .Values.image.repository }}
+{{- $hasRegistry := regexMatch "^(localhost|[^/]*[.:][^/]*)/" $repository }}
+{{- if and (.Values.global).imageRegistry (not $hasRegistry) }}
+  {{- $repository = printf "%s/%s" (trimSuffix "/" .Values.global.imageRegistry) $repository }}
+{{- end }}
+{{- with .Values.image.digest -}}
+{{ $repository }}@{{ . }}
 {{- else -}}
-{{ .repository }}:{{ .tag | default $.Chart.AppVersion }}
+{{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end -}}
 {{- end -}}
+
+{{/* Takes a list: the root context and an error message. In a subchart, each `--set` in the message gets the subchart's prefix. */}}
+{{- define "quorate.fail" -}}
+{{- $prefix := "" }}
+{{- range (first .).Template.BasePath | dir | splitList "/charts/" | rest }}{{ $prefix = printf "%s%s." $prefix . }}{{ end }}
+{{- fail (last . | replace "--set " (print "--set " $prefix)) }}
 {{- end -}}

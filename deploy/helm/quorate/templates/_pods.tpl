@@ -1,17 +1,26 @@
 {{/* Parts that the members share with the helper pods (backup, restore and test). */}}
 
 {{- define "quorate.podLabels" -}}
-{{- range $key, $_ := include "quorate.selector" . | fromYaml }}
-{{- if hasKey ($.Values.podLabels | default dict) $key }}
-{{- fail (printf "podLabels must not set %s, because the chart selects pods by that label" $key) }}
+{{- $labels := dict }}
+{{- $selector := include "quorate.selector" . | fromYaml }}
+{{- range $source := list "commonLabels" "podLabels" }}
+  {{- range $key, $value := index $.Values $source }}
+    {{- if hasKey $selector $key }}
+      {{- fail (printf "%s must not set %s, because the chart selects pods by that label" $source $key) }}
+    {{- end }}
+    {{- $_ := set $labels $key $value }}
+  {{- end }}
 {{- end }}
-{{- end }}
-{{- with .Values.podLabels }}{{ toYaml . }}{{ end }}
+{{- with $labels }}{{ toYaml . }}{{ end }}
 {{- end -}}
 
 {{- define "quorate.podSettings" -}}
 enableServiceLinks: false
-{{- with .Values.imagePullSecrets }}
+{{- $secrets := .Values.imagePullSecrets | default list }}
+{{- range (.Values.global).imagePullSecrets }}
+  {{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) }}
+{{- end }}
+{{- with uniq $secrets }}
 imagePullSecrets:
   {{- toYaml . | nindent 2 }}
 {{- end }}

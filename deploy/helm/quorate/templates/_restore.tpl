@@ -42,7 +42,7 @@ holds quorate.otherClaims as of the restore, and stays until the members start, 
   {{- $jobName := printf "%s-restore" $name }}
   {{- $job := lookup "batch/v1" "Job" $namespace $jobName }}
   {{- if and $set $job (not (dig "status" "failed" 0 $job)) }}
-    {{- fail (printf "Helm did not see the Job %s finish, so the first member may hold restored data. Repeat the restore with --set replicaCount=0 --set restore.file=FILE. If the Job's pod never started, you can instead run:\n  kubectl delete job --namespace %s %s" $jobName $namespace $jobName) }}
+    {{- include "quorate.fail" (list $ (printf "Helm did not see the Job %s finish, so the first member may hold restored data. Repeat the restore with --set replicaCount=0 --set restore.file=FILE. If the Job's pod never started, you can instead run:\n  kubectl delete job --namespace %s %s" $jobName $namespace $jobName)) }}
   {{- end }}
 {{- end }}
 {{- with dig "metadata" "annotations" "quorate/claims-before-restore" "" $set }}

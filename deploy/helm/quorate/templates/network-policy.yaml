@@ -18,7 +18,7 @@ spec:
         # A restore checks that no member accepts connections.
         - podSelector:
             matchLabels:
-              app.kubernetes.io/name: quorate
+              app.kubernetes.io/name: {{ include "quorate.selectorName" $ }}
               app.kubernetes.io/instance: {{ .Release.Name }}
               app.kubernetes.io/component: restore
       ports:
@@ -30,7 +30,7 @@ spec:
         # The release's own pods: quoratectl in the members, the backup job and `helm test`.
         - podSelector:
             matchLabels:
-              app.kubernetes.io/name: quorate
+              app.kubernetes.io/name: {{ include "quorate.selectorName" $ }}
               app.kubernetes.io/instance: {{ $.Release.Name }}
         {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -31,7 +31,7 @@
   {{- $hasRun := not (dig "metadata" "annotations" "quorate/claims-before-restore" "" $set) }}
   {{- $lacksVolumes := or (not (has $firstClaim $claims)) (and $hasRun (gt $replicas 1) (not $otherClaims)) }}
   {{- if or (and $hasRun (eq $replicas 0)) (and (not $isScaledUp) $lacksVolumes) }}
-    {{- fail (printf "%s was restored before, and is not restored twice. To restore it again, first upgrade with --set replicaCount=0 --set restore.file= and then repeat this command. To scale without a restore, add --set restore.file=" $file) }}
+    {{- include "quorate.fail" (list $ (printf "%s was restored before, and is not restored twice. To restore it again, first upgrade with --set replicaCount=0 --set restore.file= and then repeat this command. To scale without a restore, add --set restore.file=" $file)) }}
   {{- end }}
 {{- else }}
   {{- /* Without access to the cluster, lookup finds nothing, and every later upgrade would restore again. */}}
@@ -46,10 +46,10 @@
     {{- $steps = append $steps (printf "kubectl wait --namespace %s --for=delete %s --timeout=2m" $namespace (join " " .)) }}
   {{- end }}
   {{- with $steps }}
-    {{- fail (printf "restore.file replaces all data, so no member may run. Run this first:\n  %s" (join "\n  " .)) }}
+    {{- include "quorate.fail" (list $ (printf "restore.file replaces all data, so no member may run. Run this first:\n  %s" (join "\n  " .))) }}
   {{- end }}
   {{- if and (gt $replicas 0) $otherClaims }}
-    {{- fail "Other members have volumes with the old data. Repeat this command with --set replicaCount=0. After the restore has succeeded, delete those volumes and scale up" }}
+    {{- include "quorate.fail" (list $ "Other members have volumes with the old data. Repeat this command with --set replicaCount=0. After the restore has succeeded, delete those volumes and scale up") }}
   {{- end }}
 
 {{- if not (has $firstClaim $claims) }}
@@ -59,7 +59,7 @@ kind: PersistentVolumeClaim
 metadata:
   name: {{ $firstClaim }}
   labels:
-    {{- include "quorate.selector" . | nindent 4 }}
+    {{- include "quorate.mergeLabels" (list (include "quorate.selector" .) .Values.commonLabels) | nindent 4 }}
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-weight: "-1"

@@ -1,3 +1,6 @@
+{{- if eq (toString .Values.enabled) "false" }}
+  {{- fail (printf "enabled=false needs a parent chart that lists this dependency with `condition: %s.enabled`" .Chart.Name) }}
+{{- end }}
 {{- $clientSecret := include "quorate.clientSecret" . }}
 {{- $peerSecret := include "quorate.peerSecret" . }}
 {{- /* The pod template must not depend on replicaCount or the chart version, because any change to it restarts every member. */}}
