@@ -3,6 +3,7 @@
  * validated later. An unknown flag or key is an error, so that a misspelled option does not silently keep its default.
  */
 import { messageOf } from '../lib/quorate-error.js';
+import { PASSWORD_VARIABLES } from './bitnami-password.js';
 import { readConfigFile } from './config-file.js';
 import { isOptionName, optionNames, optionsSchema, type OptionName } from './config-options.js';
 import { classifyEtcdOption, renamedOptions } from './etcd-options.js';
@@ -160,7 +161,7 @@ function readEtcdEnvironment(environment: Environment, ownConfigFile: string): S
   let path = '';
   for (const variable of Object.keys(environment).filter((name) => name.startsWith('ETCD_'))) {
     const [name, value] = [flagOf.get(variable), unquote(environment[variable] ?? '')];
-    if (value === '') continue;
+    if (value === '' || PASSWORD_VARIABLES.includes(variable)) continue;
     if (name === 'config-file') path = value;
     else if (name !== undefined) etcd.take(name, value, variable);
     else if (!NOT_ETCD_SETTINGS.test(variable)) etcd.warnings.push(unknownVariable(variable, [...flagOf.keys()]));

@@ -5,6 +5,7 @@
 import { inspect } from 'node:util';
 import type { z } from 'zod';
 import type { TokenKind } from './auth-token.js';
+import { type BitnamiPassword, bitnamiPassword } from './bitnami-password.js';
 import { clusterIdOf, memberIdOf } from './cluster-ids.js';
 import {
   isOptionName,
@@ -101,8 +102,10 @@ export interface ServerConfig {
   readonly maxRequestBytes: number;
   readonly maxTxnOps: number;
   readonly watchProgressIntervalMs: number;
-  /** If empty or absent, a new cluster starts with authentication disabled. */
+  /** Without this file or `readInitialRootPassword`, a new cluster starts with authentication disabled. */
   readonly initialRootPasswordFile?: string;
+  /** Set by ETCD_ROOT_PASSWORD or its _FILE form. It is a function, so that a printed configuration has no password. */
+  readonly readInitialRootPassword?: (() => string) | undefined;
   readonly authToken: TokenKind;
   /** Time after which an unused auth token of the `simple` (non-JWT) kind expires. */
   readonly authTokenTtlMs: number;
@@ -171,13 +174,23 @@ export function loadConfig(
   const { problems, refusals, etcdWarnings, isLogSetByEtcd } = merged;
   const { values, warnings } = purpose === 'serve' ? withoutUnusedDialFiles(merged) : merged;
   const config = configFrom(values, [...refusals, ...problems], purpose);
+  const password = purpose === 'serve' ? rootPasswordOf(config, environment) : { warnings: [] };
   return {
     action: 'run',
-    config,
-    warnings: [...warnings, ...exposureWarnings(config), ...wildcardPeerWarnings(config, values)],
+    config: { ...config, readInitialRootPassword: password.read },
+    warnings: [...warnings, ...password.warnings, ...exposureWarnings(config), ...wildcardPeerWarnings(config, values)],
     etcdWarnings,
     isLogSetByEtcd,
   };
+}
+
+/** Earlier releases ignored Bitnami's variables, so an unusable password stops only a member that may bootstrap. */
+function rootPasswordOf(config: ServerConfig, environment: Environment): BitnamiPassword {
+  const password = bitnamiPassword(environment, config.initialRootPasswordFile);
+  const { problem, warnings } = password;
+  if (problem === undefined) return password;
+  if (config.initialClusterState === 'new' && !holdsMember(config.dataDir)) throw new ConfigError([problem]);
+  return { ...password, warnings: [...warnings, `${problem}. Only a new cluster needs this password`] };
 }
 
 /** Drops an unusable peer client certificate that no peer URL needs, because earlier releases ignored its flags. */
@@ -270,6 +283,7 @@ function configFrom(
     maxTxnOps: values['max-txn-ops'],
     watchProgressIntervalMs: values['watch-progress-interval'],
     initialRootPasswordFile: values['initial-root-password-file'],
+    readInitialRootPassword: undefined,
     authToken: values['auth-token'],
     authTokenTtlMs: values['auth-token-ttl'] * 1_000,
     keptHistory: keptHistory(values),

@@ -21,6 +21,7 @@ const otherKinds: Readonly<Record<string, string>> = {
   logFormat: 'undefined',
   logOutputs: 'undefined',
   initialRootPasswordFile: 'undefined',
+  readInitialRootPassword: 'function',
 } satisfies Partial<Record<keyof ServerConfig, string>>;
 
 /** Checks that `given` came from `createConfig`. The caller may have changed fields, but not their types. */

@@ -5,7 +5,7 @@ import { decodeSavedSecret } from '../lib/saved-text.js';
 import type { Problem } from './tls-options.js';
 
 /** A larger file means that the path is wrong. */
-const FILE_BYTES_MAX = 4_096;
+export const PASSWORD_BYTES_MAX = 4_096;
 
 /** Returns the password, decoded like `quoratectl --password-file`. Throws an Error with the path and the reason. */
 export function readRootPassword(path: string): string {
@@ -13,7 +13,7 @@ export function readRootPassword(path: string): string {
     const found = statSync(path, { throwIfNoEntry: false });
     if (found === undefined) throw new Error('does not exist');
     if (!found.isFile()) throw new Error('is not a regular file');
-    if (found.size > FILE_BYTES_MAX) throw new Error(`has ${found.size} bytes, at most ${FILE_BYTES_MAX}`);
+    if (found.size > PASSWORD_BYTES_MAX) throw new Error(`has ${found.size} bytes, at most ${PASSWORD_BYTES_MAX}`);
     const password = decodeSavedSecret(readFileSync(path));
     if (password === '') throw new Error('is empty: it must contain the password');
     return password;

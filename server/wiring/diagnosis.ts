@@ -45,7 +45,8 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
     problemOf: (peer) => links.problemOf(peer),
     warnings: () => {
       const isEnabled = node.machine.auth.isEnabled || sources.isEnablingAuth();
-      const unused = (config.initialRootPasswordFile ?? '') === '' || isEnabled ? [] : [ROOT_PASSWORD_UNUSED];
+      const hasPassword = (config.initialRootPasswordFile ?? '') !== '' || config.readInitialRootPassword !== undefined;
+      const unused = hasPassword && !isEnabled ? [ROOT_PASSWORD_UNUSED] : [];
       return [...securityWarnings(config, isEnabled), ...unused, ...space.warnings(), ...sources.guard.warnings()];
     },
   });

@@ -6,13 +6,15 @@ import { messageOf } from '../lib/quorate-error.js';
 import { InitialRoot, type InitialRootParts } from '../member/auth/initial-root.js';
 import { nodeSecrets } from '../secrets/node-secrets.js';
 
-/** Returns undefined without `--initial-root-password-file`. Throws FatalError if the file has become unusable. */
+/** Returns undefined without an initial root password. Throws FatalError if the file has become unusable. */
 export function initialRootOf(
-  { initialRootPasswordFile: path = '' }: ServerConfig,
+  { initialRootPasswordFile: path = '', readInitialRootPassword }: ServerConfig,
   parts: Omit<InitialRootParts, 'secrets'>,
 ): InitialRoot | undefined {
   try {
-    return path === '' ? undefined : new InitialRoot({ ...parts, secrets: nodeSecrets }, readRootPassword(path));
+    const password = path === '' ? undefined : readRootPassword(path);
+    const read = password === undefined ? readInitialRootPassword : (): string => password;
+    return read === undefined ? undefined : new InitialRoot({ ...parts, secrets: nodeSecrets }, read);
   } catch (error) {
     throw new FatalError('badConfig', `initial-root-password-file: ${messageOf(error)}`, { cause: error });
   }

@@ -25,7 +25,7 @@ export interface InitialRootParts {
 }
 
 export const ROOT_PASSWORD_UNUSED =
-  'authentication is disabled: --initial-root-password-file applies only to a new cluster. See etcdctl auth enable';
+  'authentication is disabled: --initial-root-password-file and ETCD_ROOT_PASSWORD apply only to a new cluster. See etcdctl auth enable';
 
 const RETRY_MS = 100;
 const WARNING_INTERVAL_MS = 30_000;
@@ -34,7 +34,7 @@ export class InitialRoot {
   /** Why the member rejects client requests while `isOpen` is false. */
   readonly reason = 'this member is waiting for authentication to be enabled';
   readonly #parts: InitialRootParts;
-  readonly #password: string;
+  readonly #readPassword: () => string;
   readonly #requests: Requests;
   readonly #opened = createDeferred<void>();
   #isOpen = false;
@@ -45,9 +45,10 @@ export class InitialRoot {
   #warnedAt = 0;
   #timer: Timer | undefined;
 
-  constructor(parts: InitialRootParts, password: string) {
+  /** Only a new cluster calls `readPassword`. While it throws, the member rejects clients. */
+  constructor(parts: InitialRootParts, readPassword: () => string) {
     this.#parts = parts;
-    this.#password = password;
+    this.#readPassword = readPassword;
     this.#requests = new Requests(parts);
   }
 
@@ -103,7 +104,7 @@ export class InitialRoot {
       if (node.machine.auth.settings.tokenKey !== '') return;
       this.#isNew ||= isUnused(node.machine);
       if (!this.#isNew) return;
-      if (this.#hash === undefined) this.#hash = await secrets.hash(this.#password);
+      if (this.#hash === undefined) this.#hash = await secrets.hash(this.#readPassword());
       else await this.#propose(this.#nextChange(this.#hash));
     }
   }
@@ -124,7 +125,7 @@ export class InitialRoot {
     const { node, logger } = this.#parts;
     if (!node.machine.auth.isEnabled) logger.warn(ROOT_PASSWORD_UNUSED);
     else if (this.#isNew) logger.info('enabled authentication with the initial root password');
-    else logger.info('authentication is already enabled: --initial-root-password-file does not change the password');
+    else logger.info('authentication is already enabled: the initial root password does not replace the current one');
     this.#isOpen = true;
     this.#opened.resolve();
   }

@@ -22,7 +22,7 @@ async function started(): Promise<RunningMember> {
 
 function begin({ node, process }: RunningMember, password = 'secret'): InitialRoot {
   const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
-  const root = new InitialRoot({ node, clock: process, clusterId: 77n, secrets, logger }, password);
+  const root = new InitialRoot({ node, clock: process, clusterId: 77n, secrets, logger }, () => password);
   root.start();
   return root;
 }
