@@ -25,7 +25,7 @@ function hasSystemd(): boolean {
 /** Returns the output of `systemd-analyze` for a unit, with ExecStart replaced by a program that exists. */
 async function analyze(text: string, ...args: readonly string[]): Promise<string> {
   const file = join(scratch, 'quorate.service');
-  await writeFile(file, text.replace('ExecStart=quorate', `ExecStart=${process.execPath}`));
+  await writeFile(file, text.replaceAll('ExecStart=quorate', `ExecStart=${process.execPath}`));
   const { stdout, stderr } = await run('systemd-analyze', [...args, file]);
   return stderr + stdout;
 }
@@ -34,6 +34,11 @@ describe.runIf(needs('systemd-analyze', hasSystemd()))('the unit for systemd', (
   it('has no key that systemd does not know', async () => {
     expect(await analyze(unit, 'verify')).toBe('');
     expect(await analyze(unit.replace('RestartSec', 'RestartSecs'), 'verify')).toContain('RestartSecs');
+  });
+
+  it("stays valid with the drop-in for Debian's etcd package", async () => {
+    const dropIn = await readFile(resolve(import.meta.dirname, '../../deploy/systemd/debian-etcd.conf'), 'utf8');
+    expect(await analyze(unit + dropIn, 'verify')).toBe('');
   });
 
   it('leaves the process little that it could do to the machine', async () => {

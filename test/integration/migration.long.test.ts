@@ -3,7 +3,6 @@
  * commands of docs/operations/migration.md and the same environment. It runs only with QUORATE_EXPLORE=1.
  */
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -13,18 +12,12 @@ import { ApiServer } from '../harness/api-server.js';
 import { Authority } from '../harness/certificates.js';
 import { until } from '../harness/cluster.js';
 import { newerEtcdFolder, planMembers, quorateMain, requirePeer } from '../harness/etcd.js';
+import { guideBlock } from '../harness/migration-guide.js';
 import { type RunningProcess, startProcess } from '../harness/process.js';
 import { needsExplore } from '../harness/requirements.js';
 
 const MAPS = '/api/v1/namespaces/default/configmaps';
 const TIMEOUT_MS = 90_000;
-const guide = readFileSync(new URL('../../docs/operations/migration.md', import.meta.url), 'utf8');
-
-function guideBlock(name: string): string {
-  const [, script] = new RegExp(`<!-- docs: mentions ${name} -->\\s*\`\`\`sh\\n([^\`]*)`).exec(guide) ?? [];
-  if (script === undefined) throw new Error(`the guide has no block ${name}`);
-  return script;
-}
 
 /** Returns the environment of each member, which etcd and Quorate share. */
 async function planEnvironments(folder: string, tls: Readonly<Record<'ca' | 'cert' | 'key', string>>) {
