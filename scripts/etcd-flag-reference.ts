@@ -32,6 +32,7 @@ const QUORATE_ONLY: readonly OptionName[] = [
   'leave-on-scale-down',
   'peer-service',
   'pressure-compaction',
+  'small-revisions',
   'storage-engine',
   'watch-progress-interval',
 ];

@@ -80,6 +80,9 @@ const statefulSetOptions = {
   'advertise-client-domain': matching(/^(?=.{0,200}$)([\w-]{1,63}(\.[\w-]{1,63})*)?$/, 'a DNS domain')
     .prefault('')
     .describe('With --peer-service: domain of the advertised client URL, such as NAMESPACE.svc.cluster.local'),
+  'small-revisions': flag().describe(
+    'With --peer-service: bootstrap with revisions of at most 14 digits, for Lua clients',
+  ),
   'leave-on-scale-down': flag().describe(
     'With --peer-service: leave the cluster on a scale-down, and remove members that have no pod',
   ),

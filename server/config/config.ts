@@ -77,6 +77,8 @@ export interface ServerConfig {
   readonly joinsByItself: boolean;
   /** Whether the member leaves the cluster when a StatefulSet scale-down removes its pod. It rejoins on scale-up. */
   readonly leavesOnScaleDown: boolean;
+  /** If all initial members set it, a cluster with `joinsByItself` bootstraps with revisions of at most 14 digits. */
+  readonly smallRevisions?: boolean;
   /**
    * Peer URLs of the StatefulSet pods numbered after the initial members. May be empty. An initial member checks them
    * before it bootstraps, because they may still run the cluster after all initial members lost their data.
@@ -268,6 +270,7 @@ function configFrom(
     ...(values['confirm-cluster'] !== '' && { confirmCluster: BigInt(`0x${values['confirm-cluster']}`) }),
     joinsByItself: values['peer-service'] !== '',
     laterPeerUrls: laterPeerUrls(values),
+    smallRevisions: values['small-revisions'],
     leavesOnScaleDown: values['leave-on-scale-down'],
     initialClusterToken: values['initial-cluster-token'],
     clientTls: tlsSettings(values, clientTlsOptions),
@@ -345,6 +348,12 @@ function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
   }
   if (values['leave-on-scale-down'] && values['peer-service'] === '') {
     problems.push(['leave-on-scale-down', 'needs --peer-service, because it applies only to StatefulSet pods']);
+  }
+  if (values['small-revisions'] && values['peer-service'] === '') {
+    problems.push([
+      'small-revisions',
+      'needs --peer-service. Other clusters start at revision 1, and a restore takes --bump-revision',
+    ]);
   }
   if (values['advertise-client-domain'] !== '' && values['peer-service'] === '') {
     problems.push(['advertise-client-domain', 'needs --peer-service. Without it, set --advertise-client-urls']);

@@ -16,6 +16,7 @@ const otherKinds: Readonly<Record<string, string>> = {
   advertiseClientDomain: 'undefined',
   shortClientUrls: 'undefined',
   listenClientHttpUrls: 'undefined',
+  smallRevisions: 'undefined',
   maxLearners: 'undefined',
   maxConcurrentStreams: 'undefined',
   logFormat: 'undefined',

@@ -33,10 +33,10 @@ export function memberWrite(member: MemberRecord): StateWrite {
   return { kind: 'member', member };
 }
 
-/** Returns the writes that start revisions, fencing tokens and IDs at `number`, above those of any earlier cluster. */
-export function seedCounters(number: number): readonly StateWrite[] {
+/** Returns the writes that start fencing tokens and IDs at `number`, and the history at `revision`. */
+export function seedCounters(number: number, revision: number): readonly StateWrite[] {
   return [
-    { kind: 'compacted', revision: number },
+    { kind: 'compacted', revision },
     { kind: 'sessionClock', clock: { timeMs: 0, lastId: number } },
     { kind: 'grantClock', clock: { lastPlace: number, lastToken: number, changes: number } },
   ];

@@ -51,11 +51,10 @@ export interface MemberBootstrap {
   /** The initial Raft configuration. Empty for a member that joins an existing cluster. */
   readonly conf: ConfState;
   readonly members: readonly MemberInfo[];
-  /**
-   * A new store's first revision, which also starts its other counters, such as fencing tokens. Lower revisions count
-   * as compacted. Default: 1.
-   */
+  /** The start of a new store's counters, such as fencing tokens. Default: 1. */
   readonly firstNumber?: number;
+  /** At most `firstNumber`, which is the default. Lower revisions count as compacted. */
+  readonly firstRevision?: number;
 }
 
 /** The fields of the identity file that the first boot keeps. */
@@ -161,12 +160,12 @@ async function firstBoot(options: OpenMemberStoreOptions, origin: Origin, isJoin
       ...origin,
       isAlone: false,
     });
-  const { conf, members, firstNumber = FIRST_NUMBER } = bootstrap;
+  const { conf, members, firstNumber = FIRST_NUMBER, firstRevision = firstNumber } = bootstrap;
   const isSeeded = firstNumber > FIRST_NUMBER;
   const start = isSeeded ? { ...SEEDED_LOG_START, conf } : { index: 0, term: 0, conf };
-  const writes = [...members.map(memberWrite), ...(isSeeded ? seedCounters(firstNumber) : [])];
+  const writes = [...members.map(memberWrite), ...(isSeeded ? seedCounters(firstNumber, firstRevision) : [])];
   const ops = writes.map((write) => stateOp(FIRST_GENERATION, write));
-  const first = firstRecords(identity, { ...start, revision: firstNumber, level: 0 });
+  const first = firstRecords(identity, { ...start, revision: firstRevision, level: 0 });
   await engine.write([...first, ...ops], { sync: true });
 }
 

@@ -8,6 +8,7 @@ import type { RevisionTimes } from '../member/maintenance/revision-times.js';
 import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { PortCertificates } from './certificates.js';
 import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
+import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 import { ownVersion } from '../host/version.js';
 
 type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
@@ -47,11 +48,23 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
       const isEnabled = node.machine.auth.isEnabled || sources.isEnablingAuth();
       const hasPassword = (config.initialRootPasswordFile ?? '') !== '' || config.readInitialRootPassword !== undefined;
       const unused = hasPassword && !isEnabled ? [ROOT_PASSWORD_UNUSED] : [];
-      return [...securityWarnings(config, isEnabled), ...unused, ...space.warnings(), ...sources.guard.warnings()];
+      return [
+        ...securityWarnings(config, isEnabled),
+        ...unused,
+        ...revisionWarnings(config, node.machine.revision),
+        ...space.warnings(), ...sources.guard.warnings(),
+      ];
     },
   });
   if (space.compaction !== undefined) space.compaction.onCompacted = (event) => diagnosis.historyCompacted(event);
   return diagnosis;
+}
+
+function revisionWarnings({ smallRevisions }: ServerConfig, revision: number): string[] {
+  if (smallRevisions !== true || revision <= SMALL_REVISION_MAX) return [];
+  return [
+    'revisions have more than 14 digits: --small-revisions applies only if all initial members bootstrap with it',
+  ];
 }
 
 /** Returns the earliest expiry time of this member's certificates, or 0 if it has none. */

@@ -54,6 +54,7 @@ podSecurityContext: { supplementalGroups: [7] }
 securityContext: { readOnlyRootFilesystem: false }
 helperResources: { limits: { memory: 1Gi } }
 fullnameOverride: locks
+smallRevisions: true
 auth: { rootPasswordSecret: root }
 backup: { claimName: backups }
 extraVolumes: [{ name: tmp, emptyDir: {} }]
@@ -172,6 +173,7 @@ describe.skipIf(tools === undefined)('deploy/', () => {
     'persistence.accessMode=ReadWriteMany',
     'extraArgs[0]=log-level',
     'backup.keep=0',
+    'restore.bumpRevision=-1',
     'restore.file=--help',
     'fullnameOverride=Locks',
   ])('has a chart that refuses the value %s', async (value) => {
@@ -200,7 +202,7 @@ async function renderKind(kind: string, values: string, chart = ownChart): Promi
 
 describe.skipIf(tools === undefined)('the chart', () => {
   it('renders the same objects with the values of the first release, as --reuse-values passes them', async () => {
-    const added = `selectorName commonLabels
+    const added = `smallRevisions selectorName commonLabels
       fullnameOverride clusterDomain helperResources tls.certManager auth restore podLabels podSecurityContext
       securityContext platformAssignsIds extraVolumes extraVolumeMounts prometheusRule.backupOnly`.split(/\s+/);
     const without = (keys: string[]) => [...added, ...keys].flatMap((key) => ['--set', `${key}=null`]);
@@ -208,6 +210,11 @@ describe.skipIf(tools === undefined)('the chart', () => {
     const backups = ['--set', 'backup.claimName=backups,prometheusRule.enabled=true'];
     const defaults = ['schedule', 'keep', 'timeoutMinutes', 'alertAfterHours'].map((key) => `backup.${key}`);
     expect(await render(ownChart, ...backups, ...without(defaults))).toEqual(await render(ownChart, ...backups));
+  });
+
+  it('starts members with small revisions on request', async () => {
+    const { template } = await setOf(ownChart, '--set', 'smallRevisions=true');
+    expect(configOf(...startedAs('quorate-0', template.spec.containers[0])).smallRevisions).toBe(true);
   });
 
   it('gives quoratectl in the members the root password', async () => {
@@ -321,7 +328,7 @@ interface LiveObjects {
 }
 
 /** Renders a restore of `a.db`, with a copy of the chart in which `lookup` returns the given objects. A UID is the name. */
-async function renderRestore(given: LiveObjects): Promise<Rendered[]> {
+async function renderRestore(given: LiveObjects, ...args: readonly string[]): Promise<Rendered[]> {
   const { claims = ['backups'], pods = [], replicas, restored, before, job, values = 'replicaCount=3' } = given;
   const list = (names: readonly string[]) => ({ items: names.map((name) => ({ metadata: { name, uid: name } })) });
   const annotations = { 'quorate/restored-file': restored, 'quorate/claims-before-restore': JSON.stringify(before) };
@@ -340,7 +347,7 @@ async function renderRestore(given: LiveObjects): Promise<Rendered[]> {
   }
   const defaults =
     'backup.claimName=backups,restore.file=a.db,extraArgs={--storage-engine=classic-level,--log-level=debug}';
-  return render(chart, '--skip-tests', '--set', defaults, '--set', values);
+  return render(chart, '--skip-tests', '--set', defaults, '--set', values, ...args);
 }
 
 describe.skipIf(tools === undefined)('a name that both the chart and the values define', () => {
@@ -423,6 +430,15 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     const set = (await renderRestore(live)).find(({ kind }) => kind === 'StatefulSet');
     const { annotations } = (set?.metadata ?? {}) as { readonly annotations?: Readonly<Record<string, string>> };
     expect(annotations?.['quorate/claims-before-restore']).toBe(recorded);
+  });
+
+  // As in a values file, --set-json yields floats, which Helm would print as 2e+09.
+  it.each([
+    ['restore.bumpRevision=2000000000', '2000000000'],
+    ['smallRevisions=true', '1000000000'],
+    ['smallRevisions=true,restore.bumpRevision=0', '0'],
+  ])('with %s, bumps the revision by %s', async (values, bump) => {
+    expect(JSON.stringify(await renderRestore({}, '--set-json', values))).toContain(`"--bump-revision=${bump}"`);
   });
 
   it('admits the Job to the peer port', async () => {

@@ -4,6 +4,8 @@ replicaCount: 3
 foundingSize: 3
 # Members leave the cluster automatically on scale-down. Gives the pods RBAC permission to read their StatefulSet.
 leaveOnScaleDown: true
+# Revisions of at most 14 digits, which Lua clients such as APISIX need. Set it before installation: revisions never get shorter.
+smallRevisions: false
 # Name of the StatefulSet, and prefix of all other names (NAME below). Never change it after installation: the volumes are named after it.
 fullnameOverride: ""
 # The label app.kubernetes.io/name in all selectors. Empty uses "quorate", or the alias of a subchart. Immutable after installation.
@@ -67,6 +69,9 @@ restore:
   # A file on the volume backup.claimName. It replaces all data, once, before the members start: see docs/operations/kubernetes.md.
   # Helm must have access to the cluster, so `helm template` and Argo CD cannot use this value.
   file: ""
+  # Added to the backup's revision (--bump-revision). It must exceed the number of revisions created since the backup.
+  # null continues at a revision derived from the clock, or adds 1000000000 with smallRevisions.
+  bumpRevision: null
 
 networkPolicy:
   enabled: true

@@ -29,9 +29,18 @@ const NUMBERS_PER_MS = 4_000;
  */
 const NUMBERS_LEFT_MIN = 2 ** 50;
 
-/** Returns a disk ID that consists of the unique `name` and the creation time. */
-export function datedDisk(name: string, createdMs: number): string {
-  return `${name}@${Math.max(0, createdMs)}`;
+/** Lua's JSON library rounds numbers to 14 digits. */
+export const SMALL_REVISION_MAX = 10 ** 14 - 1;
+/** With `--small-revisions`, the first revision grows this much per millisecond. Unlike tokens, a write uses only one. */
+const SMALL_REVISIONS_PER_MS = 100;
+/** The cap of a small first revision, reached in 2054. It leaves 10^13 revisions of 14 digits. */
+const SMALL_FIRST_REVISION_MAX = 9 * 10 ** 13;
+/** Precedes the creation time in a disk ID, where releases without `--small-revisions` take it as part of the name. */
+const SMALL_MARK = '+small';
+
+/** Returns a disk ID that consists of the unique `name`, the member's `--small-revisions` and the creation time. */
+export function datedDisk(name: string, createdMs: number, smallRevisions = false): string {
+  return `${name}${smallRevisions ? SMALL_MARK : ''}@${Math.max(0, createdMs)}`;
 }
 
 /** Returns the creation time in a disk ID, or undefined if it has none. */
@@ -45,7 +54,7 @@ export function isDated(disk: string): boolean {
 }
 
 /**
- * Returns a new cluster's first revision, derived from the creation times in the initial members' data directory IDs.
+ * Returns a new cluster's first fencing token, derived from the creation times in the initial members' disk IDs.
  * All members that know the same IDs compute the same number.
  */
 export function firstNumberOf(founders: BootstrapDisks): number {
@@ -53,6 +62,18 @@ export function firstNumberOf(founders: BootstrapDisks): number {
   const newest = Math.max(...made.map((ms) => ms ?? Infinity));
   if (!Number.isFinite(newest)) return FIRST_NUMBER;
   return numberAt(newest);
+}
+
+/** Returns whether all initial members requested small revisions, which also proves that their releases support them. */
+export function hasSmallRevisions(founders: BootstrapDisks): boolean {
+  return founders.size > 0 && [...founders.values()].every((disk) => disk.includes(`${SMALL_MARK}@`));
+}
+
+/** Returns a new cluster's first revision. Like `firstNumberOf`, it depends only on the disk IDs. */
+export function firstRevisionOf(founders: BootstrapDisks): number {
+  const number = firstNumberOf(founders);
+  if (!hasSmallRevisions(founders)) return number;
+  return Math.min(Math.ceil(number / (NUMBERS_PER_MS / SMALL_REVISIONS_PER_MS)), SMALL_FIRST_REVISION_MAX);
 }
 
 /**

@@ -99,6 +99,11 @@ spec:
             - restore
           args:
             - {{ quote $file }}
+            {{- if not (kindIs "invalid" .Values.restore.bumpRevision) }}
+            - --bump-revision={{ int64 .Values.restore.bumpRevision }}
+            {{- else if .Values.smallRevisions }}
+            - --bump-revision=1000000000
+            {{- end }}
             {{- range .Values.extraArgs }}
             {{- if regexMatch "^--(storage-engine|data-dir|peer-service)=" . }}
             - {{ quote . }}

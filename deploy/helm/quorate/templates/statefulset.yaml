@@ -77,6 +77,9 @@ spec:
             {{- if .Values.leaveOnScaleDown }}
             - --leave-on-scale-down
             {{- end }}
+            {{- if .Values.smallRevisions }}
+            - --small-revisions
+            {{- end }}
             - --listen-client-urls={{ include "quorate.clientScheme" . }}://0.0.0.0:2379
             - --listen-peer-urls={{ ternary "https" "http" (not (empty $peerSecret)) }}://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381

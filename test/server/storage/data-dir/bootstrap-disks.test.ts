@@ -2,7 +2,12 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TOKENS_PER_GRANT_MAX } from '../../../../server/state/grant/grant-limits.js';
-import { datedDisk, firstNumberOf, type BootstrapDisks } from '../../../../server/storage/data-dir/bootstrap-disks.js';
+import {
+  datedDisk,
+  firstNumberOf,
+  firstRevisionOf,
+  type BootstrapDisks,
+} from '../../../../server/storage/data-dir/bootstrap-disks.js';
 import { MemoryIdentityFile, readIdentity, writeIdentity } from '../../../../server/storage/data-dir/identity.js';
 
 const founders = (...disks: readonly string[]): BootstrapDisks =>
@@ -41,6 +46,27 @@ describe('the first number', () => {
         expect(Number.isSafeInteger((later ?? 0) + 2 ** 49)).toBe(true);
       }),
     );
+  });
+});
+
+describe('a small first revision', () => {
+  const small = (ms: number): string => datedDisk('d', ms, true);
+
+  it.each([0, NOW, Date.UTC(2060, 0), 8.64e15])(
+    'has at most 14 digits at time %i, and leaves the tokens unchanged',
+    (ms) => {
+      expect(String(firstRevisionOf(founders(small(ms))))).toMatch(/^[1-9]\d{0,13}$/);
+      expect(firstNumberOf(founders(small(ms)))).toBe(firstNumberOf(madeAt(ms)));
+    },
+  );
+
+  it('grows by 100,000 per second', () => {
+    expect(firstRevisionOf(founders(small(NOW + 1_000))) - firstRevisionOf(founders(small(NOW)))).toBe(100_000);
+  });
+
+  it.each([datedDisk('d', NOW), 'undated'])("gives way to the older releases' revision beside the disk %s", (other) => {
+    const disks = founders(small(NOW + 1), other);
+    expect(firstRevisionOf(disks)).toBe(firstNumberOf(disks));
   });
 });
 
