@@ -441,6 +441,17 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     expect(JSON.stringify(await renderRestore({}, '--set-json', values))).toContain(`"--bump-revision=${bump}"`);
   });
 
+  it.each([
+    ['replicaCount=0', true],
+    ['replicaCount=2,restore.waitForMajority=null', true],
+    ['replicaCount=1,foundingSize=1', true],
+    ['replicaCount=1', false],
+    ['replicaCount=2,foundingSize=4', false],
+    ['replicaCount=0,restore.waitForMajority=false', false],
+  ])('with %s, waits for a majority: %s', async (values, waits) => {
+    expect(JSON.stringify(await renderRestore({ values })).includes('"--wait-for-majority"')).toBe(waits);
+  });
+
   it('admits the Job to the peer port', async () => {
     const objects = await renderRestore({});
     const labels = {
@@ -460,7 +471,11 @@ describe.skipIf(tools === undefined)('restore.file', () => {
       { kind: 'PersistentVolumeClaim', metadata: { name: 'data-quorate-0', labels: set.selector.matchLabels } },
       {
         kind: 'Job',
-        spec: { template: { spec: { containers: [{ args: ['a.db', '--storage-engine=classic-level'] }] } } },
+        spec: {
+          template: {
+            spec: { containers: [{ args: ['a.db', '--wait-for-majority', '--storage-engine=classic-level'] }] },
+          },
+        },
       },
     ]);
     expect(await tools?.validationErrors(objects)).toBe('');
@@ -476,6 +491,11 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     ['on a scale-up without the old volumes', { ...restored, claims: first }, []],
     ['on a scale-up with new volumes of the same names', { ...restored, before: { 'data-quorate-1': 'old' } }, []],
     ['on a return to the old volumes', { ...restored, claims: ['data-quorate-1'], values: 'restore.file=' }, []],
+    [
+      'on a scale-up to a minority that does not wait',
+      { ...restored, claims: first, values: 'replicaCount=1,restore.waitForMajority=false' },
+      [],
+    ],
     ['after a failed restore', { claims: first, replicas: 0, pods: ['quorate-restore-x1'] }, ['Job']],
     ['after a restore of another file', { claims: first, replicas: 0, restored: 'b.db' }, ['Job']],
     ['in a restored cluster', { claims: all, replicas: 3, pods: ['quorate-0'], restored: 'a.db' }, []],
@@ -489,6 +509,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     [{ claims: first, replicas: 0, pods: ['quorate-2'] }, '--for=delete pod/quorate-2 '],
     [stopped, 'Repeat this command with --set replicaCount=0'],
     [restored, deleteOld],
+    [{ ...restored, claims: first, values: 'replicaCount=1' }, 'Start with --set replicaCount=2'],
     [{ ...restored, values: 'restore.file=' }, deleteOld],
     [{ ...stopped, job: { succeeded: 1 }, values: 'restore.file=' }, 'did not see the Job quorate-restore finish'],
     [{ ...stopped, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],

@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { quorateMain } from '../harness/etcd.js';
 import { needsLinux } from '../harness/requirements.js';
 
 const scripts = resolve(import.meta.dirname, '../../deploy/helm/quorate/scripts');
@@ -44,6 +45,16 @@ describe.runIf(needsLinux())('the jobs of the chart', () => {
 
   it('a restore replaces the data', () => {
     expect(runJob('restore.sh', 'echo "$@"', 'a.db')).toMatchObject({ status: 0, lines: ['restore a.db --replace'] });
+  });
+
+  it('a restore passes --wait-for-majority to this release, and omits it with a notice for an older image', () => {
+    const linesWith = (help: string): string[] =>
+      runJob('restore.sh', `if [ "$2" = --help ]; then ${help}; else echo "$@"; fi`, 'a.db', '--wait-for-majority')
+        .lines;
+    expect(linesWith(`'${process.execPath}' '${quorateMain}' "$@"`)).toEqual([
+      'restore a.db --wait-for-majority --replace',
+    ]);
+    expect(linesWith('echo Usage')).toEqual([expect.stringContaining('too old'), 'restore a.db --replace']);
   });
 
   it('a failed restore keeps its exit code and lists the files', () => {

@@ -72,6 +72,8 @@ restore:
   # Added to the backup's revision (--bump-revision). It must exceed the number of revisions created since the backup.
   # null continues at a revision derived from the clock, or adds 1000000000 with smallRevisions.
   bumpRevision: null
+  # The restored member serves only once a majority of the foundingSize initial pods runs. Set to false if you run fewer replicas.
+  waitForMajority: true
 
 networkPolicy:
   enabled: true

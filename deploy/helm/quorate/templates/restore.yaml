@@ -5,8 +5,14 @@
 {{- $replicas := int .Values.replicaCount }}
 {{- $set := lookup "apps/v1" "StatefulSet" $namespace $name }}
 {{- $isRestored := eq (dig "metadata" "annotations" "quorate/restored-file" "" $set) $file }}
+{{- $majority := div .Values.foundingSize 2 | add1 }}
+{{- $isMinority := and (gt $replicas 0) (lt $replicas $majority) }}
+{{- $waits := ne (toString (.Values.restore).waitForMajority) "false" }}
 {{- if and (gt $replicas 0) (or (not $file) $isRestored) }}
   {{- include "quorate.checkStartAfterRestore" . }}
+  {{- if and $waits $isMinority (dig "metadata" "annotations" "quorate/claims-before-restore" "" $set) }}
+    {{- include "quorate.fail" (list $ (printf "The restored member waits for %d of the initial pods, but replicaCount is %d. Start with --set replicaCount=%d and then scale down. Or repeat the whole restore with --set restore.waitForMajority=false" $majority $replicas $majority)) }}
+  {{- end }}
 {{- end }}
 
 {{- if $file }}
@@ -99,6 +105,10 @@ spec:
             - restore
           args:
             - {{ quote $file }}
+            {{- /* A minority would wait for ever. It need not wait, because the checks above found no other member's volume. */}}
+            {{- if and $waits (not $isMinority) }}
+            - --wait-for-majority
+            {{- end }}
             {{- if not (kindIs "invalid" .Values.restore.bumpRevision) }}
             - --bump-revision={{ int64 .Values.restore.bumpRevision }}
             {{- else if .Values.smallRevisions }}
