@@ -10,7 +10,7 @@ import type { Joined } from './rules/join-rules.js';
 import { type RestoredParts, settleRestore } from './restored-cluster.js';
 import type { Logger } from '../lib/logger.js';
 import type { EngineName } from '../storage/engine/engine.js';
-import { firstNumberOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
+import { firstNumberOf, firstRevisionOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import {
   checkRestored,
   type IdentityFile,
@@ -127,5 +127,8 @@ function initialStateOf(config: ServerConfig, founders: BootstrapDisks): Initial
   const { initialCluster } = config;
   const conf = { voters: initialCluster.map(({ id }) => id), learners: [] };
   const members = initialCluster.map(({ id, name, peerUrls }) => ({ id, name, peerUrls, clientUrls: [] }));
-  return { identity: config, bootstrap: { conf, members, firstNumber: firstNumberOf(founders) } };
+  return {
+    identity: config,
+    bootstrap: { conf, members, firstNumber: firstNumberOf(founders), firstRevision: firstRevisionOf(founders) },
+  };
 }

@@ -47,7 +47,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
     if (callers !== undefined) return { kind: 'lost', callers };
     if (!joinsByItself) return { kind: 'bootstrapped', founders: new Map() };
   }
-  const disk = stored?.founders.get(memberId) ?? newDiskId(joinsByItself);
+  const disk = stored?.founders.get(memberId) ?? newDiskId(config);
   const note = (founders: BootstrapDisks): Promise<void> =>
     writeIdentity(identityFile, { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false });
   let reported: BootstrapDisks = new Map([[memberId, disk]]);
@@ -89,9 +89,9 @@ function joinAdvice(reasons: readonly string[]): { readonly advice?: string } {
  * includes the current time. If all such members lose their disks, they bootstrap a new cluster unnoticed. That cluster
  * uses the time to start its revisions and fencing tokens above those of the lost cluster.
  */
-function newDiskId(joinsByItself: boolean): string {
+function newDiskId({ joinsByItself, smallRevisions }: ServerConfig): string {
   const name = randomBytes(8).toString('hex');
-  return joinsByItself ? datedDisk(name, systemClock.wallTime()) : name;
+  return joinsByItself ? datedDisk(name, systemClock.wallTime(), smallRevisions) : name;
 }
 
 async function pollPeers(others: readonly InitialMember[], certificates: Certificates | undefined): Promise<Responses> {

@@ -20,6 +20,7 @@ let urls: Readonly<Record<string, string>> = {};
 let lines: string[] = [];
 /** The data directory of the member `late`, or undefined to keep its data in memory. */
 let folder: string | undefined;
+let withSmallRevisions: readonly string[] = [];
 
 afterEach(async () => {
   await Promise.all(clients.splice(0).map((client) => client.close({ timeout: 1_000 })));
@@ -32,6 +33,7 @@ async function place(...names: readonly string[]): Promise<void> {
   const ports = await Promise.all(names.map(() => freePort()));
   urls = Object.fromEntries(names.map((name, at) => [name, `http://127.0.0.1:${ports[at]}`]));
   lines = [];
+  withSmallRevisions = [];
 }
 
 /**
@@ -56,7 +58,8 @@ function start(
   const log = (text: string): number => lines.push(`${name}: ${text}`);
   const logger = { ...silentLogger, info: log, warn: log, error: log };
   const laterPeerUrls = ['late', 'later'].flatMap((each) => urls[each] ?? []).map(parseEndpointUrl);
-  const server = startServer({ ...config, joinsByItself, laterPeerUrls }, { logger, signal });
+  const smallRevisions = withSmallRevisions.includes(name);
+  const server = startServer({ ...config, joinsByItself, laterPeerUrls, smallRevisions }, { logger, signal });
   running.set(name, server);
   return server;
 }
@@ -112,6 +115,28 @@ it('three members continue at higher revisions, cancel old watches, and let a fo
   expectLater(await numbersOf(late), later);
 });
 
+it('small revisions have at most 14 digits, and rise with the tokens after a second bootstrap', async () => {
+  await place('a', 'b', 'c', 'late');
+  withSmallRevisions = ['a', 'b', 'c'];
+  await Promise.all([start('a'), start('b'), start('c')]);
+  const earlier = await numbersOf(await clientOf(start('late')));
+  await stop('a', 'b', 'c', 'late');
+  const [first] = [start('a'), start('b'), start('c')];
+  const later = await numbersOf(await clientOf(first));
+  expectLater(later, earlier);
+  expect(later.revision).toBeLessThan(1e14);
+  expect(earlier.token).toBeGreaterThan(30 * earlier.revision);
+});
+
+it('members agree on large revisions if one of them lacks --small-revisions, and the others warn', async () => {
+  await place('a', 'b', 'c');
+  withSmallRevisions = ['a', 'b'];
+  const [a, , c] = await Promise.all([clientOf(start('a')), clientOf(start('b')), clientOf(start('c'))]);
+  const { revision } = await a.kv.put('k', 'v');
+  expect((await c.kv.get('k'))?.modRevision).toBe(revision);
+  expect((await a.admin.maintenance.status()).warnings.join()).toContain('more than 14 digits');
+});
+
 it('a single member continues at higher revisions', async () => {
   await place('a');
   const earlier = await numbersOf(await clientOf(start('a')));
@@ -162,6 +187,7 @@ it('three members wait for a later member whose pod exists but does not respond 
   await untilVoting(late, late);
   await stop('a', 'b', 'c', 'late');
   lines = [];
+  withSmallRevisions = [];
   const stopping = new AbortController();
   const emptied = ['a', 'b', 'c'].map((name) => start(name, true, undefined, stopping.signal));
   for (const name of ['a', 'b', 'c']) running.delete(name);
