@@ -100,10 +100,15 @@ async function runImport(
       revision = backupRevision(backup);
       // Queues and partitions use revisions as fencing tokens, so data of Quorate keeps the default of a restore.
       const isFromEtcd = ownRecords(backup).next().done === true;
-      const bumpRevision = args.bumpRevision ?? (isFromEtcd ? REVISION_MARGIN : undefined);
+      const bumpRevision =
+        args.bumpRevision ?? (isFromEtcd && config.smallRevisions !== true ? REVISION_MARGIN : undefined);
       const status = source && (await sourceStatus(source));
       if (status !== undefined)
-        refuseReuse(revision, status.revision, bumpRevision ?? defaultBump(revision, clock.wallTime()));
+        refuseReuse(
+          revision,
+          status.revision,
+          bumpRevision ?? defaultBump(revision, clock.wallTime(), config.smallRevisions),
+        );
       // The live list comes first, because a snapshot of etcd can still contain members from before a restore.
       const members = (status && (await sourceMembers(status.endpoint, source))) ?? savedMembers(backup);
       const chosen = chooseMembers(members, args.others, environment);

@@ -16,10 +16,11 @@ FILE may be compressed with gzip, and may be a pipe, or - for stdin.
 
   --bump-revision N   continue N revisions after the backup's last revision. 0 keeps all history, and is safe only if nothing was written
                       after the backup. Default: above every revision that the old cluster can have issued, which has 15 digits.
-                      For Lua clients, which write only 14, use 1000000000. Fencing tokens of locks always continue above all old tokens
+                      Fencing tokens of locks always continue above all old tokens
   --replace           replace existing data once the restore has succeeded, and keep it in <data-dir>.before-restore. Fails while a
                       member runs on the data directory or a peer accepts connections
   --skip-hash-check   accept a file without a checksum, such as a copy of etcd's member/snap/db
+  --small-revisions   continue at a revision of at most 14 digits, for Lua clients. It still grows with the time of the restore
   --wait-for-majority serve only after a majority of --initial-cluster has agreed on the restored cluster. Recommended: without it, a
                       restored member may serve alone while the other members still hold the old cluster
 

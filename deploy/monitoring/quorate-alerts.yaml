@@ -150,3 +150,16 @@ groups:
         annotations:
           summary: "{{ $value | humanize }} watchers at {{ $labels.instance }} lag behind because their clients read too slowly."
           description: Check for clients that are paused, or that process each event slowly.
+      - alert: QuorateClusterProvisional
+        expr: quorate_cluster_provisional == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Member {{ $labels.instance }} serves a restored cluster that a majority of its members has not joined.
+          description: "`quoratectl doctor` names the members. Add them, and make sure that they do not run the old cluster."
+      - alert: QuorateClusterConflict
+        expr: quorate_cluster_conflict == 1
+        labels: { severity: critical }
+        annotations:
+          summary: Member {{ $labels.instance }} has found a second cluster among its peers. A lock may have had two holders.
+          description: The member's log names both clusters, and shows whether the member has stopped. Keep one cluster, and stop the other.

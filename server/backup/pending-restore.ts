@@ -28,7 +28,7 @@ export function pendingRestoreOf(job: PendingJob, backup: BoltReader): PendingRe
   const pending: PendingRestore = {
     name: config.name,
     peerUrls: initialAdvertisePeerUrls.map(({ url }) => url),
-    restoreId: idOf(backup, JSON.stringify([bumpRevision, names])),
+    restoreId: idOf(backup, JSON.stringify([bumpRevision ?? (config.smallRevisions === true ? 'small' : null), names])),
     others: initialCluster.filter(({ name }) => name !== config.name).map(({ name, peerUrls }) => ({ name, peerUrls })),
     waitsFor: waitsForMajority ? 'majority' : defaultWait,
     isImport,

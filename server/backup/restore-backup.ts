@@ -67,6 +67,7 @@ async function restoreTo(path: string, job: RestoreJob): Promise<readonly string
       verify,
       pendingRestore,
       members: membersOf(config, identity),
+      smallRevisions: config.smallRevisions,
       nowMs: clock.wallTime(),
       newKey: () => nodeSecrets.newKey(),
       attachLease: (key, lease) => leased.attach(key, lease),

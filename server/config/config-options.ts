@@ -81,7 +81,7 @@ const statefulSetOptions = {
     .prefault('')
     .describe('With --peer-service: domain of the advertised client URL, such as NAMESPACE.svc.cluster.local'),
   'small-revisions': flag().describe(
-    'With --peer-service: bootstrap with revisions of at most 14 digits, for Lua clients',
+    'Restore, or bootstrap with --peer-service, at a revision of at most 14 digits, for Lua clients',
   ),
   'leave-on-scale-down': flag().describe(
     'With --peer-service: leave the cluster on a scale-down, and remove members that have no pod',

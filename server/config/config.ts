@@ -77,7 +77,7 @@ export interface ServerConfig {
   readonly joinsByItself: boolean;
   /** Whether the member leaves the cluster when a StatefulSet scale-down removes its pod. It rejoins on scale-up. */
   readonly leavesOnScaleDown: boolean;
-  /** If all initial members set it, a cluster with `joinsByItself` bootstraps with revisions of at most 14 digits. */
+  /** Keeps revisions at 14 digits after a restore, and after a bootstrap with `joinsByItself` if all members set it. */
   readonly smallRevisions?: boolean;
   /**
    * Peer URLs of the StatefulSet pods numbered after the initial members. May be empty. An initial member checks them
@@ -86,7 +86,7 @@ export interface ServerConfig {
   readonly laterPeerUrls: readonly EndpointUrl[];
   readonly forceNewCluster: boolean;
   /** The ID of a provisional or stopped cluster that the operator has chosen to keep. */
-  readonly confirmCluster?: bigint;
+  readonly confirmCluster?: bigint | undefined;
   readonly initialClusterToken: string;
   /** TLS settings of the client and metrics URLs. */
   readonly clientTls: TlsSettings;
@@ -267,7 +267,7 @@ function configFrom(
     discoverySrvName: values['discovery-srv-name'],
     initialClusterState: values['initial-cluster-state'],
     forceNewCluster: values['force-new-cluster'],
-    ...(values['confirm-cluster'] !== '' && { confirmCluster: BigInt(`0x${values['confirm-cluster']}`) }),
+    confirmCluster: values['confirm-cluster'] === '' ? undefined : BigInt(`0x${values['confirm-cluster']}`),
     joinsByItself: values['peer-service'] !== '',
     laterPeerUrls: laterPeerUrls(values),
     smallRevisions: values['small-revisions'],
@@ -348,12 +348,6 @@ function constraintProblems(values: OptionValues, purpose: Purpose): Problem[] {
   }
   if (values['leave-on-scale-down'] && values['peer-service'] === '') {
     problems.push(['leave-on-scale-down', 'needs --peer-service, because it applies only to StatefulSet pods']);
-  }
-  if (values['small-revisions'] && values['peer-service'] === '') {
-    problems.push([
-      'small-revisions',
-      'needs --peer-service. Other clusters start at revision 1, and a restore takes --bump-revision',
-    ]);
   }
   if (values['advertise-client-domain'] !== '' && values['peer-service'] === '') {
     problems.push(['advertise-client-domain', 'needs --peer-service. Without it, set --advertise-client-urls']);

@@ -17,6 +17,7 @@ const otherKinds: Readonly<Record<string, string>> = {
   shortClientUrls: 'undefined',
   listenClientHttpUrls: 'undefined',
   smallRevisions: 'undefined',
+  confirmCluster: 'bigint',
   maxLearners: 'undefined',
   maxConcurrentStreams: 'undefined',
   logFormat: 'undefined',

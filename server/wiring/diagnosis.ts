@@ -52,7 +52,8 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
         ...securityWarnings(config, isEnabled),
         ...unused,
         ...revisionWarnings(config, node.machine.revision),
-        ...space.warnings(), ...sources.guard.warnings(),
+        ...space.warnings(),
+        ...sources.guard.warnings(),
       ];
     },
   });
@@ -63,7 +64,7 @@ export function diagnosisOf(sources: DiagnosisSources): NodeDiagnosis {
 function revisionWarnings({ smallRevisions }: ServerConfig, revision: number): string[] {
   if (smallRevisions !== true || revision <= SMALL_REVISION_MAX) return [];
   return [
-    'revisions have more than 14 digits: --small-revisions applies only if all initial members bootstrap with it',
+    'revisions have more than 14 digits: --small-revisions applies only to a restore, or to a bootstrap with it on all members',
   ];
 }
 

@@ -434,22 +434,26 @@ describe.skipIf(tools === undefined)('restore.file', () => {
 
   // As in a values file, --set-json yields floats, which Helm would print as 2e+09.
   it.each([
-    ['restore.bumpRevision=2000000000', '2000000000'],
-    ['smallRevisions=true', '1000000000'],
-    ['smallRevisions=true,restore.bumpRevision=0', '0'],
-  ])('with %s, bumps the revision by %s', async (values, bump) => {
-    expect(JSON.stringify(await renderRestore({}, '--set-json', values))).toContain(`"--bump-revision=${bump}"`);
+    ['restore.bumpRevision=2000000000', '--bump-revision=2000000000'],
+    ['smallRevisions=true', '--small-revisions'],
+    ['smallRevisions=true,restore.bumpRevision=0', '--bump-revision=0'],
+  ])('with %s, restores with %s', async (values, flag) => {
+    expect(JSON.stringify(hooksOf(await renderRestore({}, '--set-json', values)))).toContain(`"${flag}"`);
   });
 
   it.each([
     ['replicaCount=0', true],
-    ['replicaCount=2,restore.waitForMajority=null', true],
+    ['replicaCount=2', true],
     ['replicaCount=1,foundingSize=1', true],
     ['replicaCount=1', false],
     ['replicaCount=2,foundingSize=4', false],
     ['replicaCount=0,restore.waitForMajority=false', false],
   ])('with %s, waits for a majority: %s', async (values, waits) => {
-    expect(JSON.stringify(await renderRestore({ values })).includes('"--wait-for-majority"')).toBe(waits);
+    expect(
+      JSON.stringify(await renderRestore({ values: `restore.waitForMajority=true,${values}` })).includes(
+        '"--wait-for-majority"',
+      ),
+    ).toBe(waits);
   });
 
   it('admits the Job to the peer port', async () => {
@@ -473,7 +477,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
         kind: 'Job',
         spec: {
           template: {
-            spec: { containers: [{ args: ['a.db', '--wait-for-majority', '--storage-engine=classic-level'] }] },
+            spec: { containers: [{ args: ['a.db', '--storage-engine=classic-level'] }] },
           },
         },
       },
@@ -491,11 +495,7 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     ['on a scale-up without the old volumes', { ...restored, claims: first }, []],
     ['on a scale-up with new volumes of the same names', { ...restored, before: { 'data-quorate-1': 'old' } }, []],
     ['on a return to the old volumes', { ...restored, claims: ['data-quorate-1'], values: 'restore.file=' }, []],
-    [
-      'on a scale-up to a minority that does not wait',
-      { ...restored, claims: first, values: 'replicaCount=1,restore.waitForMajority=false' },
-      [],
-    ],
+    ['on a scale-up to a minority that does not wait', { ...restored, claims: first, values: 'replicaCount=1' }, []],
     ['after a failed restore', { claims: first, replicas: 0, pods: ['quorate-restore-x1'] }, ['Job']],
     ['after a restore of another file', { claims: first, replicas: 0, restored: 'b.db' }, ['Job']],
     ['in a restored cluster', { claims: all, replicas: 3, pods: ['quorate-0'], restored: 'a.db' }, []],

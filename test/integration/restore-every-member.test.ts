@@ -127,6 +127,19 @@ it('the members form one cluster with higher revisions and tokens, also when the
   }
 });
 
+it('--small-revisions keeps revisions at 14 digits, and rising when the file is restored again', async () => {
+  let before = { revision: 0, token: last.token };
+  for (const run of ['small', 'small-again']) {
+    await restore('a', run, backup, '--small-revisions', '--initial-cluster=');
+    const next = await writeAndLock(await start('a', run, {}, { 'initial-cluster': undefined }));
+    expect(next.revision).toBeGreaterThan(before.revision);
+    expect(next.revision).toBeLessThan(1e14);
+    expect(next.token).toBeGreaterThan(before.token);
+    before = next;
+    await stopAll();
+  }
+});
+
 it('a member first waits for the first member, and does not join one that restored something else', async () => {
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);

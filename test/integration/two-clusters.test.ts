@@ -33,7 +33,7 @@ async function machines({ expect, onTestFinished }: TestContext) {
   const start = (name: Name, flags = {}): Promise<RunningServer> => {
     logs[name] = '';
     const log = (text: string, facts?: object): void => {
-      logs[name] += `${text} ${facts !== undefined && 'reasons' in facts ? facts.reasons : ''}\n`;
+      logs[name] += `${text} ${facts !== undefined && 'reasons' in facts ? JSON.stringify(facts.reasons) : ''}\n`;
     };
     const config = createConfig({
       name,
@@ -95,12 +95,15 @@ async function machines({ expect, onTestFinished }: TestContext) {
 
 async function write(server: RunningServer, value: string): Promise<void> {
   const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
-  await client.kv.put('k', value).finally(() => client.close());
+  await client.kv.put('k', value);
+  await client.close();
 }
 
 async function read(server: RunningServer): Promise<string | undefined> {
   const client = await connect(server, { timeout: 30_000, connectTimeout: 30_000 });
-  return (await client.kv.get('k').finally(() => client.close()))?.text();
+  const found = await client.kv.get('k');
+  await client.close();
+  return found?.text();
 }
 
 const clusterOf = async (server: RunningServer) =>

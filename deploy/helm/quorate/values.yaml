@@ -70,10 +70,10 @@ restore:
   # Helm must have access to the cluster, so `helm template` and Argo CD cannot use this value.
   file: ""
   # Added to the backup's revision (--bump-revision). It must exceed the number of revisions created since the backup.
-  # null continues at a revision derived from the clock, or adds 1000000000 with smallRevisions.
+  # null continues at a revision derived from the clock.
   bumpRevision: null
-  # The restored member serves only once a majority of the foundingSize initial pods runs. Set to false if you run fewer replicas.
-  waitForMajority: true
+  # The restored member serves only once a majority of the foundingSize initial pods runs. Recommended, unless you run fewer replicas.
+  waitForMajority: false
 
 networkPolicy:
   enabled: true

@@ -72,7 +72,11 @@ export function hasSmallRevisions(founders: BootstrapDisks): boolean {
 /** Returns a new cluster's first revision. Like `firstNumberOf`, it depends only on the disk IDs. */
 export function firstRevisionOf(founders: BootstrapDisks): number {
   const number = firstNumberOf(founders);
-  if (!hasSmallRevisions(founders)) return number;
+  return hasSmallRevisions(founders) ? smallRevisionOf(number) : number;
+}
+
+/** Scales a result of `numberAt` down to at most 14 digits. */
+export function smallRevisionOf(number: number): number {
   return Math.min(Math.ceil(number / (NUMBERS_PER_MS / SMALL_REVISIONS_PER_MS)), SMALL_FIRST_REVISION_MAX);
 }
 

@@ -5,14 +5,14 @@
  */
 import type { NodeId } from '../../raft/types.js';
 import type { EngineName } from '../engine/engine.js';
-import { type BootstrapDisks, isDated } from './bootstrap-disks.js';
+import { type BootstrapDisks, hasSmallRevisions, isDated } from './bootstrap-disks.js';
 import { CORRUPTION_ADVICE, DataDirectoryError } from '../storage-errors.js';
 
 /** The format version of the identity file. The database is versioned separately, in formats.ts. */
 const IDENTITY_FORMAT = 1;
 /** The format version while a restore is pending. Builds that would ignore `pendingRestore` refuse this version. */
 const PENDING_RESTORE_FORMAT = 2;
-/** The format version while the member must not serve for a reason that older releases would ignore. */
+/** The format version while releases up to 0.2 would start the member in an unsafe way. */
 const HELD_FORMAT = 3;
 
 export interface MemberIdentity {
@@ -141,7 +141,9 @@ export async function writeIdentity(file: IdentityFile, identity: StoredIdentity
   await file.write(`${JSON.stringify(content, withHexIds, 2)}\n`);
 }
 
-function formatOf({ phase, pendingRestore, guard }: StoredIdentity): number {
+function formatOf({ phase, pendingRestore, guard, founders }: StoredIdentity): number {
+  // An older release would finish this bootstrap at another revision than its peers.
+  if (phase !== 'ready' && hasSmallRevisions(founders)) return HELD_FORMAT;
   if (pendingRestore?.waitsFor === 'majority' || guard?.conflict !== undefined) return HELD_FORMAT;
   return pendingRestore !== undefined || phase === 'joining' ? PENDING_RESTORE_FORMAT : IDENTITY_FORMAT;
 }

@@ -9,7 +9,7 @@ import { safeInteger } from '../../lib/integers.js';
 import { LargeMap } from '../../lib/large-map.js';
 import type { GrantEntry } from '../../state/model/grant-entry.js';
 import type { GrantClock, LeaseInfo, Revision, SessionClock, StateWrite } from '../../state/model/result.js';
-import { numberAt } from '../data-dir/bootstrap-disks.js';
+import { numberAt, smallRevisionOf } from '../data-dir/bootstrap-disks.js';
 import { BackupError } from '../storage-errors.js';
 import type { LeafElement } from './bolt-page.js';
 import { type BoltReader, readAs } from './bolt-reader.js';
@@ -22,6 +22,8 @@ export interface RestoreOptions {
    * have issued since the backup.
    */
   readonly bumpRevision?: number;
+  /** Derives the default bump from the clock of `--small-revisions`. */
+  readonly smallRevisions?: boolean | undefined;
   readonly nowMs: number;
   /** The index at which the new cluster's Raft log starts. Restored leases count as granted at this index. */
   readonly startIndex: number;
@@ -88,7 +90,7 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
   for (const some of leasesIn(backup, options.startIndex))
     await write(some.map((lease) => ({ kind: 'putLease', lease })));
   const found = history.finish();
-  const bump = options.bumpRevision ?? defaultBump(found.revision, options.nowMs);
+  const bump = options.bumpRevision ?? defaultBump(found.revision, options.nowMs, options.smallRevisions);
   const revision = checkedNumber(found.revision + bump, found.revision);
   const compactedRevision = bump > 0 ? revision : found.compacted;
   // Clients may know fencing tokens and IDs that were issued after the backup, even if no revision was created since.
@@ -104,8 +106,12 @@ export async function restoreState(backup: BoltReader, options: RestoreOptions, 
 }
 
 /** Returns the amount that a restore adds to the backup's revision without `--bump-revision`. */
-export function defaultBump(revision: number, nowMs: number): number {
-  return Math.max(BUMP_MIN, numberAt(nowMs) - revision);
+export function defaultBump(revision: number, nowMs: number, smallRevisions = false): number {
+  const number = numberAt(nowMs);
+  if (!smallRevisions) return Math.max(BUMP_MIN, number - revision);
+  // BUMP_MIN is hours of the slower clock. As a minimum, it would give two restores of one file the same revision.
+  const bump = smallRevisionOf(number) - revision;
+  return bump > 0 ? bump : BUMP_MIN;
 }
 
 /** Returns the revision at which the backup was taken. Throws BackupError. */

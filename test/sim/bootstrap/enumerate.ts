@@ -96,12 +96,12 @@ function keyMaker(): (world: World) => string {
   const byText = new Map<string, number>();
   const byObject = new WeakMap<object, number>();
   const numberOf = (value: unknown): string => {
-    if (typeof value !== 'object' || value === null) return `${value}`;
+    if (typeof value !== 'object' || value === null) return String(value);
     let number = byObject.get(value);
     if (number === undefined) {
       const entries: [unknown, unknown][] = value instanceof Map ? [...value] : Object.entries(value);
       const text = entries
-        .flatMap(([key, part]) => (part === undefined ? [] : `${key}:${numberOf(part)}`))
+        .flatMap(([key, part]) => (part === undefined ? [] : `${String(key)}:${numberOf(part)}`))
         .sort()
         .join();
       number = byText.get(text) ?? byText.size;
@@ -111,5 +111,5 @@ function keyMaker(): (world: World) => string {
     return `#${number}`;
   };
   return ({ members, clusters }) =>
-    `${members.map(numberOf)} ${Object.entries(clusters).map(([id, list]) => id + numberOf(list))} `;
+    [...members.map(numberOf), ...Object.entries(clusters).map(([id, list]) => id + numberOf(list)), ''].join();
 }

@@ -86,7 +86,8 @@ export const SCENARIOS = {
       ...ordersOf('restored', 'empty', 'intact'),
       ...ordersOf(MAJORITY, MAJORITY, 'intact'),
     ],
-    always: ({ members }) => members.some(({ stored }) => stored.guard?.conflict !== undefined) && 'a member has stopped',
+    always: ({ members }) =>
+      members.some(({ stored }) => stored.guard?.conflict !== undefined) && 'a member has stopped',
     finished: serves,
   },
   'an import whose members contradict the flags never serves': {

@@ -218,7 +218,7 @@ export class MemberSteps {
 
   #poll(silent: readonly string[]): Step | undefined {
     const decided = this.#decision(silent);
-    const label = silent.length === 0 ? 'polls' : `polls without a response from ${silent}`;
+    const label = silent.length === 0 ? 'polls' : `polls without a response from ${silent.join()}`;
     const { process, stored, reported = stored.founders } = this.#member;
     if (decided.kind === 'serve' && process === 'running') return undefined;
     if (DELAYED.includes(decided.kind)) return [label, this.#with({ ...this.#member, decided })];

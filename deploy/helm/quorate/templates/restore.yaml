@@ -7,7 +7,7 @@
 {{- $isRestored := eq (dig "metadata" "annotations" "quorate/restored-file" "" $set) $file }}
 {{- $majority := div .Values.foundingSize 2 | add1 }}
 {{- $isMinority := and (gt $replicas 0) (lt $replicas $majority) }}
-{{- $waits := ne (toString (.Values.restore).waitForMajority) "false" }}
+{{- $waits := (.Values.restore).waitForMajority }}
 {{- if and (gt $replicas 0) (or (not $file) $isRestored) }}
   {{- include "quorate.checkStartAfterRestore" . }}
   {{- if and $waits $isMinority (dig "metadata" "annotations" "quorate/claims-before-restore" "" $set) }}
@@ -112,7 +112,7 @@ spec:
             {{- if not (kindIs "invalid" .Values.restore.bumpRevision) }}
             - --bump-revision={{ int64 .Values.restore.bumpRevision }}
             {{- else if .Values.smallRevisions }}
-            - --bump-revision=1000000000
+            - --small-revisions
             {{- end }}
             {{- range .Values.extraArgs }}
             {{- if regexMatch "^--(storage-engine|data-dir|peer-service)=" . }}

@@ -118,7 +118,7 @@ describe('the identity file', () => {
     },
   );
 
-  test('a wait for a majority and a conflict have a format that all older releases refuse', async () => {
+  test('states that older releases would misread have a format that they refuse', async () => {
     const [peer, vote] = [
       { name: 'b', peerUrls: ['http://b:1'] },
       { name: 'a', clusterId: 0xabn },
@@ -129,6 +129,7 @@ describe('the identity file', () => {
     for (const [fields, formatVersion] of [
       [{ pendingRestore }, 3],
       [{ guard: stopped }, 3],
+      [{ phase: 'founding', founders: new Map([[1n, 'd+small@1']]) }, 3],
       [{ guard }, 1],
     ] as const) {
       const file = new MemoryIdentityFile();
