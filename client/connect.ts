@@ -23,6 +23,9 @@ import { StatusEmitter } from './api/status.js';
 import { historyChannel, leaseChannel, retryChannel, TracedCaller } from './api/tracing.js';
 import { Authenticator, noTokens } from './calls/authenticator.js';
 import type { Caller, CallOptions } from './calls/caller.js';
+import { ClusterGuard } from './calls/guard/cluster-guard.js';
+import { GuardedConnection } from './calls/guard/guarded-connection.js';
+import { probe } from './calls/guard/probe.js';
 import { History, type HistoryChange, historyWarning } from './calls/history.js';
 import { LeaseKeeper } from './calls/stream/lease-keeper.js';
 import { OpenStreams } from './calls/stream/member-stream.js';
@@ -77,7 +80,8 @@ export interface InProcessServer {
  * an in-process member. If omitted, the endpoints, TLS files and login come from `QUORATE_ENDPOINTS` and related variables, or else from
  * etcdctl's.
  * @throws UNAVAILABLE, with the error of each endpoint, if no member responds within `connectTimeout`; INVALID_ARGUMENT
- * for an invalid target or option; AUTHENTICATION_FAILED for a wrong login; CANCELED if `signal` is aborted.
+ * for an invalid target or option; AUTHENTICATION_FAILED for a wrong login; CANCELED if `signal` is aborted;
+ * MULTIPLE_CLUSTERS if the endpoints belong to more than one running cluster.
  * @example
  * const client = await connect('10.0.0.1:2379,10.0.0.2:2379', { namespace: 'orders/' });
  * await client.kv.put('greeting', 'hello');
@@ -97,12 +101,54 @@ export async function connect(
     if (signal?.aborted === true) throw canceled(signal);
     if (typeof options.tls === 'object' && options.transport === undefined) await checkTlsMaterial(options.tls);
     if (basis.renewer !== undefined) await orAborted(basis.renewer.started(), signal);
-    const { connectTimeout = TIMEOUT_MS } = options;
-    const leftMs = options.auth === undefined ? connectTimeout : await firstToken(basis, connectTimeout, signal);
-    return clientOf(basis, await openCaller(basis, options, leftMs));
+    return await (basis.needsGuard ? openGuardedClient(basis, options) : openClient(basis, options));
   } catch (error) {
     basis.renewer?.close();
     basis.end();
+    throw error;
+  }
+}
+
+async function openClient(basis: Basis, options: ConnectOptions): Promise<Client> {
+  const { signal, connectTimeout = TIMEOUT_MS } = options;
+  const leftMs = options.auth === undefined ? connectTimeout : await firstToken(basis, connectTimeout, signal);
+  return clientOf(basis, await openCaller(basis, options, leftMs));
+}
+
+/** Opens a client that uses only one cluster. Its admin calls are exempt, because they diagnose and repair a conflict. */
+async function openGuardedClient(basis: Basis, options: ConnectOptions): Promise<Client> {
+  const { connectionTo, leaseConnectionTo, logger } = basis;
+  const guard = new ClusterGuard({
+    addresses: basis.rotation.addresses,
+    clock: basis.clock,
+    probe: (address) => probe({ ...basis, auth: options.auth }, address),
+    onConflict(detail) {
+      if (basis.closed.aborted) return;
+      basis.renewer?.setPaused(detail !== undefined);
+      if (detail === undefined) logger.info('the endpoints no longer belong to different clusters');
+      else if (isConnected) logger.error(detail);
+    },
+  });
+  const guarded: Basis = {
+    ...basis,
+    adminConnectionTo: connectionTo,
+    connectionTo: (address) => new GuardedConnection(guard, address, connectionTo(address)),
+    leaseConnectionTo: (address) => new GuardedConnection(guard, address, leaseConnectionTo(address)),
+  };
+  const assertOneCluster = (): Promise<void> => orAborted(guard.assertOneCluster(options.signal), options.signal);
+  let isConnected = false;
+  let client: Client | undefined;
+  // With credentials, the probes start after the login, so that members do not count them as denied calls.
+  if (options.auth === undefined) guard.poll();
+  try {
+    client = await openClient(guarded, options);
+    await assertOneCluster();
+    isConnected = true;
+    return client;
+  } catch (error) {
+    await client?.close({ timeout: 0 });
+    // The login may have reached a cluster that has other users.
+    if (isQuorateError(error, 'AUTHENTICATION_FAILED')) await assertOneCluster();
     throw error;
   }
 }
@@ -163,6 +209,10 @@ interface Basis
   readonly watchRotation: StreamRotation;
   readonly leaseRotation: StreamRotation;
   readonly leaseConnectionTo: (address: string) => Connection;
+  /** The connections for admin calls. Default: `connectionTo`. */
+  readonly adminConnectionTo?: (address: string) => Connection;
+  /** Whether the endpoints could belong to different clusters. */
+  readonly needsGuard: boolean;
   readonly openStreams: OpenStreams;
   /** Renews leases in a worker thread. Undefined if the main event loop renews them. */
   readonly renewer: WorkerKeeper | undefined;
@@ -223,6 +273,7 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
     leaseRotation: new StreamRotation(addresses, random, discovered),
     connectionTo,
     leaseConnectionTo: (address) => leaseConnections.to(address),
+    needsGuard: addresses.length > 1 && options.transport?.isSingleCluster !== true,
     tokens: authenticator ?? noTokens,
     authenticator,
     closed: closing.signal,
@@ -338,7 +389,7 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
   const watches = new WatchStream({ ...streams, namespace: requests.namespace });
   return new Client({
     ...basis,
-    admin: new Admin(basis),
+    admin: new Admin({ ...basis, connectionTo: basis.adminConnectionTo ?? basis.connectionTo }),
     caller: new TracedCaller(caller),
     isExactlyOnce,
     leaseKeeper:

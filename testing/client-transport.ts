@@ -32,6 +32,7 @@ const WINDOW_FRAMES = 64;
 const TIMED_OUT: CallStatus = { name: 'DEADLINE_EXCEEDED', text: 'the deadline passed', wasSent: true };
 
 export class ClientTransport implements Transport {
+  readonly isSingleCluster = true;
   /** If set, the next reply to a request is lost, and this function is called. */
   onReplyLost: (() => void) | undefined;
   readonly #parts: ClientTransportParts;

@@ -89,6 +89,7 @@ export function propertyOf(error: unknown, name: string): unknown {
 const UNAVAILABLE_CODES: ReadonlySet<ErrorCode> = new Set([
   'DEADLINE_EXCEEDED',
   'UNAVAILABLE',
+  'MULTIPLE_CLUSTERS',
   'SESSION_EXPIRED',
   'OUTCOME_UNKNOWN',
   'NO_LEADER',

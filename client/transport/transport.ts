@@ -91,6 +91,8 @@ export interface Connection {
 
 /** Creates connections to members. Implement it to replace gRPC, for example in tests. */
 export interface Transport {
+  /** True if the transport can reach only one cluster, as in a simulation. The client then does not probe endpoints. */
+  readonly isSingleCluster?: boolean;
   /** Returns a new connection to `address` (`host:port`) without doing I/O. Connections do not block each other. */
   connect(address: string): Connection;
 }

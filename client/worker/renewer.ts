@@ -20,13 +20,14 @@ const connections = new Connections(new GrpcTransport(tls, proxy));
 const connectionTo = (address: string): Connection => connections.to(address);
 const discovered: DiscoveredMembers = { addresses: [] };
 const loginRotation = new MemberRotation(addresses, systemRandom, discovered);
+let isPaused = false;
 const keeper = new LeaseKeeper({
   rotation: new StreamRotation(addresses, systemRandom, discovered),
   connectionTo,
   tokens: auth === undefined ? noTokens : new Authenticator(auth, loginRotation, connectionTo),
   clock: sharedClock,
   random: systemRandom,
-  mayRenew: ({ ttlMs }) => sharedClock.now() - table.tickedAt < ttlMs / 2,
+  mayRenew: ({ ttlMs }) => !isPaused && sharedClock.now() - table.tickedAt < ttlMs / 2,
 });
 const leases = new Map<number, KeptLease>();
 
@@ -50,6 +51,10 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
 
 parentPort?.on('message', (message: ToRenewer) => {
   if (message.kind === 'keep') return keep(message);
+  if (message.kind === 'pause') {
+    ({ isPaused } = message);
+    return;
+  }
   if (message.kind === 'fallbackMember') {
     const { address } = message;
     discovered.fallbackMember = address;

@@ -50,6 +50,7 @@ export function detectProtocol(end: ExchangeEnd): Protocol | QuorateError | unde
   if (end.kind === 'status') {
     const { code, detail } = faultOf(end.status);
     if (code === 'UNIMPLEMENTED') return 'plain';
+    if (code === 'MULTIPLE_CLUSTERS') return new QuorateError(code, { detail, outcome: 'notApplied' });
     const isRefused = code === 'PERMISSION_DENIED' || code === 'AUTHENTICATION_FAILED';
     return isRefused ? new QuorateError(code, { detail }) : undefined;
   }

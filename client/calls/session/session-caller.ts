@@ -295,6 +295,8 @@ export class SessionCaller implements Caller {
     const isRefused = needsToken(end);
     if ((!isRefused && this.#detectProtocol(end)) || this.#isClosed) return;
     if (isExpired) this.#leaveSession();
+    if (end.kind === 'status' && end.status.quorateCode === 'MULTIPLE_CLUSTERS')
+      this.#rejectAll(this.#ledger.pendingEntries(), 'MULTIPLE_CLUSTERS', end.status.text);
     // The move to another member failed, but the current stream still works. Try again later.
     if (this.#current !== undefined) {
       if (isRefused) this.#options.tokens.refresh().catch(() => undefined);

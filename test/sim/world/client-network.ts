@@ -281,6 +281,7 @@ type StreamPartsOf = (address: string) => ClientStreamParts;
 
 /** The transport of one client process. */
 class Client implements Transport {
+  readonly isSingleCluster = true;
   readonly name: string;
   readonly process: SimProcess;
   readonly random: Random;

@@ -1,0 +1,120 @@
+/** Tests the timing of the cluster guard and the outcomes of guarded calls, with fake members on a virtual clock. */
+import { StatusResponse } from '@quorate/proto/etcd/maintenance.js';
+import { expect, it } from 'vitest';
+import { type CallStatus, type Client, connect, type Connection } from '../../../client/index.js';
+import { silentLogger } from '../../../client/lib/logger.js';
+import { VirtualClock } from '../../server/node/virtual-clock.js';
+import { plain } from '../plain-members.js';
+
+interface FakeMember {
+  readonly clusterId?: bigint;
+  readonly state?: 'down' | 'silent' | 'leaderless' | 'withoutStatus';
+}
+
+/** Members a:1 and b:1 that behave like etcd. The client requests a session at b:1, and then sends calls to a:1. */
+class Setup {
+  readonly clock = new VirtualClock();
+  readonly calls: string[] = [];
+  a: FakeMember;
+  b: FakeMember;
+
+  constructor(a: FakeMember, b: FakeMember) {
+    this.a = a;
+    this.b = b;
+  }
+
+  connect(): Promise<Client> {
+    const transport = plain({ connect: (address) => this.#connection(address === 'a:1' ? 'a' : 'b') });
+    const options = { transport, clock: this.clock, random: { below: () => 0 }, logger: silentLogger };
+    return this.run(connect('b:1,a:1', options));
+  }
+
+  async run<T>(work: Promise<T>): Promise<T> {
+    const settled = Promise.allSettled([work]);
+    while ((await Promise.race([settled, Promise.resolve()])) === undefined) await this.clock.advance(10);
+    return work;
+  }
+
+  #connection(name: 'a' | 'b'): Connection {
+    return {
+      close: () => undefined,
+      stream: () => expect.unreachable(),
+      unary: (path, _request, { timeoutMs }, done) => {
+        const { clusterId = 1n, state } = this[name];
+        const method = path.split('/').at(-1);
+        this.calls.push(`${method} ${name}`);
+        const fail = (code: CallStatus['name'], text = ''): void =>
+          done({ name: code, text, wasSent: state !== 'down' }, undefined);
+        const respond = (): void => {
+          if (state === 'down' || state === 'silent') return fail('UNAVAILABLE');
+          if (state === 'leaderless' && method !== 'Range') return fail('UNAVAILABLE', 'etcdserver: no leader');
+          if (state === 'withoutStatus' && method === 'Status') return fail('UNIMPLEMENTED');
+          const response = StatusResponse.fromPartial({ header: { clusterId, revision: clusterId } });
+          done({ name: 'OK', text: '', wasSent: true }, StatusResponse.encode(response).finish());
+        };
+        const timer = this.clock.setTimer(respond, state === 'silent' ? timeoutMs : 1);
+        return () => timer.cancel();
+      },
+    };
+  }
+}
+
+it('a healthy cluster gets one probe per endpoint, however many calls follow', async () => {
+  const setup = new Setup({}, {});
+  const { kv } = await setup.connect();
+  for (let count = 0; count < 3; count += 1) {
+    await setup.run(kv.put('k', 'v'));
+    await setup.clock.advance(60_000);
+  }
+  expect(setup.calls.filter((call) => call.startsWith('Status'))).toEqual(['Status b', 'Status a']);
+});
+
+it.each([
+  ['down', 50],
+  ['leaderless', 50],
+  ['silent', 250],
+] as const)('with an endpoint that is %s, connect and a write take at most %i ms', async (state, ms) => {
+  const setup = new Setup({}, { clusterId: 2n, state });
+  const startedAt = setup.clock.now();
+  await setup.run((await setup.connect()).kv.put('k', 'v'));
+  expect(setup.clock.now() - startedAt).toBeLessThanOrEqual(ms);
+});
+
+it.each([
+  ['a stale member', { state: 'leaderless' }, { clusterId: 2n }],
+  ['a proxy that blocks probes', { state: 'down' }, { clusterId: 2n, state: 'withoutStatus' }],
+] as const)('the client follows a replaced cluster despite %s', async (_, a, b) => {
+  const setup = new Setup({}, {});
+  const { kv } = await setup.connect();
+  Object.assign(setup, { a, b });
+  expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 2 });
+});
+
+it('a leader election does not send a write to another cluster', async () => {
+  const setup = new Setup({}, {});
+  const { kv } = await setup.connect();
+  Object.assign(setup, { a: { state: 'leaderless' }, b: { clusterId: 2n } });
+  setup.clock.setTimer(() => (setup.a = {}), 1_500);
+  await expect(setup.run(kv.put('k', 'v'))).rejects.toMatchObject({ code: 'MULTIPLE_CLUSTERS', outcome: 'notApplied' });
+  expect(setup.calls).not.toContain('Put b');
+});
+
+it('a write that times out while it waits for a survey is never sent', async () => {
+  const setup = new Setup({}, {});
+  const { kv } = await setup.connect();
+  Object.assign(setup, { a: { state: 'leaderless' }, b: { clusterId: 2n } });
+  await expect(setup.run(kv.put('k', 'v', { timeout: 1_000 }))).rejects.toMatchObject({ outcome: 'notApplied' });
+  await setup.clock.advance(10_000);
+  expect(setup.calls).not.toContain('Put b');
+});
+
+it('a write that another cluster has applied has an unknown outcome, and the client recovers', async () => {
+  const setup = new Setup({}, {});
+  const { kv } = await setup.connect();
+  setup.a = { clusterId: 2n };
+  await expect(setup.run(kv.put('k', 'v'))).rejects.toMatchObject({ code: 'MULTIPLE_CLUSTERS', outcome: 'unknown' });
+  await expect(setup.run(kv.get('k'))).rejects.toThrow('0000000000000002 at a:1; cluster 0000000000000001 at b:1');
+  setup.a = { state: 'down' };
+  await setup.clock.advance(1_000);
+  expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 1 });
+});
