@@ -1,6 +1,7 @@
 /** The screens Overview, Members and Events. They show what `quoratectl doctor` and `status` show. */
 import { findMember } from '../../ctl/cluster/members.js';
 import { appliedOf, isReachable, leaderOf, type MemberView, roleOf } from '../../ctl/doctor/cluster-view.js';
+import { clusterFindings } from '../../ctl/doctor/clusters.js';
 import { collectClusterView } from '../../ctl/doctor/collect.js';
 import { conclusionOf, findingsOf } from '../../ctl/doctor/conclusion.js';
 import type { Finding } from '../../ctl/doctor/finding.js';
@@ -80,7 +81,7 @@ function sampleOf(members: readonly MemberView[], lockWaiters: number): Sample {
 }
 
 export const members: View = async (request) => {
-  const { members: all } = await collectedMembers(request.cluster);
+  const { members: all, endpoints } = await collectedMembers(request.cluster);
   const leader = leaderOf(all);
   const lagOf = (member: MemberView): number | undefined =>
     leader?.report && member.report && Math.max(0, leader.report.commitIndex - appliedOf(member));
@@ -109,7 +110,8 @@ export const members: View = async (request) => {
     },
   });
   const legend = notice('neutral', 'Lag counts log entries. Times are the 99th percentile of the last minute.');
-  return { title: 'Members', blocks: [diagramOf(all, lagOf), rows, legend] };
+  const conflicts = findingNotices(clusterFindings({ members: all, endpoints }));
+  return { title: 'Members', blocks: [...conflicts, diagramOf(all, lagOf), rows, legend] };
 };
 
 function roleText(member: MemberView): string {

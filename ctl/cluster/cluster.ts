@@ -22,6 +22,8 @@ export interface ClientOptions {
 /** What the views of ctl/cluster and ctl/doctor need. The web console provides it inside a member. */
 export interface ClusterAccess extends Pick<Cluster, 'admin' | 'namespace' | 'client' | 'release'> {
   readonly target: Pick<Target, 'memberTimeoutMs'>;
+  /** Missing in the web console, which cannot dial other members. */
+  readonly adminFor?: Cluster['adminFor'];
 }
 
 export class Cluster {
@@ -31,7 +33,7 @@ export class Cluster {
   readonly namespace: string;
   readonly #signal: AbortSignal;
   readonly #host: Host;
-  readonly #admins: AdminClient[] = [];
+  readonly #admins = new Map<string, AdminClient>();
   readonly #clients = new Set<Promise<Client>>();
 
   private constructor(target: Target, host: Host, signal: AbortSignal, namespace: string) {
@@ -39,7 +41,7 @@ export class Cluster {
     this.target = target;
     this.#signal = signal;
     this.#host = host;
-    this.admin = this.adminFor(target.addresses);
+    this.admin = this.#adminNamed('main', target.addresses, target.auth);
     signal.addEventListener('abort', () => this.#closeAdmins(), { once: true });
   }
 
@@ -47,11 +49,22 @@ export class Cluster {
     return new Cluster(await targetOf(settings, host), host, signal, namespace);
   }
 
-  /** Creates an admin client for the given addresses. It is closed when the command ends or is interrupted. */
-  adminFor(addresses: readonly string[]): Admin {
-    const { tls, auth, timeoutMs: timeout } = this.target;
-    const admin = createAdmin(addresses, { timeout, logger: SILENT, ...(tls && { tls }), ...(auth && { auth }) });
-    this.#admins.push(admin);
+  /** Returns an admin client for the given addresses. It is closed when the command ends or is interrupted. */
+  adminFor(addresses: readonly string[], { isAnonymous = false }: { readonly isAnonymous?: boolean } = {}): Admin {
+    return this.#adminNamed(
+      `${isAnonymous} ${addresses.join()}`,
+      addresses,
+      isAnonymous ? undefined : this.target.auth,
+    );
+  }
+
+  /** Reuses the client of `key`, so that `--watch` does not accumulate connections. */
+  #adminNamed(key: string, addresses: readonly string[], auth: Target['auth']): Admin {
+    const { tls, timeoutMs: timeout } = this.target;
+    const admin =
+      this.#admins.get(key) ??
+      createAdmin(addresses, { timeout, logger: SILENT, ...(tls && { tls }), ...(auth && { auth }) });
+    this.#admins.set(key, admin);
     if (this.#signal.aborted) admin.close();
     return admin;
   }
@@ -105,6 +118,6 @@ export class Cluster {
   }
 
   #closeAdmins(): void {
-    for (const admin of this.#admins) admin.close();
+    for (const admin of this.#admins.values()) admin.close();
   }
 }

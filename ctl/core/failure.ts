@@ -57,6 +57,7 @@ const exits: Readonly<Partial<Record<ErrorCode, Exit>>> = {
   NO_ELECTED: 'notFound',
   UNAVAILABLE: 'unavailable',
   DEADLINE_EXCEEDED: 'unavailable',
+  MULTIPLE_CLUSTERS: 'unavailable',
   NO_LEADER: 'unavailable',
   LEADER_CHANGED: 'unavailable',
   TIMEOUT: 'unavailable',
@@ -72,6 +73,7 @@ const exits: Readonly<Partial<Record<ErrorCode, Exit>>> = {
 
 const hints: Readonly<Partial<Record<ErrorCode, string>>> = {
   UNAVAILABLE: 'run `quoratectl doctor` to find the cause, or check the endpoints with `quoratectl context show`',
+  MULTIPLE_CLUSTERS: 'run `quoratectl doctor` for the steps to repair this',
   NO_LEADER: 'run `quoratectl doctor` to find the cause, or use --local to read without a leader',
   TIMEOUT: 'run `quoratectl doctor` to find the cause, or use --local to read without a leader',
   DEADLINE_EXCEEDED: 'run `quoratectl doctor` to find the cause, or increase --timeout',
@@ -86,7 +88,13 @@ const messagePrefixes: Readonly<Partial<Record<ErrorCode, string>>> = {
 };
 
 /** Codes whose detail is a complete message and needs no prefix. */
-const selfExplanatory: readonly ErrorCode[] = ['INVALID_ARGUMENT', 'UNSUPPORTED', 'UNRECOGNIZED', 'CANCELED'];
+const selfExplanatory: readonly ErrorCode[] = [
+  'INVALID_ARGUMENT',
+  'UNSUPPORTED',
+  'UNRECOGNIZED',
+  'CANCELED',
+  'MULTIPLE_CLUSTERS',
+];
 
 /** Builds the message. A member's detail often holds only names and numbers, so the error's meaning comes first. */
 function textOf({ code, detail, message }: ClientError): string {

@@ -42,12 +42,18 @@ export interface HeldLease {
   readonly caller: string;
 }
 
+export interface EndpointCluster {
+  /** The `host:port`, or a description if the member was reached through a peer. */
+  readonly address: string;
+  readonly clusterId: string;
+}
+
 export interface ClusterView {
   /** When the data was collected, in milliseconds since the Unix epoch. */
   readonly collectedAt: number;
   readonly members: readonly MemberView[];
-  /** Endpoints that belong to another cluster. */
-  readonly foreignEndpoints: readonly string[];
+  /** The cluster of each endpoint that responded. */
+  readonly endpoints: readonly EndpointCluster[];
   /** The locks and elections that have waiters. Empty if they could not be read, as with etcd. */
   readonly queues: readonly Queue[];
   readonly deadlocks: readonly Deadlock[];

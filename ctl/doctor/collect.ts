@@ -13,12 +13,12 @@ const LEASES_MAX = 50;
 /** `query` returns the state of the members. Default: each member is queried at its client URL. */
 export async function collectClusterView(cluster: ClusterAccess, query = queryMembers): Promise<ClusterView> {
   const collectedAt = Date.now();
-  const { members, foreignEndpoints } = await query(cluster);
+  const { members, endpoints } = await query(cluster);
   const isQuorate = members.some(({ report }) => report !== undefined);
   // If the read fails, for example for lack of permissions, the lock checks are skipped.
   const queues = isQuorate ? await readContendedQueues(cluster.admin).catch(() => []) : [];
   const leases = await heldLeases(cluster, members, queues);
-  return { collectedAt, members, foreignEndpoints, queues, deadlocks: findDeadlocks(queues), leases };
+  return { collectedAt, members, endpoints, queues, deadlocks: findDeadlocks(queues), leases };
 }
 
 /** Returns the leases of contended locks. It queries the leader, because only the leader knows the remaining TTLs. */

@@ -1,6 +1,7 @@
 /** Runs all checks, and summarizes their findings in one sentence. */
 import { formatDuration } from '../core/duration.js';
 import { pluralize } from '../output/text.js';
+import { clusterFindings } from './clusters.js';
 import type { Finding, Level } from './finding.js';
 import { loadFindings } from './load.js';
 import { lockFindings } from './locks.js';
@@ -12,7 +13,8 @@ const levels: readonly Level[] = ['critical', 'warning', 'hint'];
 
 /** Returns the findings of all checks, the most severe first. */
 export function findingsOf(view: ClusterView): readonly Finding[] {
-  const findings = [quorumFindings, resourceFindings, loadFindings, lockFindings].flatMap((check) => check(view));
+  const checks = [clusterFindings, quorumFindings, resourceFindings, loadFindings, lockFindings];
+  const findings = checks.flatMap((check) => check(view));
   return findings.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level));
 }
 

@@ -1,5 +1,6 @@
 /** Queries all members concurrently. One endpoint is enough, because the member list provides the other addresses. */
 import { type Admin, isQuorateError, type Member, type MemberStatus } from '@quorate/client';
+import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import type { ClusterAccess } from '../cluster/cluster.js';
 import { addressesOf, nonVoterIds } from '../cluster/members.js';
 import { Failure, failureOf, ignore, ignoreUnimplemented } from '../core/failure.js';
@@ -14,14 +15,21 @@ interface Reply extends Pick<MemberView, 'address' | 'report' | 'events' | 'cloc
   readonly members: readonly Member[];
 }
 
-type QueryResult = Reply | { readonly address: string; readonly problem: string; readonly isDenied: boolean };
+interface NoReply {
+  readonly address: string;
+  readonly problem: string;
+  readonly isDenied: boolean;
+  readonly code: string;
+  /** The cluster of a member that denied access. */
+  readonly clusterId?: string | undefined;
+}
+
+type QueryResult = Reply | NoReply;
 
 /** Returns the state of each member. Throws Failure if no endpoint returns the member list. */
-export async function queryMembers({
-  admin,
-  target,
-}: ClusterAccess): Promise<Pick<ClusterView, 'members' | 'foreignEndpoints'>> {
-  const query = (address: string): Promise<QueryResult> => queryMember(admin, address, target.memberTimeoutMs);
+export async function queryMembers(cluster: ClusterAccess): Promise<Pick<ClusterView, 'members' | 'endpoints'>> {
+  const { admin, target } = cluster;
+  const query = (address: string): Promise<QueryResult> => queryEndpoint(cluster, address);
   const first = await Promise.all(admin.endpoints.map(query));
   const newest = first
     .filter(isReply)
@@ -44,10 +52,25 @@ export async function queryMembers({
   // From another network or namespace, the advertised name of a running member can belong to an unrelated cluster.
   const isMisrouted = (address: string): boolean =>
     !admin.endpoints.includes(address) && views.some((view) => view.relay !== undefined && view.address === address);
-  return {
-    members: views,
-    foreignEndpoints: foreign.map(({ address }) => address).filter((address) => !isMisrouted(address)),
-  };
+  const endpoints = results.flatMap((one) => {
+    const id = isReply(one) ? clusterOf(one) : one.clusterId;
+    return id === undefined || isMisrouted(one.address) ? [] : [{ address: one.address, clusterId: id }];
+  });
+  return { members: views, endpoints };
+}
+
+/** Queries a member that may belong to another cluster, which rejects the shared token and may have other users. */
+async function queryEndpoint(cluster: ClusterAccess, address: string): Promise<QueryResult> {
+  const timeout = cluster.target.memberTimeoutMs;
+  let result = await queryMember(cluster.admin, address, timeout);
+  if (isReply(result) || cluster.adminFor === undefined) return result;
+  if (result.code === 'INVALID_AUTH_TOKEN') result = await queryMember(cluster.adminFor([address]), address, timeout);
+  if (isReply(result) || !result.isDenied) return result;
+  const { rpc } = cluster.adminFor([address], { isAnonymous: true });
+  const status = await rpc
+    .read(AuthDefinition, 'authStatus', {}, { endpoint: address, timeout })
+    .catch(() => undefined);
+  return { ...result, clusterId: status?.response.header?.clusterId.toString(16).padStart(16, '0') };
 }
 
 async function queryMember(admin: Admin, address: string, timeoutMs: number): Promise<QueryResult> {
@@ -64,8 +87,8 @@ async function queryMember(admin: Admin, address: string, timeoutMs: number): Pr
     const events = localEvents(happened, own?.clock);
     return { address, report: own?.report, clock: own?.clock, status, events, members };
   } catch (error) {
-    const { exit } = failureOf(error);
-    return { address, problem: problemOf(error), isDenied: exit === 'denied' };
+    const { exit, code } = failureOf(error);
+    return { address, code, problem: problemOf(error), isDenied: exit === 'denied' };
   }
 }
 

@@ -1,4 +1,4 @@
-/** Availability checks: a missing leader, unreachable members, broken peer links and endpoints of other clusters. */
+/** Availability checks: a missing leader, unreachable members and broken peer links. */
 import type { PeerReport } from '@quorate/client';
 import { formatDuration } from '../core/duration.js';
 import { pluralize } from '../output/text.js';
@@ -9,14 +9,13 @@ import { SILENCE_MS } from './relay.js';
 /** The code of the finding that lists the running members whose client URLs cannot be dialed. */
 export const UNDIALABLE = 'client-urls-unreachable';
 
-export function quorumFindings({ members, foreignEndpoints }: ClusterView): readonly Finding[] {
+export function quorumFindings({ members }: ClusterView): readonly Finding[] {
   const leader = leaderOf(members);
   const silent = members.filter((member) => !isReachable(member));
   return [
     ...(leader === undefined ? [leaderless(members)] : silent.map((member) => missing(member, members))),
     ...members.flatMap((member) => (member.report?.peers ?? []).map((peer) => brokenLink(member, peer, members))),
     ...(leader === undefined ? [] : members.map(cutOff)),
-    ...foreignEndpoints.map(foreignEndpoint),
     undialable(members),
   ].filter((finding) => finding !== undefined);
 }
@@ -152,15 +151,5 @@ function undialable(members: readonly MemberView[]): Finding | undefined {
     effect: 'clients on this machine cannot fail over to these URLs',
     advice:
       'nothing, if you connect through a port-forward or a load balancer. Otherwise check --advertise-client-urls, the network, and the names in the certificates',
-  };
-}
-
-function foreignEndpoint(address: string): Finding {
-  return {
-    level: 'warning',
-    code: 'other-cluster',
-    what: `${address} belongs to a different cluster from the other endpoints`,
-    effect: 'a client with all these endpoints reads from and writes to two clusters',
-    advice: 'remove this endpoint from the configuration of your clients',
   };
 }

@@ -46,7 +46,7 @@ export async function collectedMembers({
   admin,
 }: {
   readonly admin: Admin;
-}): Promise<Pick<ClusterView, 'members' | 'foreignEndpoints'>> {
+}): Promise<Pick<ClusterView, 'members' | 'endpoints'>> {
   const sentAt = Date.now();
   const [collected, status] = await Promise.all([
     admin.diagnosis.collect({ events: EVENTS_MAX }),
@@ -70,7 +70,10 @@ export async function collectedMembers({
       events: localEvents(events, clock),
     };
   });
-  return { members: members.toSorted((a, b) => (a.name < b.name ? -1 : 1)), foreignEndpoints: [] };
+  const sorted = members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const { clusterId } = status.header;
+  const endpoints = sorted.filter(isReachable).map(({ name }) => ({ address: `member ${name}`, clusterId }));
+  return { members: sorted, endpoints };
 }
 
 async function collectThrough(admin: Admin, relay: MemberView, timeoutMs: number): Promise<readonly Relayed[]> {

@@ -167,7 +167,7 @@ it('one endpoint of another cluster', async () => {
   const others = await FakeMembers.start([{ id: 1n, name: 'x', status: { header: { clusterId: 7n, memberId: 1n } } }]);
   const outcome = await text.one(`doctor -o raw --endpoints ${[members?.addresses[0], ...others.addresses].join(',')}`);
   others.stop();
-  expect(outcome.output).toBe('warning other-cluster\n');
+  expect(outcome).toMatchObject({ code: 1, output: 'critical other-cluster\n' });
 });
 
 describe('locks', () => {

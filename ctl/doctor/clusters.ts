@@ -1,0 +1,36 @@
+/** Detects endpoints and member addresses that belong to different clusters. */
+import type { ClusterView, EndpointCluster } from './cluster-view.js';
+import type { Finding } from './finding.js';
+
+/** Matches the reason with which a member refuses a peer of another cluster. The server must keep this wording. */
+const MISMATCH = /cluster id mismatch: [\da-f]+, this member's is ([\da-f]+)/;
+
+export function clusterFindings({
+  members,
+  endpoints,
+}: Pick<ClusterView, 'members' | 'endpoints'>): readonly Finding[] {
+  const peers = members
+    .flatMap(({ report }) => report?.peers ?? [])
+    .flatMap(({ id, name, problem }): readonly EndpointCluster[] => {
+      const clusterId = MISMATCH.exec(problem)?.[1]?.padStart(16, '0');
+      return clusterId === undefined ? [] : [{ clusterId, address: `the peer URL of ${name || id}` }];
+    });
+  const clusters = new Map<string, Set<string>>();
+  for (const { clusterId, address } of [...endpoints, ...peers])
+    clusters.set(clusterId, (clusters.get(clusterId) ?? new Set<string>()).add(address));
+  if (clusters.size <= 1) return [];
+  const headline = `the endpoints belong to ${clusters.size} different clusters`;
+  const list = [...clusters].map(([id, addresses]) => `cluster ${id} at ${[...addresses].join(', ')}`);
+  return [
+    {
+      level: 'critical',
+      code: 'other-cluster',
+      headline,
+      what: `${headline}: ${list.join('; ')}`,
+      effect:
+        'if more than one has a quorum, their data diverges and a lock can have two holders; SDK clients with these endpoints fail with MULTIPLE_CLUSTERS',
+      advice:
+        'if an endpoint is listed by mistake, remove it. Otherwise choose the cluster to keep, back up the others and stop their members. Then add those members to the kept cluster with empty data directories (`quoratectl members replace` or `members add`)',
+    },
+  ];
+}
