@@ -1,17 +1,20 @@
 /**
  * The file with the last known IP address of each peer. In a rolling update on Kubernetes, DNS can be stale in both
  * directions: a restarted member then reaches its peers only at the addresses that its previous process saw. The file
- * is a cache, so it is not synced, and a missing or damaged file counts as empty. Its first line has this member's
- * random directory ID. If that line is lost, the member takes a new ID, which peers learn from its next connection.
+ * is a cache, so it is not synced, and a missing or damaged file counts as empty.
+ *
+ * A copy of the data directory has the addresses of the original cluster, whose members would accept the copy as their
+ * peer. A member therefore uses a stored address only if its own DNS assigns that address to a pod of its Service.
  */
 import { randomBytes } from 'node:crypto';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
+import type { ServerConfig } from '../config/config.js';
 import type { Logger } from '../lib/logger.js';
+import { isServicePod } from './service-pods.js';
 
 const FILE_NAME = 'peer-addresses';
-const OWN_LINE = /^self ([1-9a-f][0-9a-f]{0,15})\n/;
 /** One line per peer: its member ID, its IP address and its directory ID. IDs are hexadecimal. */
 const LINE = /^([0-9a-f]{1,16}) ([0-9a-f.:]+) ([1-9a-f][0-9a-f]{0,15})\n/gim;
 
@@ -21,31 +24,32 @@ interface PeerAddress {
 }
 
 export class PeerAddresses {
-  readonly directoryId: bigint;
+  /** This member's directory ID is not stored, so that a copy of the data directory never has the same one. */
+  readonly directoryId: bigint = randomBytes(8).readBigUInt64BE();
   readonly #path: string;
   readonly #logger: Logger;
   readonly #addresses = new Map<bigint, PeerAddress>();
-  /** True until the first save of a new directory ID is queued. */
-  #isNew = true;
   #isSaveQueued = false;
   #saving = Promise.resolve();
 
-  private constructor(path: string, directoryId: bigint, logger: Logger) {
-    this.directoryId = directoryId;
+  private constructor(path: string, logger: Logger) {
     this.#path = path;
     this.#logger = logger;
   }
 
-  static async load(dataDir: string, logger: Logger): Promise<PeerAddresses> {
-    const path = join(dataDir, FILE_NAME);
-    const text = await readFile(path, 'utf8').catch(() => '');
-    const own = OWN_LINE.exec(text)?.[1];
-    if (own === undefined) return new PeerAddresses(path, randomBytes(8).readBigUInt64BE(), logger);
-    const loaded = new PeerAddresses(path, BigInt(`0x${own}`), logger);
-    loaded.#isNew = false;
-    for (const [, id = '', ip = '', directory = ''] of text.matchAll(LINE)) {
-      if (isIP(ip) !== 0) loaded.#addresses.set(BigInt(`0x${id}`), { ip, directoryId: BigInt(`0x${directory}`) });
-    }
+  /** Returns undefined for a member that stores no addresses: one without `--peer-service` or without a disk. */
+  static async load(config: ServerConfig, logger: Logger, isPod = isServicePod): Promise<PeerAddresses | undefined> {
+    const [own] = config.initialAdvertisePeerUrls;
+    if (!config.joinsByItself || config.dataDir === ':memory:' || own === undefined) return undefined;
+    const loaded = new PeerAddresses(join(config.dataDir, FILE_NAME), logger);
+    const text = await readFile(loaded.#path, 'utf8').catch(() => '');
+    const checks = [...text.matchAll(LINE)].map(async ([, id = '', ip = '', directory = '']) => {
+      if (isIP(ip) === 0) return;
+      const [peer, directoryId] = [BigInt(`0x${id}`), BigInt(`0x${directory}`)];
+      if (await isPod(ip, own.host)) loaded.#addresses.set(peer, { ip, directoryId });
+      else logger.info('ignoring a stored peer address that reverse DNS does not confirm', { peer, ip });
+    });
+    await Promise.all(checks);
     return loaded;
   }
 
@@ -60,14 +64,12 @@ export class PeerAddresses {
     this.#queueSave();
   }
 
-  /** Also saves a new directory ID: a peer that has no address here may still have stored ours. */
   delete(peer: bigint): void {
-    if (this.#addresses.delete(peer) || this.#isNew) this.#queueSave();
+    if (this.#addresses.delete(peer)) this.#queueSave();
   }
 
   /** At most one write runs and one waits, however often the addresses change. */
   #queueSave(): void {
-    this.#isNew = false;
     if (this.#isSaveQueued) return;
     this.#isSaveQueued = true;
     this.#saving = this.#saving
@@ -80,8 +82,7 @@ export class PeerAddresses {
     const lines = [...this.#addresses].map(
       ([id, { ip, directoryId }]) => `${id.toString(16)} ${ip} ${directoryId.toString(16)}\n`,
     );
-    const text = `self ${this.directoryId.toString(16)}\n${lines.join('')}`;
-    await writeFile(`${this.#path}.tmp`, text, { mode: 0o600 });
+    await writeFile(`${this.#path}.tmp`, lines.join(''), { mode: 0o600 });
     await rename(`${this.#path}.tmp`, this.#path);
   }
 }

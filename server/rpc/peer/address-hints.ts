@@ -4,7 +4,8 @@
  * proxy or a service mesh the source address is not the peer's.
  *
  * The address can pass to another installation with the same peer URLs, and hence the same cluster and member IDs. A
- * hint therefore includes the random ID of the peer's data directory, which both ends check in the handshake.
+ * hint therefore includes the peer's directory ID, a random ID that a member takes each time it opens its data directory.
+ * Both ends check that ID in the handshake.
  */
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';

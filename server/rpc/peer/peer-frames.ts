@@ -33,7 +33,7 @@ export interface PeerIdentity {
   readonly peerUrls?: readonly string[];
   /** A random ID of this process, by which peers detect a restart. Default: 0. */
   readonly processId?: bigint;
-  /** A random ID of this member's data directory, which a peer must name when it dials an address hint. Default: 0. */
+  /** The random ID that a peer must name when it dials an address hint. Default: 0. */
   readonly directoryId?: bigint;
   /** The Kubernetes namespace that all members share. Default: unknown, which matches every namespace. */
   readonly namespace?: string | undefined;

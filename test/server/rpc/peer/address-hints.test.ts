@@ -71,7 +71,16 @@ async function dataDir(): Promise<string> {
   ends.push(() => rm(folder, { recursive: true, maxRetries: 3 }));
   return folder;
 }
-const load = (folder: string) => PeerAddresses.load(folder, silentLogger);
+
+/** Loads the hints of a pod whose Service has pods at these addresses. */
+function load(folder: string, podIps = ['127.0.0.1']): Promise<PeerAddresses | undefined> {
+  const config = createConfig({ 'data-dir': folder, name: 'q-0', 'peer-service': 'peers' });
+  return PeerAddresses.load(
+    config,
+    silentLogger,
+    async (ip, ownHost) => ownHost === 'q-0.peers' && podIps.includes(ip),
+  );
+}
 const saved = (folder: string) => readFile(join(folder, 'peer-addresses'), 'utf8');
 
 describe.each(['builtin', 'grpc-js'] as const)('with the %s gRPC server', (grpcServer) => {
@@ -158,22 +167,37 @@ describe.each(['builtin', 'grpc-js'] as const)('with the %s gRPC server', (grpcS
     expect(hints.get(2n)).toBeUndefined();
   });
 
-  /** Connects members 1 and 2 without a DNS record for member 2, and stops both once they have saved their hints. */
+  /** Connects members 1 and 2 without a DNS record for member 2, and stops both once member 1 has saved its hint. */
   async function stoppedPair() {
     const [port, first, second] = [await freePort(), await dataDir(), await dataDir()];
     const one = await start(1n, { ...dialing(port), hints: await load(first) });
-    const two = await startTwo(one, port, { hints: await load(second) });
+    const hintsOfTwo = await load(second);
+    const two = await startTwo(one, port, { hints: hintsOfTwo });
     await connected(one);
     await expect.poll(() => saved(first)).toContain('127.0.0.1');
-    await expect.poll(() => saved(second)).toContain('self');
     for (const { transport } of [one, two]) await transport.stop();
-    return { port, first, second, listen: [endpointUrl('127.0.0.1', port)] };
+    return { port, first, second, hintsOfTwo, listen: [endpointUrl('127.0.0.1', port)] };
   }
 
   it('a restarted member dials the addresses that its previous process saw', async () => {
-    const { port, first, second, listen } = await stoppedPair();
-    await start(2n, { listen, hints: await load(second) });
+    const { port, first, hintsOfTwo, listen } = await stoppedPair();
+    await start(2n, { listen, hints: hintsOfTwo });
     await connected(await start(1n, { ...dialing(port), hints: await load(first) }));
+  });
+
+  it('a copy of a stopped member at another site does not dial the original peer', async () => {
+    const { port, first, hintsOfTwo, listen } = await stoppedPair();
+    const original = await start(2n, { listen, hints: hintsOfTwo });
+    const copy = await start(1n, { ...dialing(port), hints: await load(first, [OTHER_IP]) });
+    await expect.poll(() => copy.logged.filter((line) => line === 'peer not reached').length).toBeGreaterThan(4);
+    expect([copy.logged.includes('peer connected'), original.refusals]).toEqual([false, []]);
+  });
+
+  it('a copy that takes over the address of a stopped member refuses the original peer', async () => {
+    const { port, first, second, listen } = await stoppedPair();
+    const copy = await start(2n, { listen, hints: await load(second) });
+    await start(1n, { ...dialing(port), hints: await load(first) });
+    await expect.poll(() => copy.refusals[0]).toContain('data directory mismatch');
   });
 
   it.each([0n, 1n])('another installation that removed member %s refuses a hinted connection', async (removed) => {
@@ -258,10 +282,22 @@ it('only a hinted handshake has a protocol version that older releases refuse', 
 
 it('PeerAddresses keeps addresses across restarts, and skips damaged and truncated lines', async () => {
   const folder = await dataDir();
-  const lines = 'self f\na 10.0.0.1 1\nb 10.0.0.2 2\nc 10.0 3\n8 10.0.0.8 0\n9 10.0.0.9\nd 10.0.0.4 4';
+  const lines = 'a 10.0.0.1 1\nb 10.0.0.2 2\nc 10.0 3\n8 10.0.0.8 0\n9 10.0.0.9\nd 10.0.0.4 4';
   await writeFile(join(folder, 'peer-addresses'), lines);
-  const addresses = await load(folder);
-  addresses.delete(0xbn);
-  addresses.set(0xen, { ip: 'fd00::5', directoryId: 5n });
-  await expect.poll(() => saved(folder)).toBe('self f\na 10.0.0.1 1\ne fd00::5 5\n');
+  const addresses = await load(folder, ['10.0.0.1', '10.0.0.2', '10.0.0.4', '10.0.0.8', '10.0.0.9']);
+  addresses?.delete(0xbn);
+  addresses?.set(0xen, { ip: 'fd00::5', directoryId: 5n });
+  await expect.poll(() => saved(folder)).toBe('a 10.0.0.1 1\ne fd00::5 5\n');
+});
+
+it('PeerAddresses takes only the confirmed addresses from a file of 0.2.0, and not its directory ID', async () => {
+  const folder = await dataDir();
+  await writeFile(join(folder, 'peer-addresses'), 'self f\na 10.0.0.1 1\nb 10.0.0.2 2\n');
+  const addresses = await load(folder, ['10.0.0.2']);
+  expect([addresses?.get(0xan), addresses?.get(0xbn)]).toEqual([undefined, { ip: '10.0.0.2', directoryId: 2n }]);
+  expect(addresses?.directoryId).not.toBe(0xfn);
+});
+
+it('a member without --peer-service has no stored addresses', async () => {
+  expect(await PeerAddresses.load(createConfig({ 'data-dir': await dataDir() }), silentLogger)).toBeUndefined();
 });
