@@ -51,7 +51,7 @@ export async function startServices(
   const random = systemRandom();
   const { store } = opened;
   const { clusterId } = loaded;
-  const hints = config.dataDir === ':memory:' ? undefined : await PeerAddresses.load(config.dataDir, logger);
+  const hints = await PeerAddresses.load(config, logger);
   const links = { certificates: certificates.peer, hints, stats: stats.peers };
   const peers = new Peers({ identity: loaded, founders, guard, machine, store, config, clock, logger, ...links });
   const { transport } = peers;
