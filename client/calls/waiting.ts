@@ -63,15 +63,21 @@ export function orAborted<T>(
   abandon?: () => Promise<void>,
 ): Promise<T> {
   if (signal === undefined) return work;
-  return new Promise((resolve, reject) => {
-    // Attach the handlers first, to avoid an unhandled rejection if `onAbort` throws for an invalid signal.
-    const settled = work.then(resolve, reject);
-    const forget = onAbort(signal, () => {
+  const ends: (() => void)[] = [];
+  const waiting = new Promise<T>((resolve, reject) => {
+    const abort = (): void => {
       void abandon?.();
       reject(canceled(signal));
-    });
-    void settled.finally(forget);
+    };
+    // Attach the handlers first, to avoid an unhandled rejection if `onAbort` throws for an invalid signal.
+    ends.push(onSettled(work, { resolve, reject }));
+    ends.push(onAbort(signal, abort));
   });
+  const cleanUp = (): void => {
+    for (const end of ends) end();
+  };
+  waiting.then(cleanUp, cleanUp);
+  return waiting;
 }
 
 export function canceled(signal: AbortSignal): QuorateError {

@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 it.each([new AbortController(), 'text', null])(
-  'connect refuses the signal %j before anything is asked',
+  'connect refuses the signal %j with INVALID_ARGUMENT',
   async (signal) => {
     const options = { signal } as unknown as ConnectOptions;
     await expect(connect(server, options)).rejects.toMatchObject({
@@ -26,8 +26,8 @@ it.each([new AbortController(), 'text', null])(
 // Vitest fails the run on an unhandled rejection, which these cases must not cause.
 it.each([
   ['orAborted', (work: Promise<never>, signal: AbortSignal) => orAborted(work, signal)],
-  ['within', (work: Promise<never>, signal: AbortSignal) => withTimeout(systemClock, { signal }, work)],
-])('%s leaves no failure of the work unheard', async (_name, wait) => {
+  ['withTimeout', (work: Promise<never>, signal: AbortSignal) => withTimeout(systemClock, { signal }, work)],
+])('%s causes no unhandled rejection if the signal is invalid', async (_name, wait) => {
   const work = Promise.reject<never>(new Error('later'));
   await expect(wait(work, {} as AbortSignal)).rejects.toThrow('signal must be an AbortSignal');
 });
