@@ -10,6 +10,7 @@ import { InvariantError } from '../lib/assert.js';
 import { UNIX_CLIENT } from '../rpc/listener/unix-socket.js';
 import type { Logger } from '../lib/logger.js';
 import { LogThrottle } from '../lib/log-throttle.js';
+import { GATEWAY_CODE_BYTES } from '../lib/memory-budget.js';
 import { CloseLog } from '../rpc/listener/close-log.js';
 import type { OriginCheck } from './origin-check.js';
 import { ConsoleHttp, type ConsoleParts } from './console/console-http.js';
@@ -36,8 +37,6 @@ const HEADERS_MS = 10_000;
 /** The keep-alive timeout. It exceeds that of common clients, so the server never closes just as a request is sent. */
 const IDLE_MS = 300_000;
 const LIMITS = { maxHeaderSize: HEADER_BYTES_MAX, headersTimeout: HEADERS_MS, keepAliveTimeout: IDLE_MS };
-/** The heap that the JSON gateway's code and message descriptors take once loaded. */
-const GATEWAY_BYTES = 2 * 1024 * 1024;
 const CHECK_MS = 1_000;
 /** Minimum time between two warnings about the same client and reason. */
 const LOG_INTERVAL_MS = 60_000;
@@ -61,7 +60,7 @@ export class ClientHttp {
   constructor(parts: ClientHttpParts) {
     this.#parts = parts;
     this.#restApi = restApi(parts);
-    this.#onGatewayLoaded = parts.heap.expectCode(GATEWAY_BYTES);
+    this.#onGatewayLoaded = parts.heap.expectCode(GATEWAY_CODE_BYTES);
     this.#console = parts.webConsole && new ConsoleHttp({ ...parts, ...parts.webConsole });
     const more = this.#console === undefined ? [] : ['/console/               the web console'];
     this.#ownRoutes.add('/', () => text(200, overview([...more, ...parts.routes.paths])));

@@ -26,8 +26,12 @@ export const HEAP_LOADABLE = 0.92;
 const SHARE_WITH_ROOM = 0.85;
 const BASE_BYTES = 16 * MIB;
 const COMPILED_BYTES = 6 * MIB;
-/** What a running member counts beyond BASE_BYTES: the gateway, the console and COMPILED_BYTES. */
-const WARM_BYTES = 7 * MIB + COMPILED_BYTES;
+/** The heap that the JSON gateway's code and message descriptors take once loaded. */
+export const GATEWAY_CODE_BYTES = 2 * MIB;
+/** The heap that the code of the console's API takes once loaded. */
+export const CONSOLE_CODE_BYTES = 5 * MIB;
+/** The heap that a member reserves, in addition to BASE_BYTES, for code that it loads or compiles after its start. */
+const WARM_BYTES = GATEWAY_CODE_BYTES + CONSOLE_CODE_BYTES + COMPILED_BYTES;
 
 /** Why the heap grows. A full heap refuses `data` first and `access` last, so that an operator can still connect. */
 export type HeapUse = 'data' | 'coordination' | 'access';

@@ -8,6 +8,7 @@ import { TLSSocket } from 'node:tls';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { HeapAccount } from '../../lib/heap-account.js';
+import { CONSOLE_CODE_BYTES } from '../../lib/memory-budget.js';
 import { RequestMemory } from '../../lib/request-memory.js';
 import { UNIX_CLIENT } from '../../rpc/listener/unix-socket.js';
 import { BadBody, bodyOf } from '../body.js';
@@ -43,8 +44,6 @@ const BODY_BYTES_MAX = 1024 * 1024;
 const REQUESTS_MAX = 16;
 /** The heap of a view or an action without its large responses: its clients, a chunk of a stream, and a screen. */
 const WORK_BYTES = 1024 * 1024;
-/** The heap that the console's API takes once loaded. */
-const CODE_BYTES = 5 * 1024 * 1024;
 const LOGIN_MS = 5_000;
 const API_PATH = /^api\/(login|logout|view|action)(?:\/([a-z-]{1,32}))?$/;
 
@@ -58,7 +57,7 @@ export class ConsoleHttp {
 
   constructor(parts: ConsoleParts & ApiParts) {
     this.#parts = parts;
-    this.#onLoaded = parts.heap.expectCode(CODE_BYTES);
+    this.#onLoaded = parts.heap.expectCode(CONSOLE_CODE_BYTES);
     this.#cookie = `quorate-${parts.clusterId.toString(16)}`;
   }
 
