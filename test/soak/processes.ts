@@ -70,7 +70,10 @@ export class Worker {
     return new Promise((resolve, reject) => {
       const ended = (): void => reject(new Error(`a worker ended with ${child?.exitCode ?? child?.signalCode}`));
       if (child?.connected !== true) return ended();
+      const timedOut = (): void => reject(new Error(`a worker has not responded for ${settleTimeoutMs} ms`));
+      const timer = setTimeout(timedOut, settleTimeoutMs).unref();
       child.once('exit', ended).once('message', (message) => {
+        clearTimeout(timer);
         child.off('exit', ended);
         resolve(message);
       });

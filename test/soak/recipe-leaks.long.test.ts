@@ -15,12 +15,12 @@ const NODE_ARGS = [
   '--single-threaded-gc',
 ];
 
-it('the client keeps no memory of a finished call, also while the cluster is unreachable', async () => {
+it('the client leaks no memory per call, even while the cluster is unreachable', async ({ signal }) => {
   const { stdout } = await withCluster({ program: 'quorate', size: 1 }, async (cluster) => {
     const { leader } = await cluster.untilLeadership();
     const env = { QUORATE_ENDPOINTS: leader.spec.endpoint, MEMBER_PID: `${leader.process.pid}` };
     const script = join(import.meta.dirname, 'recipe-leaks.mjs');
-    return promisify(execFile)(process.execPath, [...NODE_ARGS, script], { env });
+    return promisify(execFile)(process.execPath, [...NODE_ARGS, script], { env, signal });
   });
   const leaks = Object.entries(JSON.parse(stdout) as Record<string, number>);
   expect(leaks).toHaveLength(33);

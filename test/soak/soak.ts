@@ -9,6 +9,8 @@ import { pack, unpackPackage } from '../harness/package.js';
 import { type Counts, Member, type MemberSample, sumCounts, Worker, type WorkerSample } from './processes.js';
 
 const SAMPLE_MS = 2_000;
+/** A run fails after this long without an order. Otherwise a run that counts orders would never end. */
+const STALLED_SECONDS_MAX = 300;
 const REFERENCE_RECORDS = 20_000;
 const PASSWORD = 'password of the soak test';
 
@@ -113,6 +115,7 @@ async function observe(root: Client, members: readonly Member[], workers: readon
     progress = options.progress(sample);
     samples.push({ ...sample, progress });
     options.onSample?.({ ...sample, progress });
+    checkNotStalled(samples);
     const turn = restarts.length;
     // The first use of a queue raises the feature level, which needs all members.
     if (turn >= options.restarts || progress < (turn + 0.5) / options.restarts || !sample.counts['jobs']) continue;
@@ -121,6 +124,13 @@ async function observe(root: Client, members: readonly Member[], workers: readon
     await workers.at(-1)?.restart(turn % 6 === 0 ? 'SIGKILL' : 'SIGTERM');
   }
   return { samples, restarts };
+}
+
+function checkNotStalled(samples: readonly Sample[]): void {
+  const last = samples.at(-1);
+  const earlier = last && samples.findLast(({ seconds }) => seconds < last.seconds - STALLED_SECONDS_MAX);
+  if (earlier !== undefined && earlier.counts['orders'] === last?.counts['orders'])
+    throw new Error(`no order has completed for ${STALLED_SECONDS_MAX} s. Errors: ${JSON.stringify(last?.failures)}`);
 }
 
 function measureReference(): number {

@@ -45,6 +45,8 @@ const KEEP_WRITING = new Set([
   'NO_LEADER',
   'PROPOSAL_DROPPED',
 ]);
+/** A fill fails if no write has succeeded for this long. */
+const STALLED_MS_MAX = 180_000;
 const PERMISSIONS = 300;
 const WRITERS = 8;
 const TXN_OPS = 128;
@@ -84,12 +86,16 @@ export class Data {
     await Promise.all([...leases, ...permissions].map((call) => wire.call(call)));
   }
 
-  /** Writes until the member refuses, and returns the errors that ended the writers. */
+  /** Writes until the member refuses, and returns the errors that ended the writers. Throws if the fill stalls. */
   async fill(wire: Wire): Promise<ReadonlySet<Verdict>> {
+    let writtenAt = performance.now();
     const write = async (): Promise<Verdict> => {
       for (;;) {
         const verdict = await wire.call(this.shape.hasLocks && this.keys > 1_000 ? this.#acquire() : this.#put());
         if (!KEEP_WRITING.has(verdict)) return verdict;
+        if (verdict === 'OK') writtenAt = performance.now();
+        else if (performance.now() - writtenAt > STALLED_MS_MAX)
+          throw new Error(`no write has succeeded for ${STALLED_MS_MAX} ms, and the last one failed with ${verdict}`);
         if (verdict === 'LEASE_NOT_FOUND') await this.prepare(wire);
       }
     };

@@ -63,10 +63,11 @@ export class Wire {
 
   /** A full member may close a new connection without a response, so a WebSocket has no untyped verdict. */
   #callWebSocket({ headers, body, leaveAfterMs, stallMs }: WireCall): Promise<Verdict> {
-    const socket = new WebSocket(`ws://${this.#endpoint}${String(headers[':path'])}`, [
-      'Bearer',
-      String(headers['token']),
-    ]);
+    const socket = new WebSocket(
+      `ws://${this.#endpoint}${String(headers[':path'])}`,
+      ['Bearer', String(headers['token'])],
+      { handshakeTimeout: HANGING_MS },
+    );
     socket
       .on('error', () => undefined)
       .on('open', () => {
