@@ -50,7 +50,11 @@ it('the gateway converts a large response only as fast as the client reads, and 
     { inProcess: { stream } } as unknown as Caller,
     {
       suffix: '',
-      write: ({ json: { length } }) => written.push(length) < 0,
+      // Every write reports backpressure.
+      write: ({ json: { length } }) => {
+        written.push(length);
+        return false;
+      },
       end: ({ name }) => void written.push(name),
     },
   );
@@ -60,6 +64,7 @@ it('the gateway converts a large response only as fast as the client reads, and 
   expect(written).toHaveLength(1);
   for (const _ of KEYS) json.resume();
   expect(written.pop()).toBe('OK');
+  expect(written.map(Number).reduce((sum, length) => sum + length)).toBeGreaterThan(KEYS.length * VALUE_BYTES);
   expect(Math.max(...written.map(Number))).toBeLessThan(2 * VALUE_BYTES);
 });
 
@@ -104,10 +109,10 @@ it('a WebSocket sends a large response as one text message', async () => {
 });
 
 it('a REST watch sends the ID of a fragmented revision only with its last event', async () => {
-  let puts = 0;
+  const lines: string[] = [];
   for await (const line of await linesOf('/watch/k?prefix&rev=2')) {
-    if (line === 'event: put') puts += 1;
+    if (line === 'event: put' || line === 'id: 2') lines.push(line);
     if (line === 'id: 2') break;
   }
-  expect(puts).toBe(KEYS.length);
+  expect(lines).toEqual([...KEYS.map(() => 'event: put'), 'id: 2']);
 });

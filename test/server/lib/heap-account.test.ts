@@ -28,7 +28,7 @@ describe('HeapAccount', () => {
     expect(heap.retainedBytes).toBe(600 * MIB);
   });
 
-  it('does not take the memory of a large delete in progress for data', () => {
+  it('does not count the temporary memory of a large delete as retained data', () => {
     const { heap, state } = accountWith(500, 500_000);
     heap.track(
       () => state,

@@ -49,7 +49,7 @@ it('prepares the deletion of a key once, however many ranges cover it', () => {
   // The allocation of a deletion reads the key of its history once.
   const reads = vi.spyOn(KeyHistory.prototype, 'key', 'get');
   let slices = 0;
-  while (member.node.machine.prepareDeletion(command, 1_000)) slices += 1;
+  while (slices < KEYS && member.node.machine.prepareDeletion(command, 1_000)) slices += 1;
   expect([reads.mock.calls.length, slices]).toEqual([member.node.machine.liveKeyCount, (2 * KEYS) / 1_000]);
 });
 
@@ -57,7 +57,7 @@ it('gives each deletion its own event if a large transaction deletes a key, crea
   const [machine, key] = [StateMachine.create({ members: [] }), keyOf(1)];
   for (let number = 0; number < 5; number += 1) machine.apply(put(keyOf(number), 'old'));
   const command = txn([del('k', '\0'), put(key, 'new'), del('k', '\0')]);
-  while (machine.prepareDeletion(command, 2));
+  for (let slices = 0; machine.prepareDeletion(command, 2); slices += 1) expect(slices).toBeLessThan(100);
   const events = machine.apply(command).events.filter(({ kv }) => kv.key === key);
   expect(events.map(({ type, revision, prevKv }) => `${type} ${revision.sub} ${prevKv?.value}`)).toEqual([
     'delete 1 old',

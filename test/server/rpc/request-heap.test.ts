@@ -193,7 +193,9 @@ describe('sessions', () => {
     await call('/quorate.v1.Coordination/Acquire', GrantAcquireRequest.encode(acquire).finish());
     const value = GrantAwaitRequest.fromPartial({ attempt: 'a', name, untilLost: true });
     const batch = [request(1, { $case: 'grantAwait', value }), request(2, putting('k', 'v'.repeat(400_000)), 1)];
-    await exchange(requestsFrame(batch), ({ heard }) => heard.replies.length === 1 && heap.reservedBytes < 10_000);
+    const isReleased = ({ heard }: MemoryClient): boolean => heard.replies.length === 1 && heap.reservedBytes < 10_000;
+    const { heard } = await exchange(requestsFrame(batch), isReleased);
+    expect([heard.replies[0]?.number, heard.failureOf(2)]).toEqual([2n, undefined]);
   });
 
   it('applies the write that follows a transaction with too much work', async () => {

@@ -35,7 +35,7 @@ it.concurrent.for([
   { name: 'gRPC', open: overGrpc, error: 'NGHTTP2_INTERNAL_ERROR' },
   { name: 'gateway', open: overGateway, error: 'aborted' },
 ])(
-  'a stalled $name watch is reset for a client that reads',
+  'a stalled $name watch is reset when another watch needs its memory',
   { timeout: 60_000 },
   async ({ open, error }, { expect, onTestFinished }) => {
     const port = await openPort({ heap: new HeapAccount(HEAP_BYTES) });

@@ -237,7 +237,7 @@ describe('the buffers of all streams', () => {
     expect(retainedBytes - small.heap.retainedBytes).toBeGreaterThanOrEqual(hub.limits.bufferBytesMax);
   });
 
-  it('do not hold up a client that reads when they are full', async () => {
+  it('do not delay a reading client, even when they are full', async () => {
     const { small } = await stalled();
     const reading = new StallingClient(small).watch('k0', { from: 1 });
     await small.put('k0');
@@ -245,12 +245,12 @@ describe('the buffers of all streams', () => {
     expect(reading.keys()).toHaveLength(11);
   });
 
-  it('limit the requests of a client that does not read when they are full', async () => {
+  it('pause a stalled client after 64 requests when they are full', async () => {
     const { small } = await stalled();
     const client = new StallingClient(small);
     client.isReading = false;
     let sent = 0;
-    for (; !client.isPaused; sent += 1) client.watch('k0', { from: -1 });
+    for (; !client.isPaused && sent < 1_000; sent += 1) client.watch('k0', { from: -1 });
     expect(sent).toBe(64);
     await small.settle();
     client.resume();
