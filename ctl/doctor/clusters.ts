@@ -4,6 +4,8 @@ import type { Finding } from './finding.js';
 
 /** Matches the reason with which a member refuses a peer of another cluster. The server must keep this wording. */
 const MISMATCH = /cluster id mismatch: [\da-f]+, this member's is ([\da-f]+)/;
+/** Matches the warning of a member that a second cluster dials. The server must keep this wording too. */
+export const SECOND_CLUSTER = /^two clusters accept writes: (\S+) runs the cluster ([\da-f]+)/;
 
 export function clusterFindings({
   members,
@@ -15,8 +17,14 @@ export function clusterFindings({
       const clusterId = MISMATCH.exec(problem)?.[1]?.padStart(16, '0');
       return clusterId === undefined ? [] : [{ clusterId, address: `the peer URL of ${name || id}` }];
     });
+  const callers = members
+    .flatMap(({ report }) => report?.warnings ?? [])
+    .flatMap((warning): readonly EndpointCluster[] => {
+      const [, address, id = ''] = SECOND_CLUSTER.exec(warning) ?? [];
+      return address === undefined ? [] : [{ clusterId: id.padStart(16, '0'), address }];
+    });
   const clusters = new Map<string, Set<string>>();
-  for (const { clusterId, address } of [...endpoints, ...peers])
+  for (const { clusterId, address } of [...endpoints, ...peers, ...callers])
     clusters.set(clusterId, (clusters.get(clusterId) ?? new Set<string>()).add(address));
   if (clusters.size <= 1) return [];
   const headline = `the endpoints belong to ${clusters.size} different clusters`;

@@ -3,6 +3,7 @@ import { formatDuration } from '../core/duration.js';
 import { pluralize } from '../output/text.js';
 import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
 import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
+import { SECOND_CLUSTER } from './clusters.js';
 import { SPACE_WARNINGS, spaceFindings } from './space.js';
 
 const MINUTE_MS = 60_000;
@@ -108,7 +109,7 @@ function agoText(ms: number): string {
 }
 
 /** Member warnings that are not repeated, because other checks report the same problem in more detail. */
-const COVERED = [/^there has been no leader|certificate/, ...SPACE_WARNINGS];
+const COVERED = [/^there has been no leader|certificate/, SECOND_CLUSTER, ...SPACE_WARNINGS];
 
 function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
   return [...namesBy(members, ({ report, status }) => report?.warnings ?? status?.warnings ?? [])]

@@ -48,14 +48,22 @@ export async function settleRestore(
   parts: RestoredParts,
 ): Promise<Joined | undefined> {
   const found = await readIdentity(identityFile);
-  if (found?.pendingRestore === undefined) {
-    if (found?.phase === 'ready' && found.guard !== undefined && found.guard.members.length > 0)
-      await parts.peerPort.open(config.listenPeerUrls, parts, ({ hasPendingRestore }) =>
-        hasPendingRestore ? descriptionOf(found) : 'is starting',
-      );
-    return undefined;
+  if (found?.pendingRestore !== undefined) return foundOrJoin(found, found.pendingRestore, config, identityFile, parts);
+  if (found?.phase === 'ready' && found.guard !== undefined && found.guard.members.length > 0) {
+    await parts.peerPort.open(config.listenPeerUrls, parts, ({ hasPendingRestore }) =>
+      hasPendingRestore ? descriptionOf(found) : 'is starting',
+    );
   }
-  const { pendingRestore, clusterId } = found;
+  return undefined;
+}
+
+async function foundOrJoin(
+  found: StoredIdentity,
+  pendingRestore: PendingRestore,
+  config: ServerConfig,
+  identityFile: IdentityFile,
+  parts: RestoredParts,
+): Promise<Joined | undefined> {
   if (config.name !== pendingRestore.name) {
     const message = `the data directory was restored for "${pendingRestore.name}"; this start is for "${config.name}": check --data-dir and --name`;
     throw new DataDirectoryError('WRONG_MEMBER', message);
@@ -84,7 +92,7 @@ export async function settleRestore(
     const decision = decide({
       kind: 'restored',
       restore: { ...named, vote: stored.pendingRestore?.vote },
-      clusterId,
+      clusterId: stored.clusterId,
       isJoining,
       initialCluster,
       described: peers.filter((peer) => 'description' in peer),

@@ -43,20 +43,17 @@ export interface Services extends Pick<RunningServer, 'clientUrls' | 'peerUrls'>
 
 export async function startServices(
   opened: OpenedStore,
-  { loaded, machine, founders, guard }: MemberState,
+  state: MemberState,
   config: ServerConfig,
   context: StartContext,
 ): Promise<Services> {
   const { certificates, logger, probes, tokens, readScale, stats, page, heap, clock } = context;
   const random = systemRandom();
   const { store } = opened;
+  const { loaded, machine, guard } = state;
   const { clusterId } = loaded;
-  const hints = await PeerAddresses.load(config, logger);
-  const links = { certificates: certificates.peer, hints, stats: stats.peers };
-  const peers = new Peers({ identity: loaded, founders, guard, machine, store, config, clock, logger, ...links });
+  const peers = await openPeerPort(opened, state, config, context);
   const { transport } = peers;
-  context.peerPort.close();
-  await transport.listen();
   const transportTap = new TransportTap(transport);
   const parts = { store, loaded, machine, transport: transportTap, clock, random, logger, observer: page.observer };
   const node = nodeOf(parts, config, heap);
@@ -110,19 +107,25 @@ export async function startServices(
   publishClientUrls(config, { ...publishing, after: gate?.opened });
   logger.info('serving', { clientUrls, peerUrls, metricsUrls: probes.urls, consoleUrl: consoleUrlOf(config, clients) });
   const tasks = [guard, firstElection, promotions, missing, ...maintenance.tasks, diagnosis, stats.loopDelays];
-  return {
-    node,
-    clients,
-    clientUrls,
-    peerUrls,
-    removed: peers.removed,
-    tasks,
-    tasksEnded,
-    scaleDown,
-    gate,
-    missing,
-    guard,
+  const { removed } = peers;
+  return { node, clients, clientUrls, peerUrls, removed, tasks, tasksEnded, scaleDown, gate, missing, guard };
+}
+
+async function openPeerPort(
+  { store }: OpenedStore,
+  { loaded, ...state }: MemberState,
+  config: ServerConfig,
+  { certificates, peerPort, stats, clock, logger }: StartContext,
+): Promise<Peers> {
+  const links = {
+    certificates: certificates.peer,
+    hints: await PeerAddresses.load(config, logger),
+    stats: stats.peers,
   };
+  const peers = new Peers({ ...state, ...links, identity: loaded, store, config, clock, logger });
+  peerPort.close();
+  await peers.transport.listen();
+  return peers;
 }
 
 function nodeOf(parts: Omit<NodeParts, 'rebuild' | 'options'>, config: ServerConfig, heap: HeapAccount): RaftNode {

@@ -509,7 +509,10 @@ describe.skipIf(tools === undefined)('restore.file', () => {
     [{ claims: first, replicas: 0, pods: ['quorate-2'] }, '--for=delete pod/quorate-2 '],
     [stopped, 'Repeat this command with --set replicaCount=0'],
     [restored, deleteOld],
-    [{ ...restored, claims: first, values: 'replicaCount=1' }, 'Start with --set replicaCount=2'],
+    [
+      { ...restored, claims: first, values: 'replicaCount=1,restore.waitForMajority=true' },
+      'Start with --set replicaCount=2',
+    ],
     [{ ...restored, values: 'restore.file=' }, deleteOld],
     [{ ...stopped, job: { succeeded: 1 }, values: 'restore.file=' }, 'did not see the Job quorate-restore finish'],
     [{ ...stopped, restored: 'a.db', values: 'replicaCount=0' }, 'a.db was restored before'],

@@ -10,6 +10,7 @@ import { importEtcd } from '../../server/import-etcd.js';
 import { silentLogger } from '../../server/lib/logger.js';
 import { restore } from '../../server/restore.js';
 import { startServer } from '../../server/server.js';
+import { runCtl } from '../ctl/fake-host.js';
 import { freePort } from '../harness/ports.js';
 import { callMember, changeMembership, idOf, memberAdd, memberList, memberRemove } from './members-client.js';
 import { backUp, runCommand } from './restoring.js';
@@ -150,6 +151,8 @@ describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
     expect(await metrics(kept.clientUrls[0])).toContain('quorate_cluster_provisional 0');
     await Promise.all([site.start('b'), site.start('c')]);
     await site.logged('a', 'two clusters accept writes');
+    const doctor = await runCtl(['doctor', '-o', 'raw', `--endpoints=${kept.clientUrls[0]}`, '--timeout=60s']);
+    expect(doctor).toMatchObject({ code: 1, output: expect.stringContaining('critical other-cluster') });
     expect(await metrics(kept.clientUrls[0])).toContain('quorate_cluster_conflict 1');
     await site.stop('b', 'c');
     await expect.poll(() => metrics(kept.clientUrls[0]), { timeout: 30_000 }).toContain('quorate_cluster_conflict 0');
