@@ -122,6 +122,7 @@ async function openGuardedClient(basis: Basis, options: ConnectOptions): Promise
     addresses: basis.rotation.addresses,
     clock: basis.clock,
     probe: (address) => probe({ ...basis, auth: options.auth }, address),
+    hasResponded: (address) => (connectionTo(address).bytesReceived ?? 0) > 0,
     onConflict(detail) {
       if (basis.closed.aborted) return;
       basis.renewer?.setPaused(detail !== undefined);

@@ -8,8 +8,12 @@ import type { Clock } from '../../lib/clock.js';
 import { pause, waitAtMost } from '../waiting.js';
 import type { ProbeResult } from './probe.js';
 
-/** How long `connect` waits for the other endpoints once one has responded. Later responses still count. */
-const CONNECT_GRACE_MS = 200;
+/**
+ * Once an endpoint has responded, `connect` waits for silent endpoints as long again as that took, within these limits.
+ * Later responses still count.
+ */
+const CONNECT_GRACE_MIN_MS = 200;
+const CONNECT_GRACE_MAX_MS = 1_000;
 /** The minimum interval between the probes of an endpoint that is down. */
 const REPROBE_MS = 5_000;
 /** The minimum interval between surveys during a conflict. */
@@ -22,6 +26,8 @@ export interface ClusterGuardParts {
   readonly addresses: readonly string[];
   readonly clock: Clock;
   readonly probe: (address: string) => Promise<ProbeResult>;
+  /** Returns whether the endpoint has sent any bytes, which shows that its probe is only slow. */
+  readonly hasResponded: (address: string) => boolean;
   /** Called with the description of a conflict when it begins, and with undefined when it ends. */
   readonly onConflict: (detail: string | undefined) => void;
 }
@@ -36,6 +42,7 @@ export class ClusterGuard {
   /** Called after each survey, so that open streams can end if their cluster is no longer allowed. */
   readonly listeners = new Set<() => void>();
   readonly #parts: ClusterGuardParts;
+  readonly #createdAt: number;
   #clusterId: bigint | undefined;
   #conflict: string | undefined;
   /** The addresses that need no further probe until a connection fails. */
@@ -47,6 +54,7 @@ export class ClusterGuard {
 
   constructor(parts: ClusterGuardParts) {
     this.#parts = parts;
+    this.#createdAt = parts.clock.now();
   }
 
   /** The cluster that the client uses. Undefined before the first response. */
@@ -108,8 +116,10 @@ export class ClusterGuard {
 
   /** Waits briefly for the probes of all endpoints, and rejects with MULTIPLE_CLUSTERS if they show a conflict. */
   async assertOneCluster(signal: AbortSignal | undefined): Promise<void> {
-    const { addresses, clock } = this.#parts;
-    await waitAtMost(clock, CONNECT_GRACE_MS, Promise.all(addresses.map((address) => this.verify(address))), signal);
+    const { addresses, clock, hasResponded } = this.#parts;
+    const graceMs = Math.min(Math.max(clock.now() - this.#createdAt, CONNECT_GRACE_MIN_MS), CONNECT_GRACE_MAX_MS);
+    await waitAtMost(clock, graceMs, Promise.all(addresses.map((address) => this.verify(address))), signal);
+    await Promise.all(addresses.filter(hasResponded).map(async (address) => this.#probes.get(address)));
     await this.#survey;
     if (this.#conflict !== undefined)
       throw new QuorateError('MULTIPLE_CLUSTERS', { outcome: 'notApplied', detail: this.#conflict });

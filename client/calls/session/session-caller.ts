@@ -70,6 +70,8 @@ export class SessionCaller implements Caller {
   readonly #keepalive: SessionKeepalive;
   readonly writes: Writes;
   #sessionId = 0n;
+  /** The cluster that issued the session. */
+  #clusterId = 0n;
   /** The session's gRPC stream and the member that serves it, or undefined while the client is disconnected. */
   #current: MemberExchange | undefined;
   /** A stream whose handshake is in progress. */
@@ -239,6 +241,11 @@ export class SessionCaller implements Caller {
   }
 
   #onWelcome(exchange: Exchange, member: string, welcome: Welcome): void {
+    // Two clusters can give this client the same session ID, but their sequence numbers and cached replies differ.
+    if (this.#sessionId !== 0n && welcome.clusterId !== this.#clusterId) {
+      this.#leaveSession();
+      return this.#reconnection.again();
+    }
     this.#opening = undefined;
     if (this.#current === undefined) return this.#use(exchange, member, welcome);
     // Drain the current stream first, so that switching members leaves no write with an unknown outcome.
@@ -261,6 +268,7 @@ export class SessionCaller implements Caller {
     this.#options.history.observeClusterId(welcome.clusterId);
     const isNew = this.#sessionId !== welcome.sessionId;
     this.#sessionId = welcome.sessionId;
+    this.#clusterId = welcome.clusterId;
     if (isNew) this.#ledger.begin(welcome);
     else this.#ledger.resume(welcome);
     this.#current = { exchange, member };

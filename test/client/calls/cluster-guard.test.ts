@@ -8,7 +8,7 @@ import { plain } from '../plain-members.js';
 
 interface FakeMember {
   readonly clusterId?: bigint;
-  readonly state?: 'down' | 'silent' | 'leaderless' | 'withoutStatus';
+  readonly state?: 'down' | 'silent' | 'slow' | 'leaderless' | 'withoutStatus';
 }
 
 /** Members a:1 and b:1 that behave like etcd. The client requests a session at b:1, and then sends calls to a:1. */
@@ -37,6 +37,7 @@ class Setup {
 
   #connection(name: 'a' | 'b'): Connection {
     return {
+      bytesReceived: this[name].state === 'slow' ? 1 : 0,
       close: () => undefined,
       stream: () => expect.unreachable(),
       unary: (path, _request, { timeoutMs }, done) => {
@@ -52,7 +53,7 @@ class Setup {
           const response = StatusResponse.fromPartial({ header: { clusterId, revision: clusterId } });
           done({ name: 'OK', text: '', wasSent: true }, StatusResponse.encode(response).finish());
         };
-        const timer = this.clock.setTimer(respond, state === 'silent' ? timeoutMs : 1);
+        const timer = this.clock.setTimer(respond, state === 'silent' ? timeoutMs : state === 'slow' ? 1_500 : 1);
         return () => timer.cancel();
       },
     };
@@ -88,6 +89,12 @@ it.each([
   const { kv } = await setup.connect();
   Object.assign(setup, { a, b });
   expect(await setup.run(kv.put('k', 'v'))).toMatchObject({ revision: 2 });
+});
+
+it('connect waits for a slow cluster that has accepted the connection', async () => {
+  await expect(new Setup({}, { clusterId: 2n, state: 'slow' }).connect()).rejects.toMatchObject({
+    code: 'MULTIPLE_CLUSTERS',
+  });
 });
 
 it('a leader election does not send a write to another cluster', async () => {
