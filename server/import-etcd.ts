@@ -50,7 +50,7 @@ const NEXT_STEPS = [
   '  1. import the same snapshot on the other members, if there are any',
   '  2. stop all etcd members, and keep their data directories',
   "  3. start quorate on every member, with etcd's flags and the --data-dir of the import",
-  '  4. check `etcdctl member list` and `etcdctl endpoint health --cluster`, then start the clients',
+  '  4. check `etcdctl member list` and `quoratectl doctor`, then start the clients',
 ];
 
 /** Runs the command. `host.args` holds the arguments after the word `import-etcd`. */

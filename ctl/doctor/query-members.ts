@@ -121,7 +121,7 @@ function noMemberFailure(results: readonly QueryResult[]): Failure {
   return new Failure('unavailable', `no member is reachable: ${detail}`, {
     hint: isExpired
       ? CERTIFICATE_ADVICE
-      : 'start the members, or correct --endpoints; if a member is running, check its log for what it is waiting for',
+      : 'start the members, or correct --endpoints; if a member is running, raise --timeout or check its log for what it is waiting for',
   });
 }
 

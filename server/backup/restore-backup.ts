@@ -12,6 +12,7 @@ import { LeasedKeys } from '../state/lease/leased-keys.js';
 import { LAST_RESERVED } from '../state/model/caller.js';
 import type { MemberRecord } from '../state/model/result.js';
 import { chooseEngine, createEngine, thisHost } from '../storage/choose-engine.js';
+import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
 import { openDataDirectory } from '../storage/data-dir/data-directory.js';
 import { hexId, type MemberIdentity, readIdentity } from '../storage/data-dir/identity.js';
 import { openBackupFile } from '../storage/etcd-snapshot/backup-file.js';
@@ -96,7 +97,7 @@ function membersOf({ name, initialCluster, initialAdvertisePeerUrls }: ServerCon
 function summaryOf(
   { revision, found, warnings }: RestoredState,
   heap: HeapEstimate,
-  { name, dataDir }: ServerConfig,
+  { name, dataDir, smallRevisions }: ServerConfig,
   { clusterId, memberId }: MemberIdentity,
 ): readonly string[] {
   const { revisions, leases, users, locks } = found;
@@ -104,7 +105,10 @@ function summaryOf(
     `restored revision ${found.revision}: ${revisions} key revisions, ${leases} leases, ${users} users, ${locks} locks`,
     ...heap.describe(heapLimitBytes()),
     ...warnings,
+    ...(smallRevisions === true && revision > SMALL_REVISION_MAX
+      ? ['warning: --small-revisions has no effect: the revision already has more than 14 digits, and never goes back']
+      : []),
     `${dataDir} holds member ${hexId(memberId)} "${name}" of the new cluster ${hexId(clusterId)}, which continues after revision ${revision}`,
-    `start it with the same --name and --data-dir; other members join it with empty data directories, or after the same restore`,
+    `start it with the same --name and --data-dir; other members join it after the same restore, or with empty data directories and flags that name this member`,
   ];
 }

@@ -18,7 +18,7 @@ export async function refuseRunningPeers({
   const peers = [...initial, ...laterPeerUrls];
   const running = peers[(await Promise.all(peers.map(tryConnection))).indexOf('accepted')];
   if (running === undefined) return;
-  const message = `the peer at ${addressOf(running)} accepts connections: stop all members of the old cluster first`;
+  const message = `the peer at ${addressOf(running)} accepts connections: stop all members of the old cluster first. If that peer already runs the restored cluster, move this data directory away and restore without --replace`;
   throw new DataDirectoryError('IN_USE', message);
 }
 

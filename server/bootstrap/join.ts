@@ -8,7 +8,8 @@ import { decide } from './rules/decide.js';
 import { type JoinDecision, type Joined, unstartedMembers } from './rules/join-rules.js';
 import { StartupWait, podAdvice } from './startup-wait.js';
 
-const ADVICE = 'waiting to join: add this member with `etcdctl member add`';
+const ADVICE =
+  'waiting to join: add this member with `etcdctl member add`, after `member remove` if it is still listed';
 const RETRY_MS = 500;
 const WAITING_TO_JOIN = 'is waiting to join a cluster';
 

@@ -69,7 +69,7 @@ async function foundOrJoin(
     throw new DataDirectoryError('WRONG_MEMBER', message);
   }
   const { certificates, logger, signal, discardData, peerPort } = parts;
-  const { initialCluster } = config;
+  const { initialCluster, initialClusterState } = config;
   const named = withMembersOfFlags(pendingRestore, config);
   const wait = new StartupWait(RETRY_MS, signal);
   let stored = found;
@@ -95,6 +95,7 @@ async function foundOrJoin(
       clusterId: stored.clusterId,
       isJoining,
       initialCluster,
+      initialClusterState,
       described: peers.filter((peer) => 'description' in peer),
       absent: peers.filter((peer) => 'connection' in peer),
     });

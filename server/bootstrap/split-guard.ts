@@ -176,10 +176,14 @@ export class SplitGuard {
       ? ''
       : ', replace this member there with `etcdctl member remove` and `member add`';
     const sentences = [
+      ...(config.confirmCluster === identity.clusterId
+        ? [`--confirm-cluster has no effect while ${other} can serve:`]
+        : []),
       `this member has stopped to prevent two clusters: its cluster ${own} ${cause}, but ${peerUrls.join()} was found running the cluster ${other}.`,
       'The data of both clusters is kept. Choose one of them; writes that only the other has are lost.',
       `To keep ${other}: move ${config.dataDir} away${rejoin}, and start this member again.`,
       `To keep ${own}: stop all members of ${other}, move their data directories away, start this member with ${this.#flag}, and add them again.`,
+      'The discarded cluster may have issued higher fencing tokens. To continue above them, back up the kept cluster and restore it.',
     ];
     return new FatalError('clusterConflict', sentences.join(' '));
   }

@@ -140,6 +140,11 @@ it('--small-revisions keeps revisions at 14 digits, and rising when the file is 
   }
 });
 
+it('--small-revisions warns if the revision is already too long', async () => {
+  const flags = [`--data-dir=${join(folder, 'long')}`, '--small-revisions', `--bump-revision=${1e14}`];
+  expect((await runRestore(backup, ...flags)).out).toContain('warning: --small-revisions has no effect');
+});
+
 it('a member first waits for the first member, and does not join one that restored something else', async () => {
   await restore('a', 'mixed');
   await restore('b', 'mixed', laterBackup);

@@ -245,6 +245,14 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
     expect(await read(await site.start('a', ALONE))).toBe('saved');
   });
 
+  it('accept the stale list with which an imported member once joined', async (context) => {
+    const site = await machines(context);
+    await site.restore('a', [site.listed], importEtcd);
+    const stale = `a=${site.urls.a},x=${await url()},y=${await url()}`;
+    const a = await site.start('a', { 'initial-cluster': stale, 'initial-cluster-state': 'existing' });
+    context.expect(await read(a)).toBe('saved');
+  });
+
   it('get a new cluster ID after a lost disk, and stop when a member of the grown cluster returns', async (context) => {
     const [{ expect }, site] = [context, await machines(context)];
     const first = await site.start('a', ALONE);
@@ -293,6 +301,24 @@ describe.concurrent('members without --initial-cluster', { timeout: 120_000 }, (
       NAMES.map((name) => site.start(name, { ...ALONE, 'discovery-srv': 'example.test' })),
     );
     context.expect(new Set(await Promise.all(servers.map(clusterOf))).size).toBe(1);
+  });
+
+  it('get a new session from a client that returns from a second cluster', async (context) => {
+    const site = await machines(context);
+    const endpoint = await url();
+    const flags = { ...ALONE, 'listen-client-urls': endpoint };
+    await site.start('a', flags);
+    const client = await connect(endpoint, { logger: silentLogger, timeout: 30_000 });
+    context.onTestFinished(() => client.close({ timeout: 0 }));
+    for (let count = 0; count < 5; count += 1) await client.kv.put('k', 'first');
+    // Both clusters give their first client the same session ID.
+    for (const name of ['b', 'a'] as const) {
+      await site.stop('a', 'b');
+      const server = await site.start(name, flags);
+      await client.kv.get('k');
+      await client.kv.put('k', name);
+      context.expect(await read(server)).toBe(name);
+    }
   });
 
   it('keep serving if another cluster adds their address by mistake', async (context) => {

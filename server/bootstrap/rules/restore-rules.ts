@@ -33,6 +33,7 @@ export interface RestoredDisk {
   readonly isJoining: boolean;
   /** The members that the flags of this start name. */
   readonly initialCluster: readonly NamedPeer[];
+  readonly initialClusterState: 'new' | 'existing';
   readonly described: readonly DescribedPeer[];
   readonly absent: readonly AbsentPeer[];
 }
@@ -73,7 +74,9 @@ export function obstacleToJoining(description: Description, restore: PendingRest
 }
 
 /** etcd's flags often name members that have been replaced since, so only a missing majority is a contradiction. */
-function contradictionOf({ restore, initialCluster }: RestoredDisk): string | undefined {
+function contradictionOf({ restore, initialCluster, initialClusterState }: RestoredDisk): string | undefined {
+  // These flags list the members at the time when this one joined. All of them may have been replaced since.
+  if (initialClusterState === 'existing' && restore.others.length > 0) return undefined;
   const imported = [restore, ...restore.others];
   const common = initialCluster.filter((listed) => imported.some((member) => isSameMember(member, listed)));
   if (initialCluster.length === 1 || isMajority(common.length, initialCluster.length)) return undefined;

@@ -278,6 +278,8 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['peer-service', 'a b', 'must be the name of a service'],
   ['advertise-client-domain', 'shop.svc', 'needs --peer-service'],
   ['leave-on-scale-down', 'true', 'needs --peer-service'],
+  ['confirm-cluster', 'yes', 'must be a cluster ID'],
+  ['small-revisions', 'perhaps', 'must be true or false'],
   ['force-new-cluster', 'perhaps', 'must be true or false'],
   ['bootstrap-size', '10', 'must be an integer from 1 to 9'],
   ['bootstrap-start', '-1', 'must be an integer from 0 to 9990'],

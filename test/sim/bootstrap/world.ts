@@ -266,6 +266,7 @@ export class MemberSteps {
         clusterId,
         isJoining,
         initialCluster,
+        initialClusterState: 'new',
         described,
         absent,
       });

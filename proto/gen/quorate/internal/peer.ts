@@ -104,7 +104,7 @@ export interface Hello {
   /** A random ID of the sender's process, or 0 from older releases. A new ID shows that the sender has restarted. */
   processId: bigint;
   /**
-   * A random ID of the sender's data directory, or 0 from older releases. Unlike the cluster ID and the member ID, it
+   * A random ID that the sender takes at each start, or 0 from older releases. Unlike the cluster ID and the member ID, it
    * differs between installations that have equal peer URLs.
    */
   directoryId: bigint;

@@ -70,6 +70,7 @@ async function found(path: string, engine: ProductionEngine): Promise<LoadedSumm
     engine: createEngine(engine, directory.engineLocation(engine)),
     identityFile: directory.identityFile,
     identity: config,
+    name: config.name,
     bootstrap: { conf: { voters: [config.memberId], learners: [] }, members: [] },
   });
   try {
