@@ -36,8 +36,8 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
       (await run(process.execPath, [...importing, built, ...args], { env })).stderr;
     const few = await loadedBy('version');
     expect(few).toContain('ctl/dist/run.js');
-    expect(few).not.toContain('client/dist');
-    expect(await loadedBy('members', 'ls')).toContain('client/dist');
+    expect(few.match(/client\/dist\S*/g)).toEqual(['client/dist/lib/connection-settings.js']);
+    expect(await loadedBy('members', 'ls')).toContain('client/dist/index.js');
   });
 
   it('stores no empty value because stdin is closed', async () => {
