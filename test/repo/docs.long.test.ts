@@ -20,6 +20,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
 import { linkPackages } from '../harness/package.js';
 
+/** A background member of a failed block would hide the block's output, and dial the members of later pages. */
+const stopJobsOnExit = "trap 'jobs -pr | xargs -r kill || true' EXIT\n";
 const run = promisify(execFile);
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const localClusterPage = 'docs/operations/bootstrap.md';
@@ -154,7 +156,7 @@ describe.skipIf(!requirePeer('etcdctl'))('the commands in the documentation', ()
         for (const PATH of script.includes('etcdctl') ? etcdctlPaths() : [process.env['PATH']]) {
           const env = { ...process.env, PATH };
           // `timeout` also ends the block's background processes, so a block that hangs fails with its output.
-          const args = [String(blockTimeoutMs / 1_000), 'bash', '-euc', shellPrelude + script];
+          const args = [String(blockTimeoutMs / 1_000), 'bash', '-euc', stopJobsOnExit + shellPrelude + script];
           const { stderr, stdout } = await run('timeout', args, { cwd, env });
           expect(`${stdout}${stderr}`).not.toBe('');
         }
