@@ -288,4 +288,25 @@ describe('through a session', () => {
     expect(session.heard.failureOf(7)).toBe('GRANT_NOT_FOUND NOT_APPLIED');
     session.call.end();
   });
+
+  it.each([
+    { role: 'holder', attempt: 'a', untilLost: true },
+    { role: 'waiter', attempt: 'b', untilLost: false },
+  ])('ends the stream of a $role at shutdown, without waiting for its long poll', async ({ attempt, untilLost }) => {
+    const session = new GrpcClient(client);
+    session.open();
+    await session.until(({ welcome }) => welcome !== undefined);
+    const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false };
+    session.send([
+      request(1, { $case: 'grantAcquire', value: wish('a', 1n) }, 1),
+      request(2, { $case: 'grantAcquire', value: wish('b', 2n) }, 2),
+      request(3, { $case: 'grantAwait', value }),
+    ]);
+    await session.until(({ replies }) => replies.length === 2);
+    // A shutdown that waits for the long poll sends a third reply when the poll times out.
+    await member.server.stop(3_600_000);
+    await session.until(({ isEnded }) => isEnded);
+    expect(session.heard.replies).toHaveLength(2);
+    expect(session.heard.goodbye?.failure?.code).toBe('STOPPED');
+  });
 });
