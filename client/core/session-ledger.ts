@@ -226,7 +226,9 @@ export class SessionLedger<Entry extends LedgerEntry> {
     const before = entry.outcome;
     entry.outcome = outcomeAfter(before, end);
     if (refusal.outcome !== 'applied' && (refusal.retryable || isUnknown)) {
-      if (refusal.code !== 'SEQUENCE_GAP' || this.#window.mayFollow(entry.sequence)) this.#backOff(now);
+      const awaitsPrevious = refusal.code === 'SEQUENCE_GAP' && !this.#window.mayFollow(entry.sequence);
+      // PROPOSAL_DROPPED shows that a new leader is already committing entries.
+      if (!awaitsPrevious && refusal.code !== 'PROPOSAL_DROPPED') this.#backOff(now);
       this.#retryWrite(entry);
       return { verdict: 'again' };
     }

@@ -108,6 +108,14 @@ describe('the session ledger', () => {
     expect(sent(ledger, 1_050)).toEqual(['a #3 s1', 'b #4 s2']);
   });
 
+  it('resends at once a write that a new leader has overwritten', () => {
+    const ledger = begun();
+    submitted(ledger, 'a');
+    sent(ledger);
+    ledger.refused(1, { ...passing, code: 'PROPOSAL_DROPPED' }, 1_000);
+    expect(sent(ledger, 1_000)).toEqual(['a #2 s1']);
+  });
+
   it('counts a wave of refusals as one', () => {
     const ledger = begun();
     submitted(ledger, 'a', 'b', 'c');
