@@ -39,7 +39,13 @@ export class PeerNetwork extends VirtualNetwork {
     const { id } = ended.host;
     this.#running.delete(id);
     this.#snapshots.processEnded(ended);
-    for (const to of this.#running.keys()) this.#send(id, to, undefined, (receiver) => receiver.unreachable(id));
+    // Each channel closes after its last message.
+    for (const to of this.#running.keys()) {
+      this.#send(id, to, 'bulk', (receiver) => {
+        receiver.unreachable(id);
+        this.#send(id, to, 'control', (later) => later.exited(id));
+      });
+    }
   }
 
   transportOf(own: MemberProcess): PeerTransport {

@@ -36,6 +36,8 @@ export interface PeerReceiver {
   receiveSnapshot(snapshot: IncomingSnapshot): Promise<LogIndex>;
   /** Reports that the stream to `peer` broke, so recent messages are probably lost. */
   unreachable(peer: NodeId): void;
+  /** Reports that the connections with `peer` closed and a new one was refused, so its process has probably exited. */
+  exited(peer: NodeId): void;
 }
 
 export type PeerMessage =

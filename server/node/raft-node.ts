@@ -359,6 +359,10 @@ export class RaftNode implements PeerReceiver {
     this.#callCore(() => this.#raft.reportUnreachable(peer), undefined);
   }
 
+  exited(peer: NodeId): void {
+    this.#callCore(() => this.#raft.reportExited(peer), undefined);
+  }
+
   #iterate(): void {
     const { clock, options } = this.#parts;
     const startedAt = clock.now();

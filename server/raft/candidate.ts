@@ -1,5 +1,6 @@
 /** Leader election: a pre-vote round that changes no terms, then the real vote (Raft §5.2, Thesis §9.6). */
 import { type Core, NO_NODE } from './core.js';
+import { tickEarlyElection } from './early-election.js';
 import { startLeading } from './leader.js';
 import { voteResult } from './quorum.js';
 import type { NodeId, VoteRequest, VoteResponse } from './types.js';
@@ -35,6 +36,7 @@ function voteRequests(core: Core, round: Pick<VoteRequest, 'pre' | 'term' | 'tra
 
 export function tickElection(core: Core): void {
   core.electionElapsed += 1;
+  if (tickEarlyElection(core)) campaign(core);
   if (core.electionElapsed < core.electionTimeout) return;
   if (core.mayLead) campaign(core);
   // A member that may not campaign still forgets a silent leader. It may receive a vote request, for example as a

@@ -21,6 +21,14 @@ export interface RaftInit {
   readonly appliedIndex: LogIndex;
 }
 
+/** The schedule of pre-votes after the leader of `term` has exited. See early-election.ts. */
+export interface EarlyElection {
+  readonly term: Term;
+  readonly intervalTicks: number;
+  ticksLeft: number;
+  dueInTicks: number;
+}
+
 /** Minimum number of distinct election timeouts. With coarse ticks, fewer values would cause frequent split votes. */
 const DISTINCT_TIMEOUTS_MIN = 8;
 
@@ -44,6 +52,7 @@ export class Core {
   heartbeatElapsed = 0;
   /** In ticks, randomized again for every election, so that split votes do not repeat forever (Raft §5.2). */
   electionTimeout = 0;
+  earlyElection: EarlyElection | undefined;
 
   /** Candidate only: each voter's response in the current election. */
   votes = new Map<NodeId, boolean>();

@@ -1,6 +1,7 @@
 /** Handles the requests that any member can receive: votes, appends, heartbeats and snapshots. */
 import { assert } from '../lib/assert.js';
 import { type Core, NO_NODE } from './core.js';
+import { yieldTo } from './early-election.js';
 import type { AppendRequest, EntryId, Heartbeat, InstallSnapshot, LogIndex, VoteRequest } from './types.js';
 
 /** Grants or refuses a vote. `message.term` equals this member's term; for a pre-vote it may be higher. */
@@ -15,6 +16,7 @@ export function handleVoteRequest(core: Core, message: VoteRequest): void {
   const term = pre && granted ? message.term : core.term;
   const response = { type: 'voteResponse', from: core.id, to: from, term, pre, granted } as const;
   if (pre) {
+    if (granted) yieldTo(core, message);
     core.send(response);
     return;
   }

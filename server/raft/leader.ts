@@ -256,6 +256,13 @@ export function startTransfer(core: Core, to: NodeId): boolean {
   return true;
 }
 
+/** Keeps a peer whose process has exited from being the successor, which would block proposals until a timeout. */
+export function handleFollowerExit(core: Core, peer: NodeId): void {
+  const progress = core.progress.get(peer);
+  if (progress !== undefined) progress.recentActive = false;
+  if (core.transferee === peer) core.transferee = NO_NODE;
+}
+
 function maybeSendTimeoutNow(core: Core, to: NodeId): void {
   if (core.transferee !== to || core.progress.get(to)?.match !== core.log.lastIndex) return;
   core.send({ type: 'timeoutNow', from: core.id, to, term: core.term });

@@ -8,6 +8,7 @@ import type { Random } from '../lib/random.js';
 import { campaign, countVote, handleVoteResponse, tickElection } from './candidate.js';
 import { type RaftConfig, assertConfig } from './config.js';
 import { Core, NO_NODE, type RaftInit } from './core.js';
+import { forgetLeader } from './early-election.js';
 import {
   followLeader,
   handleAppendRequest,
@@ -19,6 +20,7 @@ import {
   appendOwn,
   awaitCommit,
   handleAppendResponse,
+  handleFollowerExit,
   handleHeartbeatResponse,
   handleOwnSave,
   handleReadRequest,
@@ -231,6 +233,12 @@ export class Raft {
   reportUnreachable(peer: NodeId): void {
     const progress = this.#core.progress.get(peer);
     if (progress?.mode === 'replicate') progress.becomeProbe();
+  }
+
+  /** Reports that the process of `peer` has probably exited. If it was the leader, an election starts early. */
+  reportExited(peer: NodeId): void {
+    if (this.#core.role === 'leader') handleFollowerExit(this.#core, peer);
+    else forgetLeader(this.#core, peer);
   }
 
   /** Reports the end of a snapshot transfer. `index` is that of the installed snapshot, or undefined on failure. */

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { firstSeed, runs } from '../harness/seed.js';
 import { runPlan } from './bundled.js';
 import { drawPlan } from './plan/draw-plan.js';
+import { REFUSAL_SEEDS } from './plan/draw-refusals.js';
 import type { Plan } from './plan/plan-types.js';
 
 const RUNS = runs({ always: 2, exploring: 20 });
@@ -56,4 +57,9 @@ it.each<{ name: string; plan: Partial<Plan>; covers: readonly string[] }>([
     for (const [name, count] of Object.entries({ ...faults, ...counts })) if (count > 0) missing.delete(name);
   }
   expect([...missing]).toEqual([]);
+});
+
+it.each([3, 5])('a cluster of %i members passes all checks with refused peer connections', async (voters) => {
+  const { violation } = await runPlan({ ...drawPlan(REFUSAL_SEEDS.from), ...BASE, voters, faultyMs: 4000 });
+  expect(violation).toBeUndefined();
 });

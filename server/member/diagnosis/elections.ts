@@ -35,8 +35,8 @@ export class Elections {
   #lastLeaderContactAt: number;
   /** Why the last leader was lost. */
   #loss = JUST_STARTED;
-  /** A description of the leadership transfer in progress, if any. */
-  #transfer: string | undefined;
+  /** Why the current leader is about to be lost, if that is known: a leadership transfer, or its exit. */
+  #cause: string | undefined;
   #round: Round | undefined;
   #lastFailure = '';
 
@@ -60,15 +60,14 @@ export class Elections {
     this.#leader = leader;
     this.#term = term;
     this.#round = undefined;
-    this.#transfer = undefined;
+    this.#cause = undefined;
     this.#lastFailure = '';
     events.add('leader-known', `${leader === node.id ? 'this member' : nameOf(leader)} leads in term ${term}`);
   }
 
   sent(to: NodeId, message: Message): void {
     if (message.type === 'heartbeat') this.#parts.contacts.requestSent(to);
-    else if (message.type === 'timeoutNow')
-      this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(to)}`;
+    else if (message.type === 'timeoutNow') this.#cause = `it is transferring leadership to ${this.#parts.nameOf(to)}`;
     else if (message.type === 'voteRequest') {
       // Sending a vote request means that this member has lost its leader. Log that event now, so that it precedes the
       // election's event: the Raft node reports the loss only later.
@@ -81,15 +80,19 @@ export class Elections {
   received(from: NodeId, message: Message): void {
     // Record the leader's last message here, because `peerStats` loses that time if the leader is removed.
     if (from === this.#leader) this.#lastLeaderContactAt = this.#parts.clock.now();
-    if (message.type === 'timeoutNow') this.#transfer = 'it is transferring leadership to this member';
+    if (message.type === 'timeoutNow') this.#cause = 'it is transferring leadership to this member';
     else if (message.type === 'voteRequest' && message.transfer) {
-      this.#transfer = `it is transferring leadership to ${this.#parts.nameOf(from)}`;
+      this.#cause = `it is transferring leadership to ${this.#parts.nameOf(from)}`;
     } else if (message.type === 'voteResponse') {
       const { isPre, votes } = this.#round ?? {};
       if (isPre === message.pre && votes?.has(from) === true) {
         votes.set(from, message.granted ? 'granted' : 'refused');
       }
     }
+  }
+
+  exited(peer: NodeId): void {
+    if (peer === this.#leader) this.#cause = 'its connections closed and a new connection was refused';
   }
 
   /** Explains why there is no leader. Returns undefined if there is one, or for the first two election timeouts. */
@@ -130,7 +133,7 @@ export class Elections {
     const former = this.#leader;
     if (former === 0n || this.#parts.node.leader !== 0n) return;
     const { node, contacts, clock, events, nameOf } = this.#parts;
-    const reason = this.#transfer ?? this.#lossOf(former);
+    const reason = this.#cause ?? this.#lossOf(former);
     this.#lastLeaderContactAt =
       former === node.id ? clock.now() : (contacts.lastContactAt(former) ?? this.#lastLeaderContactAt);
     this.#leader = 0n;

@@ -107,6 +107,7 @@ export class NodeDiagnosis implements Diagnosis {
     transport.listener = {
       sent: (to, message) => elections.sent(to, message),
       received: (from, message) => elections.received(from, message),
+      exited: (peer) => elections.exited(peer),
       snapshotSent: (to, index) => recorder.snapshotSent(to, index),
       snapshotFailed: (to, error) => recorder.snapshotFailed(to, error),
     };

@@ -9,6 +9,7 @@ export interface TransportListener {
   sent(to: NodeId, message: Message): void;
   /** Called when a Raft message arrives, before the node processes it. */
   received(from: NodeId, message: Message): void;
+  exited(peer: NodeId): void;
   snapshotSent(to: NodeId, index: LogIndex): void;
   snapshotFailed(to: NodeId, error: unknown): void;
 }
@@ -30,6 +31,10 @@ export class TransportTap implements PeerTransport {
       },
       receiveSnapshot: (snapshot) => receiver.receiveSnapshot(snapshot),
       unreachable: (peer) => receiver.unreachable(peer),
+      exited: (peer) => {
+        this.listener?.exited(peer);
+        receiver.exited(peer);
+      },
     });
   }
 

@@ -35,6 +35,7 @@ import {
 import { Listeners } from '../listener/listeners.js';
 import { type AddressHints, hintedRoute, memoryHints, type PeerRoute, sourceIpOf } from './address-hints.js';
 import { serveAdmission, serveDescription } from './describe.js';
+import { ExitDetector } from './exit-detector.js';
 import { EXCHANGE_PATH, PEER_MESSAGE_BYTES_MAX, peerClient, type PeerTarget } from './peer-client.js';
 import { PeerLink } from './peer-link.js';
 import { PeerReports } from './peer-reports.js';
@@ -83,7 +84,7 @@ export class GrpcPeerTransport implements PeerTransport {
   readonly #parts: PeerTransportParts;
   readonly #hints: AddressHints;
   readonly #server: GrpcServer;
-  readonly #links = new Map<bigint, Readonly<Record<PeerChannel, PeerLink>>>();
+  readonly #links = new Map<bigint, Readonly<Record<PeerChannel, PeerLink> & { exits: ExitDetector }>>();
   /** The URLs that each peer advertised in its handshake, by member ID. */
   readonly #advertisedUrls = new Map<bigint, readonly string[]>();
   /** The sender's member ID for each incoming stream whose handshake was accepted. */
@@ -153,14 +154,20 @@ export class GrpcPeerTransport implements PeerTransport {
     if (receiver === undefined || this.#links.has(peer) || urls().length === 0) return;
     const { identity, certificates, grpcServer, clock, logger, onRemoved } = this.#parts;
     const peerStats = this.#stats.of(peer);
+    const exits = new ExitDetector({
+      clock,
+      closedRoute: (): PeerRoute | undefined => (links.control.level === undefined ? links.control.route : undefined),
+      exited: () => receiver.exited(peer),
+    });
     const broken = (reason: string): void => {
       peerStats.sendFailures += 1;
       receiver.unreachable(peer);
+      exits.check();
       if (reason.includes(REMOVED)) onRemoved?.();
     };
     const parts = { identity, peer, urls, certificates, grpcServer, clock, logger, broken, peerStats };
     const link = (lane: PeerChannel): PeerLink => new PeerLink({ ...parts, lane });
-    const links = { control: link('control'), bulk: link('bulk') };
+    const links = { control: link('control'), bulk: link('bulk'), exits };
     this.#links.set(peer, links);
     for (const lane of CHANNELS) links[lane].start(this.#hintOf(peer));
   }
@@ -197,6 +204,7 @@ export class GrpcPeerTransport implements PeerTransport {
     this.#advertisedUrls.delete(peer);
     this.#stats.forget(peer);
     for (const lane of CHANNELS) links?.[lane].stop();
+    links?.exits.stop();
   }
 
   send(to: bigint, message: PeerMessage): void {
@@ -283,13 +291,16 @@ export class GrpcPeerTransport implements PeerTransport {
 
   #exchange(stream: MessageStream): StreamReader {
     let from: bigint | undefined;
+    let isUsed = false;
     return {
       message: (bytes) => {
         try {
           if (from === undefined) from = this.#acceptHello(stream, helloIn(bytes));
           else {
             this.#countReceived(from, bytes.length);
-            this.#deliver(from, messagesFrom(bytes));
+            const messages = messagesFrom(bytes);
+            isUsed ||= this.#markUsed(from, stream, messages);
+            this.#deliver(from, messages);
           }
         } catch (error) {
           if (from !== undefined && this.#links.has(from)) this.#stats.of(from).receiveFailures += 1;
@@ -303,11 +314,21 @@ export class GrpcPeerTransport implements PeerTransport {
     };
   }
 
+  /** Passes an incoming stream to the sender's exit detector. Returns false if that is not possible yet. */
+  #markUsed(from: bigint, stream: MessageStream, [first]: readonly PeerMessage[]): boolean {
+    const exits = this.#links.get(from)?.exits;
+    if (exits === undefined || first === undefined) return false;
+    exits.incomingUsed(channelOf(first), stream);
+    return true;
+  }
+
   /** Closes our streams to a non-member when its last incoming stream closes, so made-up member IDs cannot pile up. */
   #onStreamClosed(stream: MessageStream): void {
     const from = this.#senders.get(stream);
     this.#senders.delete(stream);
-    if (from === undefined || this.#peers.has(from) || [...this.#senders.values()].includes(from)) return;
+    if (from === undefined) return;
+    this.#links.get(from)?.exits.incomingClosed(stream);
+    if (this.#peers.has(from) || [...this.#senders.values()].includes(from)) return;
     this.#forget(from);
   }
 

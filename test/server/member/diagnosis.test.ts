@@ -131,6 +131,16 @@ describe('a member whose state is being replaced', () => {
 });
 
 describe('the events of a cluster', () => {
+  it('name the exit of the leader as the cause of an election', async () => {
+    const { id } = (await start(3)).node;
+    await cluster.quiet();
+    cluster.crash(id);
+    cluster.reportExit(id);
+    expect(eventTexts(await cluster.untilLeader(), 'leader-lost')).toEqual([
+      `m${id} is no longer the leader: its connections closed and a new connection was refused`,
+    ]);
+  });
+
   it('say who leads, and how the office was passed on', async () => {
     const leader = await start(3);
     const next = follower();

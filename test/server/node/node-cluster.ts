@@ -263,6 +263,11 @@ export class NodeCluster {
     return [...this.#running.values()];
   }
 
+  /** Reports the exit of a crashed member to the other members, as their transports would. */
+  reportExit(id: bigint): void {
+    for (const to of this.#receivers.keys()) this.#deliver(id, to, (receiver) => receiver.exited(id));
+  }
+
   cutOneWay(from: bigint, to: bigint): void {
     this.#cut.add(`${from}>${to}`);
     this.#breakTransfers((transfer) => transfer.from === from && transfer.to === to);

@@ -179,6 +179,10 @@ export class RaftCluster {
     this.#act(id, (raft) => raft.reportUnreachable(peer));
   }
 
+  reportExited(id: NodeId, peer: NodeId): void {
+    this.#act(id, (raft) => raft.reportExited(peer));
+  }
+
   reportSnapshot(id: NodeId, peer: NodeId, index: LogIndex | undefined): void {
     this.#act(id, (raft) => raft.reportSnapshot(peer, index));
   }

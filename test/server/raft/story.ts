@@ -66,6 +66,7 @@ export class Story {
     read: (command) => this.#read(command),
     transfer: (command) => this.#transfer(command),
     stepDown: (command) => this.#cluster.stepDown(idOf(command.word())),
+    exited: (command) => this.#cluster.reportExited(idOf(command.word()), idOf(command.word())),
     unreachable: (command) => this.#cluster.reportUnreachable(idOf(command.word()), idOf(command.word())),
     snapshotEnded: (command) => this.#snapshotEnded(command),
     trim: (command) => this.#trim(idOf(command.word()), toNumber(command.word())),

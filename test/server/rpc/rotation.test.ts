@@ -120,6 +120,7 @@ it('no message between members is lost, and no snapshot', async () => {
     await transport.start({
       receive: (_, message) => void (message.kind === 'raft' && heard.push(message.message.term)),
       receiveSnapshot: async ({ term }) => term,
+      exited: () => undefined,
       unreachable: () => expect.unreachable('a stream broke'),
     });
     sides.push({ transport, own });

@@ -1,5 +1,6 @@
 /** All mutants of the simulator, in the order in which they are reported. */
 import { CRON_MUTANTS } from './cron-mutants.js';
+import { EARLY_ELECTION_MUTANTS } from './early-election-mutants.js';
 import * as FOCUS from './focus.js';
 import { FULL_STORE_MUTANTS } from './full-store-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
@@ -22,6 +23,7 @@ import { WORK_MUTANTS } from './work-mutants.js';
 
 export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(RAFT_MUTANTS, FOCUS.REPLICATION),
+  ...EARLY_ELECTION_MUTANTS,
   ...focused(NODE_MUTANTS, FOCUS.REPLICATION),
   ...focused(STORAGE_MUTANTS, FOCUS.REPLICATION),
   ...focused(STATE_MUTANTS, FOCUS.REPLICATION),

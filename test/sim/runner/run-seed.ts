@@ -10,6 +10,8 @@ import { drive } from '../../../testing/virtual/event-loop.js';
 import { Faults } from '../world/faults.js';
 import { startLateWrites } from '../world/late-writes.js';
 import type { Plan } from '../plan/plan-types.js';
+import { hasRefusals } from '../plan/draw-refusals.js';
+import { Refusals } from '../world/refusals.js';
 import { QuietPhase } from '../world/quiet-phase.js';
 import type { RunOptions, SeedResult } from './seed-result.js';
 import { UserChanges } from '../world/user-changes.js';
@@ -81,10 +83,14 @@ async function simulate(world: World, workload: Workload): Promise<void> {
   const faults = new Faults(world);
   for (let spare = 1; spare <= plan.spares; spare += 1) world.addHost(BigInt(plan.voters + spare));
   for (const host of world.hosts.values()) world.start(host);
+  if (hasRefusals(plan)) {
+    workload.start();
+    await new Refusals(world).start();
+  }
   faults.start();
   new UserChanges(world).start();
   if (isFullStoreSeed(plan.seed)) startLateWrites(world);
-  workload.start();
+  if (!hasRefusals(plan)) workload.start();
   await world.sleep(plan.faultyMs);
   await new QuietPhase(world).run(faults, workload);
 }

@@ -108,6 +108,8 @@ export class World {
   violation: Violation | undefined;
   /** Called after a member has crashed, stopped or failed, so that a restart can be scheduled. */
   onEnded: (host: Host) => void = () => undefined;
+  /** Called in the process of `member` when the end of `peer` resets their connection. */
+  onReset: (member: Incarnation, peer: NodeId) => void = () => undefined;
   /** Called after a follower has sent a lease request to the leader. */
   onLeaseRequest: (incarnation: Incarnation) => void = () => undefined;
   events = 0;
@@ -285,7 +287,10 @@ export class World {
     for (const other of this.running) {
       if (this.#random.below(3) === 0) continue;
       this.time.after(this.network.latencyMs(host.id, other.host.id), () =>
-        other.process.run(() => other.receiver?.unreachable(host.id)),
+        other.process.run(() => {
+          other.receiver?.unreachable(host.id);
+          this.onReset(other, host.id);
+        }),
       );
     }
   }

@@ -102,7 +102,12 @@ describe.each(['builtin', 'grpc-js'] as const)('with the %s gRPC server', (grpcS
     });
     ends.push(() => transport.stop());
     await transport.listen();
-    await transport.start({ receive: () => undefined, receiveSnapshot: async () => 9, unreachable: () => undefined });
+    await transport.start({
+      receive: () => undefined,
+      receiveSnapshot: async () => 9,
+      exited: () => undefined,
+      unreachable: () => undefined,
+    });
     return { transport, logged, problems, refusals, urls: transport.listening.map(({ url }) => url) };
   }
 

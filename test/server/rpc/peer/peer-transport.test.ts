@@ -68,6 +68,7 @@ async function pair(clusters: readonly [bigint, bigint]): Promise<readonly [Peer
         for await (const chunk of chunks) heard.push(`${from}: chunk ${chunk.toString()}`);
         return 9;
       },
+      exited: () => undefined,
       unreachable: () => undefined,
     });
   }
@@ -83,7 +84,12 @@ const heartbeat = (from: bigint, to: bigint, term: number): Message => ({
   readToken: 0,
 });
 
-const deaf = { receive: () => undefined, receiveSnapshot: async () => 0, unreachable: () => undefined };
+const deaf = {
+  receive: () => undefined,
+  receiveSnapshot: async () => 0,
+  exited: () => undefined,
+  unreachable: () => undefined,
+};
 
 describe('members', () => {
   it('tell each other what they have to say, in order, and speak for themselves only', async () => {
@@ -164,6 +170,7 @@ describe('members', () => {
     const receiver = {
       receive: () => undefined,
       receiveSnapshot: () => Promise.resolve(9),
+      exited: () => undefined,
       unreachable: () => undefined,
     };
     // Of its own accord this one never tries again.

@@ -57,7 +57,12 @@ async function member(memberId: bigint, options: Options, scheme: Scheme, callee
     () => transport.stop(),
   );
   await transport.listen();
-  const deaf = { receive: () => undefined, receiveSnapshot: async () => 9, unreachable: () => undefined };
+  const deaf = {
+    receive: () => undefined,
+    receiveSnapshot: async () => 9,
+    exited: () => undefined,
+    unreachable: () => undefined,
+  };
   await transport.start(deaf);
   return { transport, said };
 }

@@ -17,7 +17,7 @@ it('a snapshot arrives over a line on which answers take 5 s', async () => {
   const receiver = await listening(2n, new Map([[1n, ['http://127.0.0.1:1']]]));
   const proxy = await FaultProxy.start(`127.0.0.1:${receiver.listening[0]?.port}`);
   const sender = await listening(1n, new Map([[2n, [`http://${proxy.endpoint}`]]]));
-  const unused = { receive: () => undefined, unreachable: () => undefined };
+  const unused = { receive: () => undefined, exited: () => undefined, unreachable: () => undefined };
   await sender.start({ ...unused, receiveSnapshot: () => Promise.reject(new Error('none is sent')) });
   await receiver.start({
     ...unused,

@@ -1,0 +1,82 @@
+/**
+ * Detects that a peer's process has exited: the connections in both directions have closed, and a new connection is
+ * refused. A proxy that fails in one direction, or that only resets connections, does not meet these conditions.
+ */
+import { connect } from 'node:net';
+import type { Clock } from '../../lib/clock.js';
+import { parseEndpointUrl } from '../../lib/endpoint-url.js';
+import type { PeerRoute } from './address-hints.js';
+import type { PeerChannel } from './peer-frames.js';
+
+/** A probe that is neither refused nor closed within this time proves nothing. */
+const PROBE_MS = 1_000;
+const REFUSAL_CODES: ReadonlySet<string | undefined> = new Set(['ECONNREFUSED', 'ECONNRESET']);
+
+export interface ExitDetectorParts {
+  readonly clock: Clock;
+  /** Returns the route of the outgoing stream to the peer if that stream is closed, and otherwise undefined. */
+  readonly closedRoute: () => PeerRoute | undefined;
+  readonly exited: () => void;
+}
+
+export class ExitDetector {
+  readonly #parts: ExitDetectorParts;
+  /** The newest incoming stream of each channel. Older streams may be half-open after a partition, and do not count. */
+  readonly #incoming = new Map<PeerChannel, object>();
+  /** Whether the peer has used a new stream since the last probe. Each outage gets one probe. */
+  #isArmed = false;
+  #cancelProbe: (() => void) | undefined;
+
+  constructor(parts: ExitDetectorParts) {
+    this.#parts = parts;
+  }
+
+  /** Records that `stream` has delivered its first message after the handshake. */
+  incomingUsed(channel: PeerChannel, stream: object): void {
+    this.stop();
+    this.#incoming.set(channel, stream);
+    this.#isArmed = true;
+  }
+
+  incomingClosed(stream: object): void {
+    for (const [channel, known] of this.#incoming) if (known === stream) this.#incoming.delete(channel);
+    this.check();
+  }
+
+  /** Probes the peer's port if no stream is left. */
+  check(): void {
+    const { clock, closedRoute, exited } = this.#parts;
+    const route = closedRoute();
+    if (!this.#isArmed || this.#incoming.size > 0 || route === undefined) return;
+    this.#isArmed = false;
+    this.#cancelProbe = probe(route, clock, () => {
+      if (closedRoute() !== undefined) exited();
+    });
+  }
+
+  /** Cancels the probe in progress. */
+  stop(): void {
+    this.#cancelProbe?.();
+  }
+}
+
+/**
+ * Opens a TCP connection and sends nothing. A connection that the other end closes counts as refused: a sidecar proxy
+ * accepts before it connects to the member, and so does the kernel for a dying process. Returns a function that cancels.
+ */
+function probe({ url, ip }: PeerRoute, clock: Clock, refused: () => void): () => void {
+  const { host, port } = parseEndpointUrl(url);
+  const socket = connect({ host: ip ?? host, port }).resume();
+  const timer = clock.setTimer(() => end(false), PROBE_MS);
+  let isOver = false;
+  const end = (isRefused: boolean): void => {
+    if (isOver) return;
+    isOver = true;
+    timer.cancel();
+    socket.destroy();
+    if (isRefused) refused();
+  };
+  socket.on('error', ({ code }: NodeJS.ErrnoException) => end(REFUSAL_CODES.has(code)));
+  socket.on('end', () => end(true));
+  return () => end(false);
+}

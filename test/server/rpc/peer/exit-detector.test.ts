@@ -1,0 +1,85 @@
+/** The conditions under which a peer counts as exited, against real TCP ports. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { expect, it, onTestFinished } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { ExitDetector } from '../../../../server/rpc/peer/exit-detector.js';
+
+/** A detector with two incoming streams and a closed outgoing one. Each probe adds its timeout to `seen.probes`. */
+async function connected(onConnection: (socket: Socket) => void = (socket) => socket.resume()) {
+  const server = createServer(onConnection).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const route = { url: `http://localhost:${(server.address() as AddressInfo).port}`, ip: '127.0.0.1' };
+  const seen = { exits: 0, isOutgoingOpen: false, probes: [] as (() => void)[], endedProbes: 0 };
+  const setTimer = (timeOut: () => void) => {
+    seen.probes.push(timeOut);
+    return { cancel: () => void (seen.endedProbes += 1) };
+  };
+  const detector = new ExitDetector({
+    clock: { ...systemClock, setTimer },
+    closedRoute: () => (seen.isOutgoingOpen ? undefined : route),
+    exited: () => void (seen.exits += 1),
+  });
+  const [control, bulk] = [{}, {}];
+  detector.incomingUsed('control', control);
+  detector.incomingUsed('bulk', bulk);
+  onTestFinished(() => {
+    detector.stop();
+    server.close();
+  });
+  const closeIncoming = () => [control, bulk].forEach((stream) => detector.incomingClosed(stream));
+  return { server, detector, seen, control, closeIncoming };
+}
+
+it('reports one exit when all streams have closed and the port refuses a connection', async () => {
+  const { server, detector, seen, closeIncoming } = await connected();
+  server.close();
+  closeIncoming();
+  await expect.poll(() => seen.exits).toBe(1);
+  detector.check();
+  expect(seen.probes).toHaveLength(1);
+});
+
+it.each(['end', 'resetAndDestroy'] as const)('reports an exit if a proxy accepts and then calls %s', async (close) => {
+  const { seen, closeIncoming } = await connected((socket) => socket[close]());
+  closeIncoming();
+  await expect.poll(() => seen.exits).toBe(1);
+});
+
+it('reports nothing if the port accepts the probe, and closes the probe at its timeout', async () => {
+  const { server, seen, closeIncoming } = await connected();
+  closeIncoming();
+  const [socket] = await once(server, 'connection');
+  seen.probes[0]?.();
+  await once(socket, 'close');
+  expect(seen.exits).toBe(0);
+});
+
+it('does not probe while a stream in either direction is open', async () => {
+  const { detector, seen, control, closeIncoming } = await connected();
+  detector.incomingClosed(control);
+  seen.isOutgoingOpen = true;
+  closeIncoming();
+  expect(seen.probes).toHaveLength(0);
+  seen.isOutgoingOpen = false;
+  detector.check();
+  expect(seen.probes).toHaveLength(1);
+});
+
+it('ignores a half-open stream that a newer stream has replaced', async () => {
+  const { detector, seen, control } = await connected();
+  const newer = {};
+  detector.incomingUsed('bulk', newer);
+  for (const stream of [control, newer]) detector.incomingClosed(stream);
+  expect(seen.probes).toHaveLength(1);
+});
+
+it.each(['incoming', 'outgoing'])('reports nothing if the %s stream reconnects during the probe', async (direction) => {
+  const { server, detector, seen, closeIncoming } = await connected();
+  server.close();
+  closeIncoming();
+  if (direction === 'incoming') detector.incomingUsed('control', {});
+  else seen.isOutgoingOpen = true;
+  await expect.poll(() => seen.endedProbes).toBe(1);
+  expect(seen.exits).toBe(0);
+});
