@@ -83,10 +83,7 @@ async function simulate(world: World, workload: Workload): Promise<void> {
   const faults = new Faults(world);
   for (let spare = 1; spare <= plan.spares; spare += 1) world.addHost(BigInt(plan.voters + spare));
   for (const host of world.hosts.values()) world.start(host);
-  if (hasRefusals(plan)) {
-    workload.start();
-    await new Refusals(world).start();
-  }
+  if (hasRefusals(plan)) await new Refusals(world).start(workload);
   faults.start();
   new UserChanges(world).start();
   if (isFullStoreSeed(plan.seed)) startLateWrites(world);

@@ -6,6 +6,7 @@ import type { Random } from '../../../server/lib/random.js';
 import type { NodeId } from '../../../server/raft/types.js';
 import { between, chance, pick, shuffled, streamOf } from '../../../testing/virtual/draws.js';
 import type { Incarnation } from './host.js';
+import type { Workload } from './workload-ports.js';
 import type { World } from './world.js';
 
 /** An early election must end within this many heartbeat intervals. The shortest election timeout is five. */
@@ -22,13 +23,13 @@ export class Refusals {
   }
 
   /** Runs the drill on a cluster without faults, then sends false reports until the fault phase ends. */
-  async start(): Promise<void> {
+  async start(workload: Pick<Workload, 'start'>): Promise<void> {
     const world = this.#world;
     this.#setFaulty(false);
-    if (world.plan.voters >= 3) {
-      await this.#deceiveMinority();
-      await this.#killLeader();
-    }
+    // Appends would correct a false report before its first pre-vote, so the clients start afterwards.
+    if (world.plan.voters >= 3) await this.#deceiveMinority();
+    workload.start();
+    if (world.plan.voters >= 3) await this.#killLeader();
     this.#setFaulty(true);
     world.onReset = (member, peer) => member.receiver?.exited(peer);
     this.#reportFalsely();
@@ -81,7 +82,7 @@ export class Refusals {
     // A connection closes only after its last message has arrived.
     await world.sleep(2);
     for (const member of followers)
-      world.time.after(between(this.#random, 0, lateMs), () => this.#report(member, leader.host.id));
+      world.time.after(member.host.id === lagging ? lateMs : 0, () => this.#report(member, leader.host.id));
     if (!(await world.until(() => world.leader !== undefined, EARLY_HEARTBEATS_MAX * heartbeatMs)))
       world.report('early-election', `no leader ${EARLY_HEARTBEATS_MAX} heartbeats after m${leader.host.id} exited`);
     this.#slow(followers, -slowMs);
