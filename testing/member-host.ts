@@ -176,7 +176,8 @@ export class MemberHost implements TestMember {
       applying: () => undefined,
       renewed: () => undefined,
       applied: ({ kind }, { grantNames }) => {
-        if (grantNames !== undefined) timeline.locksChanged(node.machine, grantNames, kind === 'grantRelease');
+        const isRelease = kind === 'grantRelease' || kind === 'txn';
+        if (grantNames !== undefined) timeline.locksChanged(node.machine, grantNames, isRelease);
       },
     };
     const node: RaftNode = new RaftNode({

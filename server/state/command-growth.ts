@@ -65,6 +65,7 @@ export function growthOfOp(op: TxnOp, state: StateView): Growth | undefined {
       return sumOf([...op.success, ...op.failure].map((inner) => growthOfOp(inner, state)));
     case 'range':
     case 'deleteRange':
+    case 'release':
       return undefined;
     case 'fence':
       return state.hasKey(op.key) ? undefined : { use: 'coordination', bytes: keyBytes(op) };

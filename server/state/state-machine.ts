@@ -45,7 +45,8 @@ import { type PreparedKeys, RevisionWriter } from './mvcc/revision-writer.js';
 import { Store } from './mvcc/store.js';
 import type { Size } from './mvcc/store-size.js';
 import { validatePut } from './txn/etcd-ops.js';
-import { comparedKeys, decidePath, executePath, rangedKeys, validatePath } from './txn/txn.js';
+import { releasedBy } from './txn/release.js';
+import { comparedKeys, decidePath, executePath, plainOpsOf, rangedKeys, validatePath } from './txn/txn.js';
 import { isReadOnlyTxn } from './read-only-txn.js';
 import { type Refusal, refuse } from './model/refusal.js';
 import {
@@ -430,8 +431,12 @@ export class StateMachine {
     const refusal = validatePath(this.#store, path, prepared);
     if (refusal !== undefined) return this.#refused(refusal);
     const writer = new RevisionWriter(this.#store, 'txn', prepared);
-    const results = executePath(writer, path);
-    return this.#applied({ kind: 'txn', succeeded: path.succeeded, results }, writer);
+    const result = { kind: 'txn', succeeded: path.succeeded, results: executePath(writer, path) } as const;
+    const released = releasedBy(plainOpsOf(path));
+    if (released.length === 0) return this.#applied(result, writer);
+    const freed = this.#store.grants.releaseAll(released, this.#sessions.timeMs);
+    const writes = [...writer.writes, ...freed.writes];
+    return this.#applied(result, { events: writer.events, writes, grantNames: freed.names });
   }
 
   #applyFromReserve(command: PutCommand | TxnCommand): Applied {

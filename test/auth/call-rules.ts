@@ -89,6 +89,8 @@ function mayDo(caller: Caller, { request }: RequestOp, holdings: Holdings): bool
       return mayTransact(caller, request.value, holdings);
     case 'requestFence':
       return caller.rights.writes(text(request.value.key)) && caller.rights.reads(text(request.value.key));
+    case 'requestRelease':
+      return caller.rights.writesNames([text(request.value.name)]) && mayMoveAttempt(caller, request.value, holdings);
     case 'requestAdd':
       return mayPut(caller, { ...request.value, prevKv: true }, holdings);
     case 'requestAppend':

@@ -66,7 +66,7 @@ function branch(draw: Draw, operation: RequestOp): TxnRequest {
 }
 
 function operation(draw: Draw): RequestOp {
-  switch (draw.below(7)) {
+  switch (draw.below(8)) {
     case 0:
       return { request: { $case: 'requestRange', value: range(draw) } };
     case 1:
@@ -86,6 +86,11 @@ function operation(draw: Draw): RequestOp {
       return draw.flag()
         ? { request: { $case: 'requestEnqueue', value: EnqueueRequest.create({ prefix }) } }
         : { request: { $case: 'requestClaim', value: ClaimRequest.create({ prefix, lease }) } };
+    }
+    case 6: {
+      const attempt = draw.attempt();
+      const name = bytesFrom(draw.attempts.get(attempt)?.names.at(-1) ?? '');
+      return { request: { $case: 'requestRelease', value: { name, attempt } } };
     }
     default:
       return { request: { $case: 'requestPut', value: put(draw) } };

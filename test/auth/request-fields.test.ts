@@ -29,6 +29,7 @@ const SAMPLES: Readonly<Record<string, JsonObject>> = {
   AppendRequest: { prefix: KEY },
   EnqueueRequest: { prefix: KEY },
   ClaimRequest: { prefix: KEY },
+  ReleaseRequest: { name: KEY },
   AuthUserAddRequest: { name: 'a' },
   AuthRoleGrantPermissionRequest: { perm: { key: KEY } },
   AlarmRequest: { action: 'ACTIVATE', alarm: 'NOSPACE' },

@@ -103,6 +103,9 @@ const extensions = [
   'message etcdserverpb.ClaimRequest 5 token int64',
   'message etcdserverpb.ClaimRequest 6 done bool',
   'message etcdserverpb.ClaimRequest 7 id bytes',
+  'message etcdserverpb.RequestOp 1005 request_release etcdserverpb.ReleaseRequest in request',
+  'message etcdserverpb.ReleaseRequest 1 name bytes',
+  'message etcdserverpb.ReleaseRequest 2 attempt string',
 ];
 
 /** Removes the leading dot from a descriptor's type name. */

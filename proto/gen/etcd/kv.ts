@@ -205,6 +205,9 @@ export interface RequestOp {
     | //
     /** Quorate extension: takes the next job from a work queue. Its response is an AddResponse with the depth of the queue. */
     { $case: "requestClaim"; value: ClaimRequest }
+    | //
+    /** Quorate extension: releases a lock of the Coordination service. Its response is a PutResponse. */
+    { $case: "requestRelease"; value: ReleaseRequest }
     | undefined;
 }
 
@@ -304,6 +307,17 @@ export interface ClaimRequest {
   done: boolean;
   /** The ID of that job. */
   id: Buffer;
+}
+
+/**
+ * Quorate extension: releases a lock, semaphore permits or a leadership after the transaction's writes, and grants it
+ * to the next waiters. The transaction fails if `attempt` does not hold the lock.
+ */
+export interface ReleaseRequest {
+  /** The name of the lock. For a holder of several locks, any one of the names: all are released. */
+  name: Buffer;
+  /** The client-chosen ID of the acquire request that holds the lock. */
+  attempt: string;
 }
 
 /** The response to the operation at the same position in the branch that ran. */
@@ -1245,6 +1259,9 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestClaim":
         ClaimRequest.encode(message.request.value, writer.uint32(8034).fork()).join();
         break;
+      case "requestRelease":
+        ReleaseRequest.encode(message.request.value, writer.uint32(8042).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1337,6 +1354,14 @@ export const RequestOp: MessageFns<RequestOp> = {
             message.request = { $case: "requestClaim", value: ClaimRequest.decode(reader, reader.uint32()) };
             continue;
           }
+          case 1005: {
+            if (tag !== 8042) {
+              break;
+            }
+
+            message.request = { $case: "requestRelease", value: ReleaseRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1409,6 +1434,12 @@ export const RequestOp: MessageFns<RequestOp> = {
       case "requestClaim": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
           message.request = { $case: "requestClaim", value: ClaimRequest.fromPartial(object.request.value) };
+        }
+        break;
+      }
+      case "requestRelease": {
+        if (object.request?.value !== undefined && object.request?.value !== null) {
+          message.request = { $case: "requestRelease", value: ReleaseRequest.fromPartial(object.request.value) };
         }
         break;
       }
@@ -2089,6 +2120,73 @@ export const ClaimRequest: MessageFns<ClaimRequest> = {
     message.token = (object.token !== undefined && object.token !== null) ? BigInt(object.token) : 0n;
     message.done = object.done ?? false;
     message.id = object.id ?? Buffer.alloc(0);
+    return message;
+  },
+};
+
+function createBaseReleaseRequest(): ReleaseRequest {
+  return { name: Buffer.alloc(0), attempt: "" };
+}
+
+export const ReleaseRequest: MessageFns<ReleaseRequest> = {
+  encode(message: ReleaseRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.attempt !== "") {
+      writer.uint32(18).string(message.attempt);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.attempt = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseRequest>): ReleaseRequest {
+    return ReleaseRequest.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseRequest>): ReleaseRequest {
+    const message = createBaseReleaseRequest();
+    message.name = object.name ?? Buffer.alloc(0);
+    message.attempt = object.attempt ?? "";
     return message;
   },
 };

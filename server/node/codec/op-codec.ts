@@ -11,7 +11,13 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import { addFromWire, appendFromWire, claimFromWire, enqueueFromWire } from '../../state/model/op-messages.js';
+import {
+  addFromWire,
+  appendFromWire,
+  claimFromWire,
+  enqueueFromWire,
+  releaseFromWire,
+} from '../../state/model/op-messages.js';
 import { enumValueAt, queryFromWire, queryToWire } from '../../storage/codec/query-codec.js';
 
 export function putToWire(put: PutCommand): wire.PutCommand {
@@ -87,6 +93,8 @@ function opToWire(op: TxnOp): wire.TxnOp {
       const texts = { prefix: bytesFrom(op.key), consumer: bytesFrom(op.consumer), id: bytesFrom(op.id) };
       return { op: { $case: 'claim', value: { ...texts, slot, lease, token: BigInt(token), done } } };
     }
+    case 'release':
+      return { op: { $case: 'release', value: { name: bytesFrom(op.key), attempt: op.attempt } } };
     default:
       return assertNever(op);
   }
@@ -112,6 +120,8 @@ function opFromWire({ op }: wire.TxnOp): TxnOp {
       return enqueueFromWire(op.value);
     case 'claim':
       return claimFromWire(op.value);
+    case 'release':
+      return releaseFromWire(op.value);
     case undefined:
       throw new InvariantError('a txn op without a kind in the log');
     default:

@@ -34,7 +34,13 @@ import type {
   TxnCommand,
   TxnOp,
 } from '../../state/model/command.js';
-import { addFromWire, appendFromWire, claimFromWire, enqueueFromWire } from '../../state/model/op-messages.js';
+import {
+  addFromWire,
+  appendFromWire,
+  claimFromWire,
+  enqueueFromWire,
+  releaseFromWire,
+} from '../../state/model/op-messages.js';
 import { throwIfRefused } from '../call/errors.js';
 import { FLAT, type MessageShape } from '../framing/wire-check.js';
 
@@ -43,7 +49,7 @@ const sortTargets: readonly (SortTarget | undefined)[] = ['key', 'version', 'cre
 const compareResults: readonly (CompareResult | undefined)[] = ['equal', 'greater', 'less', 'notEqual'];
 
 const requestOpShape: Record<number, MessageShape> = Object.fromEntries(
-  [1, 2, 3, 1001, 1002, 1003, 1004].map((field) => [field, FLAT]),
+  [1, 2, 3, 1001, 1002, 1003, 1004, 1005].map((field) => [field, FLAT]),
 );
 export const txnRequestShape: MessageShape = { 1: FLAT, 2: requestOpShape, 3: requestOpShape };
 // An operation can be a transaction again.
@@ -157,6 +163,8 @@ function opFrom({ request }: RequestOp, opsMax: number, depth: number): TxnOp {
       return enqueueFromWire(request.value);
     case 'requestClaim':
       return claimFromWire(request.value);
+    case 'requestRelease':
+      return releaseFromWire(request.value);
     case undefined:
       // The operation is empty or of a kind that this release does not know. etcd uses this error code for it.
       throw new QuorateError('KEY_NOT_FOUND', 'an operation of the transaction holds no known request');

@@ -8,7 +8,7 @@ import type { Command, Compare, PlainOp, RangeQuery, TxnOp } from '../model/comm
 import { factsOf } from '../model/command-kinds.js';
 import type { GrantTable } from '../grant/grant-table.js';
 import type { LeaseTable } from '../lease/lease-table.js';
-import { type KeyRange, keyOf } from '../model/key-range.js';
+import { type KeyRange, keyOf, lockKeysOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import { isPlainOp, kindOf } from '../txn/op-kinds.js';
 import type { AuthTable } from './auth-table.js';
@@ -102,6 +102,7 @@ class PermissionCheck {
     const needed = kindOf(op).rights(op);
     if (needed !== 'read' && !this.#rights.mayWrite(range)) return false;
     if (needed !== 'write' && !this.#rights.mayRead(range)) return false;
+    if (op.kind === 'release') return this.#ownsAttempt(op.attempt);
     return !('lease' in op) || op.lease === 0n || this.#ownsLease(op.lease);
   }
 
@@ -140,12 +141,4 @@ class PermissionCheck {
   #ownsNames(names: readonly ByteString[]): boolean {
     return names.every((name) => this.#rights.mayWrite(lockKeysOf(name)));
   }
-}
-
-/**
- * Returns the key range `name/...` that etcd's lock and election services use. Permissions on that range also govern
- * Quorate's native lock of that name, so one permission covers both kinds of lock.
- */
-export function lockKeysOf(name: ByteString): KeyRange {
-  return { key: `${name}/`, rangeEnd: `${name}0` };
 }

@@ -4,10 +4,10 @@
  */
 import { type ByteString, bytesFrom } from '../../lib/bytes.js';
 import type { TxnOp } from '../model/command.js';
-import { FROM_KEY_ON, isSingleKey, type KeyRange } from '../model/key-range.js';
+import { FROM_KEY_ON, isSingleKey, type KeyRange, lockKeysOf } from '../model/key-range.js';
 import { isPlainOp, kindOf } from '../txn/op-kinds.js';
 import type { AuthView } from './auth-table.js';
-import { type Action, lockKeysOf } from './authorize.js';
+import type { Action } from './authorize.js';
 import type { Caller } from '../model/caller.js';
 
 interface Need {

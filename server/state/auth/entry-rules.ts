@@ -4,11 +4,11 @@
  */
 import type { TxnOp } from '../model/command.js';
 import type { LeaseView } from '../lease/lease-table.js';
-import { type KeyRange, keyOf } from '../model/key-range.js';
+import { type KeyRange, keyOf, lockKeysOf } from '../model/key-range.js';
 import { type Refusal, refuse } from '../model/refusal.js';
 import { isPlainOp, kindOf } from '../txn/op-kinds.js';
 import type { AuthView } from './auth-table.js';
-import { type Action, lockKeysOf } from './authorize.js';
+import type { Action } from './authorize.js';
 import type { Caller } from '../model/caller.js';
 import type { KeyRights } from './key-rights.js';
 

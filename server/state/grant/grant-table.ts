@@ -158,6 +158,15 @@ export class GrantTable {
     return this.#finish(timeMs);
   }
 
+  /** Removes the holders with these acquire request IDs, which may repeat, and then passes the freed locks on. */
+  releaseAll(attempts: readonly string[], timeMs: number): GrantChanges {
+    for (const attempt of attempts) {
+      const holder = this.#attempts.get(attempt);
+      if (holder !== undefined) this.#end(holder, 'released');
+    }
+    return this.#finish(timeMs);
+  }
+
   /** Removes a holder at an operator's request. The holder's lease is not revoked. */
   force(name: ByteString, token: number, timeMs: number): Refusal | GrantChanges {
     const entry = this.#queues.get(name)?.held(token);

@@ -82,7 +82,8 @@ export type TxnOp =
   | AddOp
   | AppendOp
   | EnqueueOp
-  | ClaimOp;
+  | ClaimOp
+  | ReleaseOp;
 
 /** A transaction operation other than a nested transaction. state/txn/op-kinds.ts defines the behavior of each. */
 export type PlainOp = Exclude<TxnOp, TxnCommand>;
@@ -132,6 +133,14 @@ export interface ClaimOp {
   readonly token: number;
   readonly isDone: boolean;
   readonly id: ByteString;
+}
+
+/** Releases all locks of the acquire request `attempt`. Fails the transaction unless the request holds the lock `key`. */
+export interface ReleaseOp {
+  readonly kind: 'release';
+  /** The name of a lock. */
+  readonly key: ByteString;
+  readonly attempt: string;
 }
 
 /** Stores the fencing token at `key` in decimal. Fails the transaction if the key holds a higher token. */

@@ -30,3 +30,11 @@ export function prefixOf(prefix: ByteString): KeyRange {
   const rangeEnd = last < 0 ? FROM_KEY_ON : prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1);
   return { key: prefix, rangeEnd };
 }
+
+/**
+ * Returns the key range `name/...` that etcd's lock and election services use. Permissions on that range also govern
+ * Quorate's native lock of that name, so one permission covers both kinds of lock.
+ */
+export function lockKeysOf(name: ByteString): KeyRange {
+  return { key: `${name}/`, rangeEnd: `${name}0` };
+}

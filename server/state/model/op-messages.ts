@@ -3,7 +3,7 @@
  * A number that is not a safe integer stays unsafe, so that the operation is rejected.
  */
 import { byteStringFrom } from '../../lib/bytes.js';
-import type { AddOp, AppendOp, ClaimOp, EnqueueOp } from './command.js';
+import type { AddOp, AppendOp, ClaimOp, EnqueueOp, ReleaseOp } from './command.js';
 
 type Message<Bytes extends string, Others> = Readonly<Record<Bytes, Uint8Array> & Others>;
 type Bounds = { min?: bigint | undefined; max?: bigint | undefined };
@@ -48,4 +48,8 @@ export function claimFromWire(
     isDone: done,
     id: byteStringFrom(id),
   };
+}
+
+export function releaseFromWire({ name, attempt }: Message<'name', { attempt: string }>): ReleaseOp {
+  return { kind: 'release', key: byteStringFrom(name), attempt };
 }

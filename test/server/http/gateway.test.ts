@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import type { DescMessage } from '@bufbuild/protobuf';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
+import { connect as connectClient } from '../../../client/index.js';
 import { JsonText } from '../../../server/http/gateway/json-text.js';
 import { gatewayMethods } from '../../../server/http/gateway/methods.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
@@ -37,6 +38,18 @@ it('returns the results of add and append', async () => {
       { response_append: { key: base64('p/0000000000000002-000001') } },
     ],
   });
+});
+
+it('releases a lock in a transaction, and rejects a second release', async () => {
+  const client = await connectClient(`127.0.0.1:${port.port}`);
+  try {
+    const { attempt } = await client.mutex('x').acquire();
+    const success = [{ request_release: { name: base64('mutex/x'), attempt } }];
+    expect((await call('/v3/kv/txn', { success })).json).toMatchObject({ responses: [{ response_put: {} }] });
+    expect((await call('/v3/kv/txn', { success })).json).toMatchObject({ code: 9 });
+  } finally {
+    await client.close();
+  }
 });
 
 it('has a JSON form for every field of every response', () => {

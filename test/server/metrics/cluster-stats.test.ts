@@ -75,6 +75,14 @@ describe('grants', () => {
     expect(grants.load().mutex).toEqual({ held: 0, waiting: 0, oldestHoldMs: 0, oldestWaitMs: 0 });
   });
 
+  it('count as released when a transaction releases them', () => {
+    apply(acquire('one'));
+    apply(acquire('two'));
+    now = 2_000;
+    apply({ kind: 'txn', compares: [], success: [{ kind: 'release', key: 'a', attempt: 'one' }], failure: [] });
+    expect([grants.ended.released, grants.holds.mutex.sum, grants.waits.mutex.sum]).toEqual([1, 2, 2]);
+  });
+
   it('are over when they are lost, also while they keep others out', () => {
     const applied = apply(acquire('one', { lockDelayMs: 5_000 }));
     const { outcome } = applied;

@@ -372,7 +372,18 @@ export interface TxnOp {
     | //
     /** Takes the next job from a work queue. Requires feature level 5. */
     { $case: "claim"; value: ClaimCommand }
+    | //
+    /** Releases a lock. Requires feature level 6. */
+    { $case: "release"; value: ReleaseCommand }
     | undefined;
+}
+
+/** Releases a lock after the writes of its transaction, or fails the transaction if `attempt` does not hold the lock. */
+export interface ReleaseCommand {
+  /** The name of the lock. For a holder of several locks, any one of the names: all are released. */
+  name: Buffer;
+  /** The client-chosen ID of the acquire request that holds the lock. */
+  attempt: string;
 }
 
 /** Gives a job to a free slot of a consumer, or else stores it at the end of a work queue. */
@@ -1822,6 +1833,9 @@ export const TxnOp: MessageFns<TxnOp> = {
       case "claim":
         ClaimCommand.encode(message.op.value, writer.uint32(74).fork()).join();
         break;
+      case "release":
+        ReleaseCommand.encode(message.op.value, writer.uint32(82).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1911,6 +1925,14 @@ export const TxnOp: MessageFns<TxnOp> = {
             message.op = { $case: "claim", value: ClaimCommand.decode(reader, reader.uint32()) };
             continue;
           }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.op = { $case: "release", value: ReleaseCommand.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1983,7 +2005,80 @@ export const TxnOp: MessageFns<TxnOp> = {
         }
         break;
       }
+      case "release": {
+        if (object.op?.value !== undefined && object.op?.value !== null) {
+          message.op = { $case: "release", value: ReleaseCommand.fromPartial(object.op.value) };
+        }
+        break;
+      }
     }
+    return message;
+  },
+};
+
+function createBaseReleaseCommand(): ReleaseCommand {
+  return { name: Buffer.alloc(0), attempt: "" };
+}
+
+export const ReleaseCommand: MessageFns<ReleaseCommand> = {
+  encode(message: ReleaseCommand, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name.length !== 0) {
+      writer.uint32(10).bytes(message.name);
+    }
+    if (message.attempt !== "") {
+      writer.uint32(18).string(message.attempt);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReleaseCommand {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReleaseCommand();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.attempt = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ReleaseCommand>): ReleaseCommand {
+    return ReleaseCommand.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ReleaseCommand>): ReleaseCommand {
+    const message = createBaseReleaseCommand();
+    message.name = object.name ?? Buffer.alloc(0);
+    message.attempt = object.attempt ?? "";
     return message;
   },
 };
