@@ -39,6 +39,7 @@ import type { LeaseEvent } from './api/lease-event.js';
 import { pause } from './calls/waiting.js';
 import type { Requests } from './api/requests.js';
 import type { TxnPorts } from './api/send-txn.js';
+import { TxnReleases } from './api/txn-releases.js';
 import type { StandardSchema } from './api/standard-schema.js';
 import type { Status, StatusEmitter } from './api/status.js';
 import { Txn } from './api/txn.js';
@@ -124,7 +125,7 @@ export class Client implements AsyncDisposable {
     this.#parts = parts;
     this.admin = parts.admin;
     this.isExactlyOnce = parts.isExactlyOnce;
-    const kvPorts = { ...parts, expiring: new ExpiringWrites(parts) };
+    const kvPorts = { ...parts, expiring: new ExpiringWrites(parts), releases: new TxnReleases(parts) };
     this.#txnPorts = kvPorts;
     this.kv = new Kv(kvPorts);
     this.lease = new Leases(caller, requests.namespace, parts.leaseKeeper, parts, parts.onLeaseEvent);

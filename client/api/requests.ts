@@ -178,6 +178,8 @@ function checkOp(op: TxnOp): void {
       return checkRange(op.range);
     case 'delete':
       return checkDeleted(op.range);
+    case 'release':
+      return;
   }
 }
 

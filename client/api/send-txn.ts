@@ -4,13 +4,15 @@ import type { Caller, CallOptions } from '../calls/caller.js';
 import type { BuildWrite, ExpiringWrites } from '../calls/expiring-writes.js';
 import type { LeaseId } from '../core/ids.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
-import type { Condition, DecodedTxn, Guard, TxnOp } from '../wire/txn-wire.js';
+import type { Condition, Guard, TxnOp } from '../wire/txn-wire.js';
 import type { Requests } from './requests.js';
+import type { EncodeTxn, Releasable, TxnReleases, TxnResponse } from './txn-releases.js';
 
 export interface TxnPorts extends OptionPolicy {
   readonly caller: Caller;
   readonly requests: Requests;
   readonly expiring: ExpiringWrites;
+  readonly releases: TxnReleases;
   /** True for Quorate, and false for etcd. */
   readonly isExactlyOnce: boolean;
 }
@@ -18,6 +20,7 @@ export interface TxnPorts extends OptionPolicy {
 interface SentOp {
   readonly wire: TxnOp;
   readonly ttl: number | undefined;
+  readonly releases: Releasable | undefined;
 }
 
 interface SentTxn {
@@ -31,8 +34,25 @@ interface SentTxn {
 const EXTENSIONS: ReadonlySet<TxnOp['kind']> = new Set(['add', 'append', 'enqueue', 'claim']);
 
 /** Resolves with undefined if a lock in `guards` is no longer held. */
-export async function sendTxn(ports: TxnPorts, txn: SentTxn, options: CallOptions): Promise<DecodedTxn | undefined> {
-  const { caller, requests, expiring, isExactlyOnce } = ports;
+export function sendTxn(ports: TxnPorts, txn: SentTxn, options: CallOptions): Promise<TxnResponse> {
+  const { requests } = ports;
+  const encode: EncodeTxn = ({ guards, success, failure }) =>
+    guards === undefined
+      ? requests.txn(txn.conditions, success, failure)
+      : requests.guardedTxn(guards, txn.conditions, success, failure);
+  if (!txn.success.some(isRelease) && !txn.failure.some(isRelease)) return send(ports, txn, options, encode);
+  if (!ports.isExactlyOnce) {
+    return Promise.reject(new QuorateError('UNSUPPORTED', { detail: 'etcd does not support the release operation' }));
+  }
+  return ports.releases.commit(txn, options, encode, (encodeReleasing) => send(ports, txn, options, encodeReleasing));
+}
+
+function isRelease({ wire }: SentOp): boolean {
+  return wire.kind === 'release';
+}
+
+async function send(ports: TxnPorts, txn: SentTxn, options: CallOptions, encode: EncodeTxn): Promise<TxnResponse> {
+  const { caller, expiring, isExactlyOnce } = ports;
   const { guards, conditions, success, failure } = txn;
   const ops = [...success, ...failure];
   const extension = extensionIn(conditions, ops);
@@ -40,10 +60,8 @@ export async function sendTxn(ports: TxnPorts, txn: SentTxn, options: CallOption
   if (extension !== undefined && !isExactlyOnce) {
     throw new QuorateError('UNSUPPORTED', { detail: `etcd does not support ${extension}` });
   }
-  const build: BuildWrite<DecodedTxn | undefined> = (leaseFor) => {
-    const lists = [conditions, withLeases(success, leaseFor), withLeases(failure, leaseFor)] as const;
-    return guards === undefined ? requests.txn(...lists) : requests.guardedTxn(guards, ...lists);
-  };
+  const build: BuildWrite<TxnResponse> = (leaseFor) =>
+    encode({ guards, success: withLeases(success, leaseFor), failure: withLeases(failure, leaseFor) });
   try {
     return await (ops.some(({ ttl }) => ttl !== undefined)
       ? expiring.call(build, options)

@@ -23,6 +23,7 @@ import type { DeleteResult, PutResult, RangeResult } from '../wire/kv-responses.
 import type { PutFields, Sort } from '../wire/kv-requests.js';
 import type { AddResult, AppendResult, Condition as WireCondition, Guard, Relation, TxnOp } from '../wire/txn-wire.js';
 import { sendTxn, type TxnPorts } from './send-txn.js';
+import type { Releasable } from './txn-releases.js';
 
 declare const resultType: unique symbol;
 /** Marks an `Op` across copies of this package, where `instanceof` fails: `import` and `require` may each load one. */
@@ -39,6 +40,8 @@ export class Op<Result> {
   readonly onApplied: ((result: never) => void) | undefined;
   /** @internal An operation has no client, so the client that commits it reports its unknown options. */
   unknownOptions: readonly UnknownOption[] | undefined;
+  /** @internal The lock that the operation releases. */
+  releases: Releasable | undefined;
 
   /** @internal */
   constructor(wire: TxnOp, ttl?: number, onApplied?: (result: Result) => void) {

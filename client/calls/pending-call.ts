@@ -13,7 +13,7 @@ import {
   isSessionFreshness,
   requestFields,
 } from '../wire/client-frames.js';
-import type { CallTrace, Request } from '../wire/request.js';
+import type { CallTrace, Fallback, Request } from '../wire/request.js';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -21,8 +21,8 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly isWrite: boolean;
   override readonly isLongPoll: boolean;
   override readonly isLowPriority: boolean;
-  readonly frameBytesMax: number;
-  readonly decode: Request<unknown>['decode'];
+  frameBytesMax: number;
+  decode: Request<unknown>['decode'];
   freshness: Buffer | undefined;
   field: number;
   body: Buffer;
@@ -36,6 +36,7 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
   readonly #resolve: (response: unknown) => void;
   readonly #reject: (error: QuorateError) => void;
   readonly #trace: CallTrace | undefined;
+  #fallback: Fallback<unknown> | undefined;
   #forgetSignal: (() => void) | undefined;
 
   constructor(
@@ -55,6 +56,8 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     this.freshness = freshness;
     this.traceparent = request.traceparent;
     this.#trace = request.trace;
+    this.#fallback = request.fallback;
+    this.isBarrier = request.fallback?.isBarrier === true;
     this.frameBytesMax = framedLengthMax(this);
     this.#resolve = resolve;
     this.#reject = reject;
@@ -64,6 +67,18 @@ export class PendingCall extends LedgerEntry implements FramedRequest {
     super.becomeVoid();
     this.field = requestFields.void;
     this.body = EMPTY;
+  }
+
+  /** Replaces a write that was rejected with `code` by its fallback. Returns false if no fallback applies. */
+  fallBack(code: ErrorCode): boolean {
+    if (this.outcome !== 'notApplied' || this.#fallback?.codes.includes(code) !== true) return false;
+    const { kind, body, decode } = this.#fallback.build();
+    this.#fallback = undefined;
+    this.field = requestFields[kind];
+    this.body = body;
+    this.decode = decode;
+    this.frameBytesMax = framedLengthMax(this);
+    return true;
   }
 
   /** Makes a `session` read linearizable, because after a restore the revision that it waits for may not exist. */

@@ -26,6 +26,8 @@ export abstract class LedgerEntry extends WheelEntry {
   readonly isLongPoll: boolean = false;
   /** Marks a long poll that blocks no caller, such as for the loss of a lock. It is sent after all other requests. */
   readonly isLowPriority: boolean = false;
+  /** Whether later writes stay queued until this write has finished, because it may be resubmitted. */
+  isBarrier = false;
   /** The write's sequence number in the session. 0 for reads and for writes that were never sent. */
   sequence = 0;
   /** The request number of the latest attempt. Replies are matched to requests by this number. */
@@ -147,6 +149,17 @@ export class SessionLedger<Entry extends LedgerEntry> {
     if (entry.isWrite) this.#freshWrites.push(entry);
     else if (entry.isLongPoll) this.#longPollQueueOf(entry).push(entry);
     else this.#freshReads.push(entry);
+  }
+
+  /** Queues a write that finished without effect as a new write, ahead of all unsent writes. */
+  resubmit(entry: Entry): void {
+    entry.place = 'fresh';
+    entry.sequence = 0;
+    entry.replacedNumber = 0;
+    entry.isBarrier = false;
+    entry.isVoid = false;
+    entry.refusal = undefined;
+    this.#freshWrites.unshift([entry]);
   }
 
   /** Dequeues and numbers the requests for the next frame. Only the last request can take the frame over `bytesMax`. */
@@ -363,7 +376,8 @@ export class SessionLedger<Entry extends LedgerEntry> {
     }
     if (this.#freshWrites.length === 0 || this.#writeRetries.length > 0 || this.#window.isFull) return false;
     const { next } = this.#window;
-    return this.#window.mayFollow(next) || this.#open[(next - 1) % this.#open.length]?.place === 'inFlight';
+    const before = this.#open[(next - 1) % this.#open.length];
+    return this.#window.mayFollow(next) || (before?.place === 'inFlight' && !before.isBarrier);
   }
 
   #refusedRead(entry: Entry, refusal: Refusal, now: number): Verdict {

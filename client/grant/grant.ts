@@ -1,9 +1,13 @@
 import type { Lease } from '../api/lease.js';
+import { Op } from '../api/txn.js';
+import type { ReleaseOutcome } from '../api/txn-releases.js';
 import type { CallOptions } from '../calls/caller.js';
+import { waitAtMost } from '../calls/waiting.js';
 import { CALL_OPTIONS, checkOptionsByPolicy, type OptionPolicy } from '../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../wire/grant-wire.js';
 import type { Timer } from '../lib/clock.js';
+import { createDeferred, type Deferred } from '../lib/deferred.js';
 import { printAsJson } from '../lib/printing.js';
 import type { Guard } from '../wire/txn-wire.js';
 import { type ReleasePorts, releaseAbandoned, release } from './release.js';
@@ -17,7 +21,7 @@ import { withRetries } from './retry.js';
  * - `held`: its lease is being renewed on time.
  * - `jeopardy`: keepalives are failing, and the lock will be lost unless one succeeds soon.
  * - `lost`: another client may hold the lock. This state is final.
- * - `released`: the lock was released, or its release is in progress.
+ * - `released`: the lock was released, or its release is in progress. See also {@link Grant.releaseOp}.
  */
 export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
 
@@ -60,11 +64,13 @@ export class Grant implements AsyncDisposable {
   #loss: QuorateError | undefined;
   /** Created on the first access to `signal`, because most callers never use it. */
   #ended: AbortController | undefined;
-  #onOver: () => void = () => undefined;
+  #onOver: (() => void) | undefined;
   #isReleased = false;
   /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
   #proclaimed = 0;
   #releasing: Promise<boolean> | undefined;
+  /** Set while a transaction with `releaseOp` is pending. Resolves with whether it may have released the lock. */
+  #txn: Deferred<boolean> | undefined;
 
   /** @internal */
   constructor(parts: GrantParts) {
@@ -133,6 +139,30 @@ export class Grant implements AsyncDisposable {
     return this.#releasing;
   }
 
+  /**
+   * Returns an operation that releases the lock, so that the next waiter gets it in the same log entry as the
+   * transaction's writes. If the lock is no longer held, `commit` rejects with FENCED or GRANT_LOST and writes nothing.
+   *
+   * The lock counts as released from the call of `commit`. It is held again if the operation certainly did not run: the
+   * other branch ran, or the error has the outcome `notApplied`. After any other error, `signal` aborts and the client
+   * releases the lock in the background.
+   *
+   * On older clusters, and for a lock that `keepFor` may cache, `commit` calls {@link Grant.release} after the writes.
+   *
+   * @example
+   * ```ts
+   * await client.mutex('report').run(async (lock) => {
+   *   await client.txn().require(lock).then(put('report/state', 'done'), lock.releaseOp()).commit();
+   * });
+   * ```
+   */
+  releaseOp(): Op<undefined> {
+    const { names, attempt } = this.#parts;
+    const op = new Op<undefined>({ kind: 'release', name: names[0] as Buffer, attempt });
+    op.releases = this;
+    return op;
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release();
   }
@@ -155,6 +185,39 @@ export class Grant implements AsyncDisposable {
   /** @internal */
   get guards(): readonly Guard[] {
     return this.#parts.names.map((name) => ({ name, token: this.token }));
+  }
+
+  /** @internal */
+  get isCacheable(): boolean {
+    return this.#parts.keep !== undefined;
+  }
+
+  /** @internal */
+  beginTxn(): void {
+    this.#txn = createDeferred();
+  }
+
+  /** @internal */
+  async endTxn(outcome: ReleaseOutcome, options: CallOptions): Promise<void> {
+    const { ports, attempt, use, tracer } = this.#parts;
+    this.#txn?.resolve(outcome !== 'notReleased');
+    this.#txn = undefined;
+    if (outcome === 'notReleased') return;
+    if (outcome === 'released') use.end(true);
+    else if (outcome === 'unknown') void releaseAbandoned(ports, attempt, use);
+    // The writes have succeeded, so a failed release is no error of the transaction. It is retried in the background.
+    else this.#releasing ??= this.#release('', options).catch(() => true);
+    this.#releasing ??= Promise.resolve(outcome === 'released' || this.#loss === undefined);
+    // After an unknown outcome, a lock that is already lost stays lost.
+    this.#isReleased ||= outcome !== 'unknown' || this.#loss === undefined;
+    this.#leaveLease();
+    this.#reportOver();
+    tracer?.released();
+    if (outcome === 'split')
+      await waitAtMost(ports.clock, options.timeout ?? Infinity, this.#releasing, options.signal);
+    if (outcome !== 'unknown') return;
+    this.#loss ??= new QuorateError('GRANT_LOST', { detail: 'a failed transaction may have released the grant' });
+    this.#ended?.abort(this.#loss);
   }
 
   /**
@@ -206,7 +269,7 @@ export class Grant implements AsyncDisposable {
 
   /** True once a release has begun. The cluster may grant the lock to another client before it responds. */
   get #isLeaving(): boolean {
-    return this.#releasing !== undefined;
+    return this.#releasing !== undefined || this.#txn !== undefined;
   }
 
   get #lease(): Lease {
@@ -216,7 +279,8 @@ export class Grant implements AsyncDisposable {
   async #release(to: string, options: CallOptions): Promise<boolean> {
     const { ports, attempt, use } = this.#parts;
     if (this.#loss !== undefined) return false;
-    this.#onOver();
+    const txn = this.#txn?.promise;
+    this.#reportOver();
     if (to === '' && this.state === 'held' && this.#parts.keep?.(this.#parts) === true) {
       this.#isReleased = true;
       this.#leaveLease();
@@ -224,7 +288,7 @@ export class Grant implements AsyncDisposable {
       return true;
     }
     try {
-      const wasHeld = await release(ports, attempt, use, options, to);
+      const wasHeld = (await release(ports, attempt, use, options, to)) || (txn !== undefined && (await txn));
       this.#isReleased = true;
       use.end(true);
       if (!wasHeld) this.#parts.tracer?.lost();
@@ -262,7 +326,7 @@ export class Grant implements AsyncDisposable {
         if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
         // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
         // the loop checks again whether the lock is lost.
-        await this.#releasing?.catch(() => undefined);
+        await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
       }
     }
   }
@@ -274,11 +338,16 @@ export class Grant implements AsyncDisposable {
     this.#lease.signal.removeEventListener('abort', this.#onLeaseLost);
   }
 
+  #reportOver(): void {
+    this.#onOver?.();
+    this.#onOver = undefined;
+  }
+
   #lose(detail: string): void {
     if (this.#isReleased || this.#loss !== undefined) return;
     this.#loss = new QuorateError('GRANT_LOST', { detail });
     this.#parts.tracer?.lost(this.#loss);
-    if (!this.#isLeaving) this.#onOver();
+    this.#reportOver();
     this.#leaveLease();
     this.#parts.use.end(true);
     this.#ended?.abort(this.#loss);

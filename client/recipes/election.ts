@@ -1,4 +1,5 @@
 import { closableIterator } from '../api/closable-iterator.js';
+import type { Op } from '../api/txn.js';
 import { pause } from '../calls/waiting.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { ObserveStream } from '../calls/stream/observe-stream.js';
@@ -85,6 +86,10 @@ export class Term {
    */
   resign({ to = '', ...options }: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
     return to === '' ? this.#grant.release(options) : this.#grant.handOver(to, options);
+  }
+  /** Returns an operation that resigns together with a transaction's writes. See {@link Grant.releaseOp}. */
+  releaseOp(): Op<undefined> {
+    return this.#grant.releaseOp();
   }
   toJSON(): object {
     return this.#grant.toJSON();

@@ -1,3 +1,4 @@
+import type { ErrorCode } from '../core/error-code.js';
 import type { Revision } from '../core/ids.js';
 import type { Outcome } from '../core/outcome.js';
 import type { ResponseReader } from './response-reader.js';
@@ -61,4 +62,14 @@ export interface Request<Result> {
   /** The W3C `traceparent` of the request's span, which is sent to the member. */
   readonly traceparent?: string | undefined;
   readonly trace?: CallTrace | undefined;
+  readonly fallback?: Fallback<Result>;
+}
+
+/** A write that a session sends in place of another write, if the cluster rejects that write without applying it. */
+export interface Fallback<Result> {
+  /** The errors that trigger the fallback. */
+  readonly codes: readonly ErrorCode[];
+  /** Whether later writes wait for the response to the original write, so that they cannot overtake the fallback. */
+  readonly isBarrier: boolean;
+  readonly build: () => Request<Result>;
 }

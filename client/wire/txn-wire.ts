@@ -48,7 +48,9 @@ export type TxnOp =
   | { readonly kind: 'add'; readonly key: Bytes; readonly delta: number; readonly options: AddFields }
   | { readonly kind: 'append'; readonly key: Bytes; readonly value: Bytes; readonly options: Pick<PutFields, 'lease'> }
   | { readonly kind: 'enqueue'; readonly key: string; readonly fields: EnqueueFields }
-  | { readonly kind: 'claim'; readonly key: string; readonly fields: ClaimFields };
+  | { readonly kind: 'claim'; readonly key: string; readonly fields: ClaimFields }
+  /** `name` is the lock's name in the cluster, which includes the namespace of its holder. */
+  | { readonly kind: 'release'; readonly name: Buffer; readonly attempt: string };
 
 // The fields of EnqueueRequest and ClaimRequest. The published types must not import the generated ones.
 type EnqueueFields = Readonly<Record<'value' | 'place' | 'id', Buffer> & { maxDepth: number }>;
@@ -170,6 +172,7 @@ const opFields = {
   append: 1002,
   enqueue: 1003,
   claim: 1004,
+  release: 1005,
 } as const;
 
 function writeOp(writer: ByteWriter, field: number, namespace: Namespace, op: TxnOp): void {
@@ -197,6 +200,10 @@ function writeRequest(writer: ByteWriter, namespace: Namespace, op: Exclude<TxnO
     case 'fence':
       writer.bytes(1, namespace, op.key);
       writer.number(2, op.token);
+      break;
+    case 'release':
+      writer.bytes(1, undefined, op.name);
+      writer.bytes(2, undefined, op.attempt);
       break;
     case 'append':
       // An AppendRequest has the first three fields of a PutRequest.
@@ -297,6 +304,7 @@ function readOpResponse(reader: ResponseReader, op: TxnOp): unknown {
   if (tag === 10 && op.kind === 'getRange') return readRange(reader);
   if (tag === 18 && op.kind === 'put') return op.options.prevKv === true ? readPutWithPrev(reader) : readPut(reader);
   if (tag === 18 && op.kind === 'fence') return readPut(reader);
+  if (tag === 18 && op.kind === 'release') return undefined;
   if (tag === 26 && op.kind === 'delete') return readDelete(reader, op.prevKv);
   if (tag === opFields.add * 8 + DELIMITED && (op.kind === 'add' || 'fields' in op)) return readAdd(reader);
   if (tag === opFields.append * 8 + DELIMITED && op.kind === 'append') return readAppend(reader);

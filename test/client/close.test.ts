@@ -115,6 +115,12 @@ const grant: Rows<Grant> = {
     const held = await grantOf(client);
     return () => held.release();
   },
+  releaseOp: async (client) => {
+    const held = await grantOf(client);
+    return () => client.txn().then(held.releaseOp()).commit();
+  },
+  beginTxn: nothing,
+  endTxn: nothing,
   whenOver: nothing,
   handOver: async (client) => {
     const held = await grantOf(client);
@@ -180,6 +186,7 @@ const election: Rows<Election> & Rows<Term> = {
   observe: (client) => () => drained(client.election(fresh()).observe()),
   assertHeld: nothing,
   stop: nothing,
+  releaseOp: nothing,
   requestStop: nothing,
   proclaim: (client) => inTerm(client, (term) => term.proclaim('x')),
   resign: (client) => inTerm(client, (term) => term.resign()),

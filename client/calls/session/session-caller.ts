@@ -463,6 +463,7 @@ export class SessionCaller implements Caller {
   #refuse(call: PendingCall, refusal: Refusal): void {
     const { code, detail } = codeOfFailure(refusal);
     this.#options.history.saw(refusal.revision);
-    this.#pending.reject(call, code, detail);
+    if (call.fallBack(code)) this.#ledger.resubmit(call);
+    else this.#pending.reject(call, code, detail);
   }
 }

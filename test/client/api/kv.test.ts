@@ -2,6 +2,7 @@
 import { RangeRequest, RangeResponse } from '@quorate/proto/etcd/kv.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Kv } from '../../../client/api/kv.js';
+import { TxnReleases } from '../../../client/api/txn-releases.js';
 import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
 import { Requests } from '../../../client/api/requests.js';
 import { QuorateError } from '../../../client/core/quorate-error.js';
@@ -107,7 +108,7 @@ it('a scan fetches fewer keys at a time where the values are too large for more'
     logger: silentLogger,
     streamRange: () => expect.unreachable(),
   };
-  const kv = new Kv({ ...ports, expiring: new ExpiringWrites(ports) });
+  const kv = new Kv({ ...ports, expiring: new ExpiringWrites(ports), releases: new TxnReleases(ports) });
   const keys: string[] = [];
   for await (const { key } of kv.scan({ prefix: '' }, { pageSize: 10 })) keys.push(key);
   expect([keys, limits]).toEqual([

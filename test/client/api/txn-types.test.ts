@@ -3,8 +3,9 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { Client } from '../../../client/client.js';
 import type { Entry } from '../../../client/api/keyspace.js';
 import type { StandardSchema } from '../../../client/api/standard-schema.js';
-import { cmp, del, get, type Op, put, Txn } from '../../../client/api/txn.js';
+import { cmp, del, get, Op, put, Txn } from '../../../client/api/txn.js';
 import { Requests } from '../../../client/api/requests.js';
+import { TxnReleases } from '../../../client/api/txn-releases.js';
 import { ExpiringWrites } from '../../../client/calls/expiring-writes.js';
 import { systemClock } from '../../../client/lib/clock.js';
 import { silentLogger } from '../../../client/lib/logger.js';
@@ -25,9 +26,21 @@ const ports = {
   timeoutMs: 5_000,
   isExactlyOnce: true,
 };
-const txn = (): Txn => new Txn({ ...ports, requests: new Requests(undefined), expiring: new ExpiringWrites(ports) });
+const txn = (isExactlyOnce = true): Txn =>
+  new Txn({
+    ...ports,
+    isExactlyOnce,
+    requests: new Requests(undefined),
+    expiring: new ExpiringWrites(ports),
+    releases: new TxnReleases(ports),
+  });
 
 describe('a transaction', () => {
+  it('with a release is not sent to etcd, which has no such locks', async () => {
+    const release = new Op({ kind: 'release', name: Buffer.from('mutex/x'), attempt: 'a' });
+    await expect(txn(false).then(release).commit()).rejects.toMatchObject({ code: 'UNSUPPORTED' });
+  });
+
   it('has results typed by place', () => {
     const built = txn()
       .if(cmp('k').exists())

@@ -46,7 +46,7 @@ type NoRecipe =
 type Recipes = {
   [Name in Exclude<keyof Client, NoRecipe | symbol>]: ReturnType<Client[Name]>;
 } & {
-  readonly grant: Omit<Grant, 'handOver' | 'proclaim' | 'leave'>;
+  readonly grant: Omit<Grant, 'handOver' | 'proclaim' | 'leave' | 'endTxn'>;
   readonly presence: Presence;
   readonly term: Omit<Term, 'leave'>;
 };

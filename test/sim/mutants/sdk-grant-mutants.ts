@@ -126,8 +126,8 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: GRANT,
-        find: 'return this.#releasing !== undefined;',
-        replace: 'return this.#releasing !== undefined && this.#isReleased;',
+        find: 'return this.#releasing !== undefined ||',
+        replace: 'return (this.#releasing !== undefined && this.#isReleased) ||',
       },
     ],
   },

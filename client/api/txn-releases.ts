@@ -1,0 +1,134 @@
+/**
+ * Commits transactions that release locks. A cluster below feature level 6 lacks the release operation, and a cached lock
+ * (`keepFor`) must stay held. Such a transaction is split: it requires the locks, and ordinary releases follow it.
+ */
+import type { CallOptions } from '../calls/caller.js';
+import { timeLeft } from '../calls/waiting.js';
+import type { ErrorCode } from '../core/error-code.js';
+import { isQuorateError } from '../core/quorate-error.js';
+import type { Clock } from '../lib/clock.js';
+import type { Request } from '../wire/request.js';
+import type { DecodedTxn, Guard, TxnOp } from '../wire/txn-wire.js';
+
+/** How long a client splits its transactions after a cluster rejected the operation. Each rejection costs a log entry. */
+export const SPLIT_FOR_MS = 10_000;
+/**
+ * How a cluster can reject the operation. An older member returns KEY_NOT_FOUND; if a put caused that error, the fallback
+ * fails too. SEQUENCE_SETTLED replaces a rejection whose response was lost.
+ */
+const REJECTIONS: readonly ErrorCode[] = ['UNIMPLEMENTED', 'KEY_NOT_FOUND', 'SEQUENCE_SETTLED'];
+
+/** What a transaction did to a lock. `split`: the branch with the release ran, and the release is still to be sent. */
+export type ReleaseOutcome = 'released' | 'split' | 'notReleased' | 'unknown';
+
+/** A lock that a transaction can release. */
+export interface Releasable {
+  readonly guards: readonly Guard[];
+  /** Whether a release may cache the lock in the client. */
+  readonly isCacheable: boolean;
+  assertHeld(): void;
+  /** Stops reporting the lock as held, until `endTxn`. */
+  beginTxn(): void;
+  /** Never rejects. `options` limit the wait for a separate release. */
+  endTxn(outcome: ReleaseOutcome, options: CallOptions): Promise<void>;
+}
+
+interface Branches<Op> {
+  /** The locks that must still be held, or undefined if the transaction requires none. */
+  readonly guards: readonly Guard[] | undefined;
+  readonly success: readonly Op[];
+  readonly failure: readonly Op[];
+}
+
+/** The response to a transaction, or undefined if a required lock was not held. */
+export type TxnResponse = (DecodedTxn & { readonly isSplit?: true }) | undefined;
+export type EncodeTxn = (txn: Branches<TxnOp>) => Request<TxnResponse>;
+
+export class TxnReleases {
+  readonly #clock: Clock;
+  readonly #timeoutMs: number;
+  /** Whether the cluster has accepted the operation. Only a restore from a backup lowers the feature level again. */
+  #isSupported = false;
+  #splitsUntil = -Infinity;
+
+  constructor({ clock, timeoutMs }: { readonly clock: Clock; readonly timeoutMs: number }) {
+    this.#clock = clock;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Sends a transaction through `send`, and reports its outcome to each lock that one of its branches releases. */
+  async commit(
+    { success, failure }: Branches<{ readonly releases: Releasable | undefined }>,
+    { signal, timeout = this.#timeoutMs }: CallOptions,
+    encode: EncodeTxn,
+    send: (encode: EncodeTxn) => Promise<TxnResponse>,
+  ): Promise<TxnResponse> {
+    const locks = [...new Set([...success, ...failure].flatMap(({ releases }) => releases ?? []))];
+    const left = timeLeft(this.#clock, { signal, timeout });
+    const end = (outcomeOf: (lock: Releasable) => ReleaseOutcome): Promise<unknown> =>
+      Promise.all(locks.map((lock) => lock.endTxn(outcomeOf(lock), left())));
+    for (const lock of locks) lock.assertHeld();
+    for (const lock of locks) lock.beginTxn();
+    let response: TxnResponse;
+    try {
+      response = await send((txn) => this.#request(txn, locks, encode));
+    } catch (error) {
+      const hadNoEffect = isQuorateError(error) && error.outcome === 'notApplied';
+      await end(() => (hadNoEffect ? 'notReleased' : 'unknown'));
+      throw error;
+    }
+    const ran = response === undefined ? [] : response.succeeded ? success : failure;
+    const outcome = response?.isSplit === true ? 'split' : 'released';
+    await end((lock) => (ran.some(({ releases }) => releases === lock) ? outcome : 'notReleased'));
+    return response;
+  }
+
+  #request(txn: Branches<TxnOp>, locks: readonly Releasable[], encode: EncodeTxn): Request<TxnResponse> {
+    const splits = this.#clock.now() < this.#splitsUntil || locks.some(({ isCacheable }) => isCacheable);
+    if (splits) return split(txn, locks, encode);
+    return {
+      ...this.#noting(true, encode(txn)),
+      fallback: {
+        codes: this.#isSupported ? ['UNIMPLEMENTED'] : REJECTIONS,
+        isBarrier: !this.#isSupported,
+        build: () => this.#noting(false, split(txn, locks, encode)),
+      },
+    };
+  }
+
+  /** Returns `request`, changed so that its success records whether the cluster supports the operation. */
+  #noting(isSupported: boolean, request: Request<TxnResponse>): Request<TxnResponse> {
+    return {
+      ...request,
+      decode: (reader) => {
+        this.#isSupported = isSupported;
+        this.#splitsUntil = isSupported ? -Infinity : this.#clock.now() + SPLIT_FOR_MS;
+        return request.decode(reader);
+      },
+    };
+  }
+}
+
+/** Encodes a transaction that requires `locks` instead of releasing them. Its results keep their positions. */
+function split(txn: Branches<TxnOp>, locks: readonly Releasable[], encode: EncodeTxn): Request<TxnResponse> {
+  const { guards = [], success, failure } = txn;
+  const isSent = ({ kind }: TxnOp): boolean => kind !== 'release';
+  const isNew = ({ token }: Guard): boolean => !guards.some((guard) => 'name' in guard && guard.token === token);
+  const request = encode({
+    guards: [...guards, ...locks.flatMap((lock) => lock.guards).filter(isNew)],
+    success: success.filter(isSent),
+    failure: failure.filter(isSent),
+  });
+  return {
+    ...request,
+    decode(reader) {
+      const response = request.decode(reader);
+      if (response === undefined) return undefined;
+      const sent = response.results.values();
+      const results = (response.succeeded ? success : failure).map((op) =>
+        isSent(op) ? sent.next().value : undefined,
+      );
+      return { ...response, results, isSplit: true };
+    },
+  };
+}
