@@ -60,6 +60,12 @@ export class GrantModel {
     return true;
   }
 
+  /** Ends all these attempts, and only then grants waiters. */
+  releaseAll(attempts: readonly string[]): void {
+    for (const entry of new Set(attempts.flatMap((attempt) => this.living(attempt) ?? []))) this.end(entry, false);
+    this.settle();
+  }
+
   force(token: number): void {
     const entry = this.holder(token);
     if (entry !== undefined) this.end(entry, true);

@@ -3,10 +3,10 @@
  * results and state. It also checks the lock invariants without the model: tokens only rise, concurrent holders are
  * compatible, and no grant outlives its lease.
  */
-import type { Command, GrantAcquireCommand } from '../../server/state/model/command.js';
+import type { Command, GrantAcquireCommand, TxnOp } from '../../server/state/model/command.js';
 import type { GrantEntry } from '../../server/state/model/grant-entry.js';
 import type { GrantView } from '../../server/state/grant/grant-table.js';
-import type { Applied } from '../../server/state/model/result.js';
+import type { Applied, CommandResult, TxnOpResult } from '../../server/state/model/result.js';
 import { GrantModel, type ModelEntry, plain } from './grant-model.js';
 import type { QueueState } from './grant-operation.js';
 
@@ -128,6 +128,13 @@ export class GrantSpec {
         if (outcome.ok && (outcome.result.kind !== 'grantRelease' || outcome.result.released !== released)) {
           complaints.push(`the release of ${attempt} did not return ${released}`);
         }
+        return true;
+      }
+      case 'txn': {
+        const attempts = outcome.ok && applied.isReplay !== true ? releasesIn(command, outcome.result) : [];
+        if (attempts.length === 0) return false;
+        check(attempts.every((attempt) => (this.#model.living(attempt)?.token ?? 0) > 0) ? undefined : 'FENCED');
+        this.#model.releaseAll(attempts);
         return true;
       }
       case 'grantForce':
@@ -282,7 +289,7 @@ export class GrantSpec {
         const life = this.#lives.get(place);
         if (places.has(place) || life === undefined || life.endedMs !== undefined) continue;
         life.endedMs = atMs;
-        life.end = command.kind === 'grantRelease' ? 'released' : 'lost';
+        life.end = command.kind === 'grantRelease' || command.kind === 'txn' ? 'released' : 'lost';
       }
     }
   }
@@ -308,6 +315,13 @@ export class GrantSpec {
     }
     return life;
   }
+}
+
+/** Returns the attempts that the executed branches of a transaction release. */
+function releasesIn(op: TxnOp, result: CommandResult | TxnOpResult | undefined): readonly string[] {
+  if (op.kind === 'release') return [op.attempt];
+  if (op.kind !== 'txn' || result?.kind !== 'txn') return [];
+  return (result.succeeded ? op.success : op.failure).flatMap((inner, at) => releasesIn(inner, result.results[at]));
 }
 
 function entriesOf(grants: GrantView, name: string): readonly GrantEntry[] {

@@ -164,7 +164,7 @@ export class HeldChecks implements HeldRecords {
   #follow({ index, term, atMs, command, applied, machine }: ReferenceEntry): void {
     const { grants } = machine;
     this.#machine = machine;
-    if (command.kind === 'txn') this.#guardedBy(command, applied, grants);
+    if (command.kind === 'txn') this.#guardedBy(command, applied);
     const names = applied.grantNames?.filter((name) => KINDS.test(name)) ?? [];
     if (names.length === 0) return;
     for (const name of names) this.#record(name, atMs, grants);
@@ -175,7 +175,7 @@ export class HeldChecks implements HeldRecords {
       if (holding === undefined) continue;
       this.counts['sdk holdings checked when their grant ended'] += 1;
       this.check(holding);
-      if (command.kind !== 'grantRelease' || !holding.isBusy) continue;
+      if (ended.by !== 'released' || !holding.isBusy) continue;
       this.#report(
         'held-until-settled',
         `${holding.who}: ${ended.entry} releases ${holding.names.join()} while its work is running`,
@@ -216,17 +216,24 @@ export class HeldChecks implements HeldRecords {
     });
   }
 
-  /** Checks an SDK transaction that requires grants: it must take effect exactly if all its tokens are current. */
-  #guardedBy(
-    { compares, success }: TxnCommand,
-    { outcome, isReplay, events, revision }: Applied,
-    grants: GrantView,
-  ): void {
+  /** Whether the token was current before the entry being checked, which may itself release the grant. */
+  #wasCurrent(name: string, token: number): boolean {
+    return this.#granted.get(this.grantOf(token)?.attempt ?? '')?.includes(name) === true;
+  }
+
+  /** Checks an SDK transaction that requires or releases grants: it must take effect exactly if all its tokens are current. */
+  #guardedBy({ compares, success }: TxnCommand, { outcome, isReplay, events, revision }: Applied): void {
     const value = putIn(success);
-    const guards = compares.flatMap((compare) => (compare.target === 'grant' ? [compare] : []));
-    if (guards.length === 0 || value === undefined || isReplay === true || !outcome.ok) return;
+    const guards: { readonly key: string; readonly operand: number }[] = compares.flatMap((compare) =>
+      compare.target === 'grant' ? [compare] : [],
+    );
+    for (const op of success) {
+      if (op.kind === 'release') guards.push({ key: op.key, operand: this.#entries.get(op.attempt)?.token ?? 0 });
+    }
+    if (guards.length === 0 || value === undefined || isReplay === true) return;
+    if (!outcome.ok && outcome.code !== 'FENCED') return;
     if (!guards.every(({ key }) => KINDS.test(key))) return;
-    const isCurrent = guards.every(({ key, operand }) => grants.isCurrent(key, operand));
+    const isCurrent = guards.every(({ key, operand }) => this.#wasCurrent(key, operand));
     const puts = events.map(({ kv }) => ({ key: kv.key, value: kv.value }));
     const tokens = guards.map(({ key, operand }) => `${operand} of ${key}`).join();
     if (this.#guarded.has(value))
@@ -262,7 +269,7 @@ function isAskedToEnd({ reason }: AbortSignal): boolean {
 }
 
 function endBy({ kind }: Command): HeldEnd {
-  if (kind === 'grantRelease') return 'released';
+  if (kind === 'grantRelease' || kind === 'txn') return 'released';
   return kind === 'grantForce' ? 'forced' : 'lost';
 }
 

@@ -2,6 +2,7 @@
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
 import { MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
+import { RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
 import type { FaultKind } from '../plan/plan-types.js';
 import { drawWorkMix, type WorkMix } from '../recipes/work-process.js';
 import { type Condition, strong } from './conditions.js';
@@ -36,6 +37,7 @@ export const LEASES: Focus = { from: 1, clients: 'leaseClients' };
 export const SESSIONS: Focus = { from: 1, clients: 'sessionClients' };
 export const GRANTS: Focus = { from: 30_000, clients: 'grantClients' };
 export const SDK_GRANTS: Focus = { from: 100_000, clients: 'sdkGrantClients' };
+export const RELEASE_OPS: Focus = { ...SDK_GRANTS, from: RELEASE_OP_SEEDS.from };
 /** A member changes its release when it restarts, and only a spare can become a learner. */
 export const RELEASES: Focus = {
   from: 1_000_000,

@@ -12,6 +12,7 @@ import type { FocusedMutant, Mutant } from './mutant.js';
 import { NODE_MUTANTS } from './node-mutants.js';
 import { RAFT_MUTANTS } from './raft-mutants.js';
 import { RECIPE_MUTANTS } from './recipe-mutants.js';
+import { RELEASE_OP_MUTANTS } from './release-op-mutants.js';
 import { SDK_GRANT_MUTANTS } from './sdk-grant-mutants.js';
 import { SESSION_MUTANTS } from './session-mutants.js';
 import { SPACE_MUTANTS } from './space-mutants.js';
@@ -34,6 +35,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(SESSION_MUTANTS, FOCUS.SESSIONS),
   ...focused(GRANT_MUTANTS, FOCUS.GRANTS),
   ...focused(SDK_GRANT_MUTANTS, FOCUS.SDK_GRANTS),
+  ...focused(RELEASE_OP_MUTANTS, FOCUS.RELEASE_OPS),
   ...focused(CRON_MUTANTS, FOCUS.CRON),
   ...focused(RECIPE_MUTANTS, FOCUS.RECIPES),
   ...focused(WORK_MUTANTS, FOCUS.RECIPES),

@@ -8,7 +8,7 @@ import { drawSessionTtlMs } from '../plan/draw-session-ttl.js';
 import { hasSnapshotReplay, SNAPSHOT_REPLAY_SEEDS } from '../plan/draw-snapshot-replay.js';
 import { WATCH_PARTS_SEEDS } from '../plan/draw-watch-limits.js';
 import * as is from './conditions.js';
-import { CRON, DISK_LOSS, type Focus, GRANTS, LEASES, SDK_GRANTS, SESSIONS, WATCHES } from './focus.js';
+import { CRON, DISK_LOSS, type Focus, GRANTS, LEASES, RELEASE_OPS, SDK_GRANTS, SESSIONS, WATCHES } from './focus.js';
 
 function narrow(focus: Focus, ...conditions: is.Condition[]): Focus {
   return { ...focus, isNarrow: true, needs: (plan) => conditions.every((holds) => holds(plan)) };
@@ -259,6 +259,22 @@ export const STUBBORN_HOLDERS = sdkGrants(
 export const OBSERVER_FAILOVER = sdkGrants(
   is.strong('messageLoss', 'slowLink'),
   is.sdkGrantMix((mix) => mix.observers > 0 && mix.candidates > 0 && mix.holdMs <= 400),
+);
+
+const releaseOps = within(
+  RELEASE_OPS,
+  is.sdkGrantMix((mix) => mix.keepForMs === 0 && mix.thinkMs === 300),
+);
+
+/** A holder that is quick has not started to poll for a forced release when it commits. */
+export const QUICK_RELEASE_OPS = releaseOps(
+  is.faultsUpTo(2),
+  is.sdkGrantMix((mix) => mix.holdMs === 50 && is.weightOf(mix.actions, 'force') >= 4),
+);
+export const LOST_RELEASE_OPS = releaseOps(is.strong('messageLoss'));
+export const SPLIT_RELEASE_OPS = within(RELEASE_OPS)(
+  is.faultsUpTo(2),
+  is.sdkGrantMix((mix) => mix.keepForMs > 0 && mix.holdMs === 50),
 );
 
 const pausedCron = within(CRON, is.strong('pause'));

@@ -6,6 +6,7 @@ import type { Plan } from '../plan/plan-types.js';
 import type { Target, WorkloadPorts } from '../world/workload-ports.js';
 import type { Findings } from './findings.js';
 import { SdkGrantClient } from './sdk-grant-client.js';
+import { hasReleaseOps } from '../plan/draw-release-ops.js';
 import { drawSdkGrantMix } from './sdk-grant-mix.js';
 import { GuardedWriteChecker } from './guarded-write-checker.js';
 import type { Tally } from './tally.js';
@@ -39,7 +40,11 @@ export class SdkGrantClients {
     const shared = { ports, findings, tally, reported: this.#reported, values, mix, nextClient, known: [] };
     this.#clients = Array.from(
       { length: plan.sdkGrantClients },
-      () => new SdkGrantClient(shared, seededRandom(random.below(0x1_0000_0000))),
+      () =>
+        new SdkGrantClient(
+          { ...shared, hasReleaseOps: hasReleaseOps(plan.seed) },
+          seededRandom(random.below(0x1_0000_0000)),
+        ),
     );
   }
 

@@ -16,6 +16,8 @@ export interface SdkGrantParts {
   readonly reported: GuardedWriteChecker;
   readonly values: Values;
   readonly mix: SdkGrantMix;
+  /** Whether holders often release their grant in their last transaction. */
+  readonly hasReleaseOps: boolean;
   /** Allocates a client ID for the history. Calls with the same ID must not overlap. */
   readonly nextClient: () => number;
   /** Recent grants, newest last, from which the `force` action picks. */
@@ -155,6 +157,7 @@ export class SdkGrantProcess {
       if (end === 'forced') tally.add('sdk grants lost by force');
       if (this.isOver || end === 'lost' || end === 'forced' || ports.held.isLeaseOver(grant.attempt)) return;
       if (clock.now() >= holding.goodUntilMs - 1) return;
+      if (String(grant.signal.reason).includes('a failed transaction')) return;
       const left = Math.round(holding.goodUntilMs - clock.now());
       const so = `${end === undefined ? 'is held' : 'was released'}, and its lease is good for another ${left} ms`;
       findings.add('sdk-loss', `${who}: token ${grant.token} was reported lost, but it ${so}`);

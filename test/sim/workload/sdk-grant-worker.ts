@@ -1,6 +1,6 @@
 /** A sequential worker in an SDK process. It acquires a grant, works under it, and releases it. */
 import type { Lease } from '../../../client/api/lease.js';
-import { put } from '../../../client/api/txn.js';
+import { type Op, put, type Txn } from '../../../client/api/txn.js';
 import { isQuorateError } from '../../../client/core/quorate-error.js';
 import type { AcquireOptions } from '../../../client/grant/acquire.js';
 import type { Term } from '../../../client/recipes/election.js';
@@ -20,6 +20,8 @@ const CANCELED_AFTER_MS = 2000;
 /** How long after its timeout a call may return, to allow for scheduling delays. */
 const SLACK_MS = 200;
 const LOSS_POLL_MS = 500;
+
+type AnyTxn = Txn<readonly Op<unknown>[], readonly Op<unknown>[]>;
 
 /** A grant to acquire, and the SDK call that acquires it. */
 export interface Wanted {
@@ -112,7 +114,28 @@ export class SdkGrantWorker {
       if (chance(random, 60)) await this.#write(holding, holder);
       else if ('proclaim' in holder && 'resign' in holder) await this.#proclaim(holder);
     }
-    await this.#untilLossReported(holding);
+    if (instance.parts.hasReleaseOps && !instance.isOver && chance(random, 70)) await this.#writeLast(holding, holder);
+    else await this.#untilLossReported(holding);
+  }
+
+  /** Commits a put with a `releaseOp`: with or without `require`, repeated, or in the branch that does not run. */
+  async #writeLast(holding: SdkHolding, holder: Grant | Term): Promise<void> {
+    const { client, parts } = this.instance;
+    const form = pick(this.random, ['required', 'plain', 'twice', 'skipped'] as const);
+    const release = holder.releaseOp();
+    holding.isBusy = false;
+    const outcome = await this.#write(holding, holder, (write) => {
+      if (form === 'required') return client.txn().require(holder).then(write, release);
+      if (form === 'skipped') return client.txn().require(holder).then(write).else(release);
+      return form === 'plain' ? client.txn().then(write, release) : client.txn().then(release, write, release);
+    });
+    this.instance.see(holding);
+    if (outcome?.kind === 'rejected' && outcome.error.outcome !== 'notApplied' && holder.remainingMs > 0)
+      parts.findings.add('sdk-release', `${holding.who}: the grant is held after a release operation that may apply`);
+    if (outcome?.kind !== 'ok') return;
+    parts.tally.add(`sdk release operations, ${form}`);
+    if ((holder.state === 'released') === (form !== 'skipped')) return;
+    parts.findings.add('sdk-release', `${holding.who}: the grant is ${holder.state} after a ${form} release operation`);
   }
 
   /** If the grant was force-released, waits until its signal aborts, which must eventually happen. */
@@ -157,6 +180,7 @@ export class SdkGrantWorker {
   async #release(holding: SdkHolding, grant: Grant): Promise<void> {
     const { instance } = this;
     const { ports, findings, tally, mix } = instance.parts;
+    if (grant.state === 'released') return;
     try {
       const wasHeld = await (chance(this.random, 80)
         ? grant.release()
@@ -181,8 +205,12 @@ export class SdkGrantWorker {
     }
   }
 
-  /** Commits a put in a transaction that requires the grant. */
-  async #write(holding: SdkHolding, holder: Grant | Term): Promise<void> {
+  /** Commits a put in a transaction that requires the grant. Returns the outcome that the SDK reported. */
+  async #write(
+    holding: SdkHolding,
+    holder: Grant | Term,
+    txnOf = (write: Op<unknown>): AnyTxn => this.instance.client.txn().require(holder).then(write),
+  ): Promise<GuardedCall['reported']> {
     const { instance, random } = this;
     const { ports, reported, tally, values } = instance.parts;
     const value = values.token(this.#client);
@@ -197,10 +225,7 @@ export class SdkGrantWorker {
     };
     reported.add(ask);
     const key = Buffer.from(`${KEY}.${holding.names[0]}`, 'latin1');
-    const txn = instance.client
-      .txn()
-      .require(holder)
-      .then(put(key, Buffer.from(value, 'latin1')));
+    const txn = txnOf(put(key, Buffer.from(value, 'latin1')));
     try {
       const { revision } = await txn.commit({ timeout: pick(random, CALL_MS) });
       ask.reported = { kind: 'ok', endMs: ports.clock.now(), revision };
@@ -211,6 +236,7 @@ export class SdkGrantWorker {
       if (code === 'FENCED') tally.add('sdk guarded writes fenced');
       if (isQuorateError(error)) ask.reported = { kind: 'rejected', error };
     }
+    return ask.reported;
   }
 
   async #proclaim(term: Term): Promise<void> {

@@ -1,11 +1,13 @@
 /**
  * Simulates a mixed-version cluster, with upgrades and downgrades while it runs. Compaction stands in for a command
- * that only the newer release supports: a member on the older release must never have to apply it.
+ * that only the newer release supports: a member on the older release must never have to apply it. The same holds for
+ * the release operation of transactions, for which the SDK has a fallback.
  */
 import type { Random } from '../../../server/lib/random.js';
 import { LEVEL_RAISED } from '../../../server/node/propose/cluster-level.js';
 import { type Features, FEATURES } from '../../../server/node/options.js';
 import type { NodeId } from '../../../server/raft/types.js';
+import type { Command, TxnOp } from '../../../server/state/model/command.js';
 import type { Report } from '../checks/check-report.js';
 import { chance, streamOf } from '../../../testing/virtual/draws.js';
 import type { FaultCounts } from './fault-counts.js';
@@ -93,6 +95,7 @@ function drawLevel(random: Random): number {
   return random.below(4) === 0 ? OLD_LEVEL : NEW_LEVEL;
 }
 
-function levelOf({ kind }: { readonly kind: string }): number {
-  return kind === 'compact' ? NEW_LEVEL : OLD_LEVEL;
+function levelOf(command: Command | TxnOp): number {
+  if (command.kind === 'txn') return Math.max(OLD_LEVEL, ...[...command.success, ...command.failure].map(levelOf));
+  return command.kind === 'compact' || command.kind === 'release' ? NEW_LEVEL : OLD_LEVEL;
 }

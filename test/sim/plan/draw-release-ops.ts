@@ -1,0 +1,8 @@
+/** Decides whether SDK holders release their grants in transactions (`releaseOp`). */
+
+/** Other seeds release only with separate requests, so that recorded seeds still reproduce. */
+export const RELEASE_OP_SEEDS = { from: 870_000_000, to: 880_000_000 } as const;
+
+export function hasReleaseOps(seed: number): boolean {
+  return seed >= RELEASE_OP_SEEDS.from && seed < RELEASE_OP_SEEDS.to;
+}
