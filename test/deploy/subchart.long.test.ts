@@ -17,20 +17,22 @@ const ALL_OBJECTS = [
   'tls.certManager.enabled=true',
   'networkPolicy.clients[0].ipBlock.cidr=10.0.0.0/8',
 ].map((value) => `locks.${value}`);
+const guide = await readFile(join(root, 'docs/operations/kubernetes.md'), 'utf8');
+const SAME_SELECTOR = 'shop-locks and shop-quorate have the same selector';
 let parent: string;
 
 afterAll(() => rm(scratch, { recursive: true, force: true }));
 
-/** Creates the parent chart. In its subcharts, `lookup` returns `installed` as the StatefulSet. */
-async function createParent(installed?: object): Promise<string> {
+/** Creates the parent chart. In its subcharts, `lookup` lists the StatefulSets named in `installed`. */
+async function createParent(installed?: readonly string[]): Promise<string> {
   const folder = await mkdtemp(join(scratch, 'charts-'));
   await cp(join(root, 'deploy/helm/quorate'), join(folder, 'quorate'), { recursive: true });
   if (installed !== undefined) {
-    const file = join(folder, 'quorate/templates/_helpers.tpl');
+    const file = join(folder, 'quorate/templates/_aliases.tpl');
     const text = await readFile(file, 'utf8');
-    await writeFile(file, text.replace(/lookup .*\)/, `fromJson \`${JSON.stringify(installed)}\``));
+    const list = { items: installed.map((name) => ({ metadata: { name } })) };
+    await writeFile(file, text.replace(/lookup ".*"/, `fromJson \`${JSON.stringify(list)}\``));
   }
-  const guide = await readFile(join(root, 'docs/operations/kubernetes.md'), 'utf8');
   const dependencies = /mentions subchart -->\n```yaml\n([^`]*)/.exec(guide)?.[1];
   const chart = join(folder, 'shop');
   await mkdir(join(chart, 'templates'), { recursive: true });
@@ -57,23 +59,47 @@ describe.skipIf(tools === undefined)('the chart as a dependency', () => {
 
   it('is switched by enabled, which is refused without a condition', async () => {
     expect(valuesOf('serviceName', await render([]))).toEqual(['shop-locks-headless']);
-    expect(valuesOf('serviceName', await render(['quorate.enabled=true']))).toHaveLength(2);
     await expect(tools?.helm('template', join(parent, '../quorate'), '--set=enabled=false')).rejects.toThrow(
       'condition: quorate.enabled',
     );
   });
 
   it.each([
-    ['its alias', ALL_OBJECTS, 'locks'],
+    ['the released name under an alias', ALL_OBJECTS, 'quorate'],
     ['the released name without an alias', ['quorate.enabled=true', 'locks.enabled=false'], 'quorate'],
-    ['selectorName', ['locks.selectorName=quorate'], 'quorate'],
+    ['selectorName', [...ALL_OBJECTS, 'locks.selectorName=locks'], 'locks'],
   ])('labels and selects by %s', async (_, values, name) => {
     expect(valuesOf('app.kubernetes.io/name', await render(values))).toEqual([name]);
   });
 
-  it('keeps the selector of an alias that an earlier chart installed', async () => {
-    const chart = await createParent({ spec: { selector: { matchLabels: { 'app.kubernetes.io/name': 'quorate' } } } });
-    expect(valuesOf('app.kubernetes.io/name', await render(ALL_OBJECTS, chart))).toEqual(['quorate']);
+  it('separates two clusters with the values of the guide', async () => {
+    const file = join(scratch, 'values.yaml');
+    await writeFile(file, /mentions subchart-values -->\n```yaml\n([^`]*)/.exec(guide)?.[1] ?? '');
+    const objects = objectsIn(await tools?.helm('template', 'shop', parent, `--values=${file}`));
+    expect(valuesOf('app.kubernetes.io/name', objects).sort()).toEqual(['locks', 'quorate']);
+    expect(valuesOf('quorate/warning', objects)).toEqual([]);
+  });
+
+  it.each([
+    ['enabled for the first', undefined, ['--set=quorate.enabled=true']],
+    ['enabled for the second', undefined, ['--set=locks.enabled=true']],
+    ['equal selectorNames', undefined, ['--set=quorate.selectorName=a,locks.selectorName=a']],
+    ['neither installed', [], []],
+    ['only the first installed', ['shop-quorate'], []],
+    ['only the second installed', ['shop-locks'], []],
+  ])('refuses two clusters with one selector: %s', async (_, installed, args) => {
+    await expect(tools?.helm('template', 'shop', await createParent(installed), ...args)).rejects.toThrow(
+      SAME_SELECTOR,
+    );
+  });
+
+  it.each([
+    ['helm template', undefined],
+    ['helm upgrade', ['shop-locks', 'shop-quorate']],
+  ])('keeps the shared selector of released values under %s, with a warning', async (_, installed) => {
+    const objects = objectsIn(await tools?.helm('template', 'shop', await createParent(installed)));
+    expect(valuesOf('app.kubernetes.io/name', objects)).toEqual(['quorate']);
+    expect(valuesOf('quorate/warning', objects)).toEqual([expect.stringContaining(SAME_SELECTOR)]);
   });
 
   it.each([

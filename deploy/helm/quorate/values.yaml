@@ -8,7 +8,7 @@ leaveOnScaleDown: true
 smallRevisions: false
 # Name of the StatefulSet, and prefix of all other names (NAME below). Never change it after installation: the volumes are named after it.
 fullnameOverride: ""
-# The label app.kubernetes.io/name in all selectors. Empty uses "quorate", or the alias of a subchart. Immutable after installation.
+# The label app.kubernetes.io/name in all selectors. Empty uses "quorate". Each cluster of a release needs its own. Immutable after installation.
 selectorName: ""
 # DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local

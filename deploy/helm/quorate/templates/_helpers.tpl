@@ -13,17 +13,9 @@ have a default for every value that was added after the first release.
 {{- end -}}
 {{- end -}}
 
-{{/*
-The label app.kubernetes.io/name. In a subchart, .Chart.Name is the alias, which separates the clusters of one release.
-Earlier charts used "quorate" under every alias, so an installed StatefulSet keeps its label.
-*/}}
+{{/* The label app.kubernetes.io/name. Installed StatefulSets select "quorate" under every alias, so the default must stay. */}}
 {{- define "quorate.selectorName" -}}
-{{- $name := .Values.selectorName | default .Chart.Name }}
-{{- if and (not .Values.selectorName) (ne $name "quorate") }}
-  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .) }}
-  {{- $name = dig "spec" "selector" "matchLabels" "app.kubernetes.io/name" $name $set }}
-{{- end }}
-{{- toYaml $name }}
+{{ .Values.selectorName | default "quorate" | toYaml }}
 {{- end -}}
 
 {{/* Pod selector labels. A selector is immutable, so an upgrade must not change them. */}}

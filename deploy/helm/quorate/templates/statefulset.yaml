@@ -10,7 +10,7 @@ metadata:
   name: {{ include "quorate.fullname" . }}
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
-  {{- with include "quorate.restoreAnnotations" . }}
+  {{- with list (include "quorate.restoreAnnotations" .) (include "quorate.selectorWarning" .) | compact | join "\n" }}
   annotations:
     {{- . | nindent 4 }}
   {{- end }}
