@@ -2,9 +2,9 @@
 import type { ClusterView, EndpointCluster } from './cluster-view.js';
 import type { Finding } from './finding.js';
 
-/** Matches the reason with which a member refuses a peer of another cluster. The server must keep this wording. */
+/** Matches a member's refusal of a peer of another cluster. test/integration/mixed-endpoints.test.ts pins the text. */
 const MISMATCH = /cluster id mismatch: [\da-f]+, this member's is ([\da-f]+)/;
-/** Matches the warning of a member that a second cluster dials. The server must keep this wording too. */
+/** Matches the warning of a member that a second cluster dials. test/integration/two-clusters.test.ts pins the text. */
 export const SECOND_CLUSTER = /^two clusters accept writes: (\S+) runs the cluster ([\da-f]+)/;
 
 export function clusterFindings({

@@ -109,7 +109,7 @@ function agoText(ms: number): string {
 }
 
 /** Member warnings that are not repeated, because other checks report the same problem in more detail. */
-const COVERED = [/^there has been no leader|certificate/, SECOND_CLUSTER, ...SPACE_WARNINGS];
+const COVERED = [/^there has been no leader/, SECOND_CLUSTER, ...SPACE_WARNINGS];
 
 function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
   return [...namesBy(members, ({ report, status }) => report?.warnings ?? status?.warnings ?? [])]

@@ -50,7 +50,7 @@ export async function loadMember(
   const forced = await forceNewCluster({
     store,
     identityFile,
-    identity: (await readIdentity(identityFile)) ?? identity,
+    identity: guard.identity,
     loaded: found,
     members: machine.members().map(({ id }) => id),
     isWanted: config.forceNewCluster,

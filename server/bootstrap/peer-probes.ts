@@ -8,14 +8,15 @@ import type { GuardedMember } from './rules/guard-rules.js';
 import type { DescribedPeer } from './rules/other-clusters.js';
 
 /** Any program can dial the peer port, so the callers, their URLs and the rate of their probes are limited. */
-const CALLERS_MAX = 16;
+export const CALLERS_MAX = 16;
 export const CALLER_URLS_MAX = 4;
 const PROBE_PAUSE_MIN_MS = 100;
 /** A caller is forgotten when it has not dialed for this long. */
 const CALLER_IDLE_MS = 10_000;
 
 interface Target extends NamedPeer {
-  description?: Description | undefined;
+  /** The result of the latest probe: a description, or an error message. */
+  response?: Description | string;
   probe?: Promise<void> | undefined;
   probedAt?: number;
   calledAt?: number;
@@ -35,9 +36,16 @@ export class PeerProbes {
 
   /** Returns the peers that responded to their latest probe. */
   responses(): Pick<GuardedMember, 'named' | 'callers'> {
-    const described = ({ name, peerUrls, description }: Target): readonly DescribedPeer[] =>
-      description === undefined ? [] : [{ name, peerUrls, description }];
+    const described = ({ name, peerUrls, response }: Target): readonly DescribedPeer[] =>
+      typeof response === 'object' ? [{ name, peerUrls, description: response }] : [];
     return { named: this.#named.flatMap(described), callers: this.#callers.flatMap(described) };
+  }
+
+  /** Returns the name and the error of each named peer whose latest probe failed. */
+  failures(): readonly string[] {
+    return this.#named.flatMap(({ name, response }) =>
+      typeof response === 'string' ? [`${name}: ${response.trim()}`] : [],
+    );
   }
 
   /** From now on, only peers that dial this member are probed. */
@@ -67,8 +75,7 @@ export class PeerProbes {
 
   #probe(target: Target): Promise<void> {
     const probe = async (): Promise<void> => {
-      const response = await fetchDescriptionFrom(target.peerUrls, this.#certificates);
-      target.description = typeof response === 'object' ? response : undefined;
+      target.response = await fetchDescriptionFrom(target.peerUrls, this.#certificates);
       target.probedAt = performance.now();
       target.probe = undefined;
       this.#onResponse?.();

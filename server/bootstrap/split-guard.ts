@@ -63,6 +63,11 @@ export class SplitGuard {
     return this.#conflict.promise;
   }
 
+  /** The identity from the start of this member, with the guard's latest decision. */
+  get identity(): StoredIdentity {
+    return { ...this.#parts.identity, guard: this.#guard };
+  }
+
   /** The members of which a majority has yet to join. Empty unless the cluster is provisional. */
   get awaitedMembers(): readonly NamedPeer[] {
     return this.#guard?.members ?? [];
@@ -83,8 +88,10 @@ export class SplitGuard {
     }
     if (this.awaitedMembers.length === 0) return [];
     const names = JSON.stringify(this.awaitedMembers.map(({ name }) => name).sort());
+    const failures = this.#probes.failures().toSorted();
+    const errors = failures.length === 0 ? '' : ` (failed probes: ${failures.join('; ')})`;
     return [
-      `the restored cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster. Add them or, if they are gone for good, restart with ${this.#flag}`,
+      `the restored cluster is provisional until a majority of ${names} has joined, and stops if they run another cluster. Add them or, if they are permanently lost, restart with ${this.#flag}${errors}`,
     ];
   }
 

@@ -170,6 +170,12 @@ it('one endpoint of another cluster', async () => {
   expect(outcome).toMatchObject({ code: 1, output: 'critical other-cluster\n' });
 });
 
+it("doctor shows a member's warning that quotes a certificate error", async () => {
+  const warning = 'the restored cluster is provisional (failed probes: b: self-signed certificate)';
+  const text = await transcriptOf(three({ a: { look: { warnings: [warning] } } }));
+  expect((await text.one('doctor -o json')).output).toContain(warning);
+});
+
 describe('locks', () => {
   const who = (metadata: string, more: object = {}) => ({ metadata: Buffer.from(metadata), owner: metadata, ...more });
   const queue = (name: string, holder: string, waiter: string) => ({

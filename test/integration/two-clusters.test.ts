@@ -129,6 +129,7 @@ describe.concurrent('a provisional cluster', { timeout: 120_000 }, () => {
     await site.restore('a', [site.listed]);
     const a = await site.start('a');
     expect(await metrics(a.clientUrls[0])).toContain('quorate_cluster_provisional 1');
+    expect(site.logs.a).toMatch(/is provisional .*failed probes: b: .*ECONNREFUSED.*; c: .*ECONNREFUSED/);
     await site.start('b');
     await site.logged('a', 'peer refused');
     await write(a, 'provisional');

@@ -23,7 +23,7 @@ export interface GuardedMember {
   readonly callers: readonly DescribedPeer[];
 }
 
-/** `confirm` removes the guard for good. A member without a guard never stops, and can only `report` another cluster. */
+/** `confirm` removes the guard permanently. A member without a guard never stops: it can only `report` a conflict. */
 export type GuardDecision =
   | { readonly kind: 'serve' | 'confirm' }
   | { readonly kind: 'stop' | 'report'; readonly conflict: ClusterConflict };

@@ -1,4 +1,7 @@
-/** What must hold for which disks. Every scenario also checks that at most one cluster keeps accepting writes. */
+/**
+ * The scenarios of the bootstrap enumeration: the initial disks of three members, and the invariants to check for them.
+ * Every scenario also checks that at most one cluster keeps accepting writes.
+ */
 import type { Check, Scenario } from './enumerate.js';
 import { type Disk, ORIGINAL, servingClusters, type Setup } from './world.js';
 

@@ -1,0 +1,59 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { StartupPeerPort } from '../../../server/bootstrap/cluster-info.js';
+import { listenForPeers } from '../../../server/bootstrap/listen-for-peers.js';
+import { CALLER_URLS_MAX, CALLERS_MAX } from '../../../server/bootstrap/peer-probes.js';
+import { createConfig } from '../../../server/config/config.js';
+import { silentLogger } from '../../../server/lib/logger.js';
+import { callPeer } from '../../../server/rpc/peer/describe.js';
+import { EXCHANGE_PATH } from '../../../server/rpc/peer/peer-client.js';
+import { helloFrame } from '../../../server/rpc/peer/peer-frames.js';
+import { freePort } from '../../harness/ports.js';
+
+const parts = { certificates: undefined, logger: silentLogger, signal: undefined };
+const [url, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
+const config = createConfig({ 'listen-peer-urls': url });
+const OTHER_ID = 7n;
+
+/** Runs `listenForPeers` until it has received one handshake for each list of URLs. */
+function listen(clusterId: bigint, to: bigint, urlLists: readonly string[][]): Promise<readonly string[] | undefined> {
+  return listenForPeers({ ...parts, config }, async () => {
+    for (const peerUrls of urlLists) {
+      const hello = helloFrame({ clusterId, memberId: 2n, peerUrls }, to, 'control');
+      await expect(callPeer({ ...parts, url }, EXCHANGE_PATH, hello, 30_000)).rejects.toThrow('no member yet');
+    }
+  });
+}
+
+it('listenForPeers returns undefined after several redial intervals if no peer dials', async () => {
+  const startedAt = performance.now();
+  expect(await listenForPeers({ ...parts, config })).toBeUndefined();
+  expect(performance.now() - startedAt).toBeGreaterThan(600);
+});
+
+it.each([
+  ['has its cluster ID', config.clusterId, OTHER_ID, [peerUrl]],
+  ['dials its member ID', OTHER_ID, config.memberId, [peerUrl]],
+  ['advertises no URL', config.clusterId, config.memberId, []],
+])('listenForPeers reports a peer that %s', async (_, clusterId, to, urls) => {
+  expect(await listen(clusterId, to, [urls, urls])).toEqual(urls);
+});
+
+it.each([
+  ['reports', 'lists', url, [peerUrl]],
+  ['ignores', 'does not list', peerUrl, undefined],
+])('listenForPeers %s a peer with other IDs whose cluster %s this address', async (_, __, listed, expected) => {
+  const peer = new StartupPeerPort();
+  onTestFinished(() => peer.close());
+  const members = [{ id: OTHER_ID, name: 'a', peerUrls: [listed], clientUrls: [] }];
+  const { listenPeerUrls } = createConfig({ 'listen-peer-urls': peerUrl });
+  await peer.open(listenPeerUrls, parts, () => ({ clusterId: OTHER_ID, members, founders: new Map() }));
+  expect(await listen(OTHER_ID, OTHER_ID, [[peerUrl]])).toEqual(expected);
+});
+
+it('listenForPeers limits the URLs of each caller and of all callers', async () => {
+  const urlLists = Array.from({ length: CALLERS_MAX + 1 }, (_, caller) =>
+    Array.from({ length: CALLER_URLS_MAX + 1 }, (__, index) => `${peerUrl}/${caller}/${index}`),
+  );
+  const kept = urlLists.slice(0, -1).flatMap((urls) => urls.slice(0, -1));
+  expect(await listen(config.clusterId, config.memberId, urlLists)).toEqual(kept);
+});
