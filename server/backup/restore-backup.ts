@@ -3,7 +3,7 @@
  * others are discarded at the first start (bootstrap/restored-cluster.ts), so the members' states cannot differ.
  */
 import { type FileHandle, rm } from 'node:fs/promises';
-import { randomId } from '../config/cluster-ids.js';
+import { randomId } from '../rpc/admin/random-id.js';
 import type { ServerConfig } from '../config/config.js';
 import { heapLimitBytes } from '../host/heap-limit.js';
 import type { Clock } from '../lib/clock.js';

@@ -41,8 +41,8 @@ export interface RestoreMemberOptions extends Omit<RestoreOptions, 'startIndex'>
   readonly members: readonly MemberRecord[];
   /** Deletes the engine's files, including those left by a failed attempt. */
   readonly clear: () => Promise<void>;
-  /** The record for the first start. Without it, the member serves without polling its peers. */
-  readonly pendingRestore?: PendingRestore | undefined;
+  /** The record for the first start, which founds or joins the restored cluster. */
+  readonly pendingRestore: PendingRestore;
   /** Receives each record that is restored. */
   readonly onWrite?: (write: StateWrite) => void;
   /** Checks the restored data in the reopened engine. If it rejects, the restore fails. */
@@ -64,8 +64,8 @@ export async function restoreMember(options: RestoreMemberOptions): Promise<Rest
     if (!isLocked(error)) await clear();
     throw error;
   }
-  const founders = new Map(pendingRestore === undefined ? [] : [[identity.memberId, pendingRestore.restoreId]]);
-  await finishRestore(options, { ...begun, founders, phase: 'ready', ...(pendingRestore && { pendingRestore }) });
+  const founders = new Map([[identity.memberId, pendingRestore.restoreId]]);
+  await finishRestore(options, { ...begun, founders, phase: 'ready', pendingRestore });
   return restored;
 }
 

@@ -1,5 +1,5 @@
 /** The identity and initial state of a member with an empty data directory, which bootstraps a cluster or joins one. */
-import { randomId } from '../config/cluster-ids.js';
+import { randomId } from '../rpc/admin/random-id.js';
 import type { ServerConfig } from '../config/config.js';
 import type { PeerParts } from './cluster-info.js';
 import { type DiscoveryParts, discoverOnce, withDiscovered } from './dns-discovery.js';
@@ -13,6 +13,7 @@ import type { EngineName } from '../storage/engine/engine.js';
 import { firstNumberOf, firstRevisionOf, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
 import {
   checkRestored,
+  foundingIdentity,
   type IdentityFile,
   readIdentity,
   type StoredIdentity,
@@ -71,15 +72,7 @@ async function begin(
     }
     const joined = await joinCluster(config, parts, callers, () => identityFile.read());
     if (joined === undefined) continue;
-    const { identity, guard } = joined;
-    await writeIdentity(identityFile, {
-      ...identity,
-      engine,
-      phase: 'founding',
-      founders: new Map(),
-      isAlone: false,
-      guard,
-    });
+    await writeIdentity(identityFile, foundingIdentity(joined.identity, engine, new Map(), joined.guard));
     return joinedState(joined);
   }
 }
@@ -96,7 +89,7 @@ async function bootstrapAlone(
 ): Promise<InitialState> {
   const identity = { clusterId: randomId(), memberId: config.memberId };
   const guard = { origin: 'bootstrap', members: [] } as const;
-  await writeIdentity(identityFile, { ...identity, engine, phase: 'founding', founders, isAlone: false, guard });
+  await writeIdentity(identityFile, foundingIdentity(identity, engine, founders, guard));
   return initialStateOf({ ...config, ...identity }, founders);
 }
 

@@ -8,7 +8,7 @@ import { systemClock } from '../lib/clock.js';
 import type { Description } from '../storage/codec/description.js';
 import type { EngineName } from '../storage/engine/engine.js';
 import { datedDisk, type BootstrapDisks } from '../storage/data-dir/bootstrap-disks.js';
-import { type IdentityFile, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
+import { foundingIdentity, type IdentityFile, readIdentity, writeIdentity } from '../storage/data-dir/identity.js';
 import type { Certificates } from '../tls/certificates.js';
 import { knows, OTHER_CLUSTER, type Question, type Responses } from './rules/bootstrap-rules.js';
 import { decide } from './rules/decide.js';
@@ -49,7 +49,7 @@ export async function agreeOnBootstrap(parts: BootstrapParts): Promise<Agreement
   }
   const disk = stored?.founders.get(memberId) ?? newDiskId(config);
   const note = (founders: BootstrapDisks): Promise<void> =>
-    writeIdentity(identityFile, { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false });
+    writeIdentity(identityFile, foundingIdentity(config, engine, founders));
   let reported: BootstrapDisks = new Map([[memberId, disk]]);
   // Persist the disk ID before peers can fetch it: they may at once bootstrap a cluster that records the ID.
   await note(reported);

@@ -2,7 +2,7 @@
  * Derives member and cluster IDs from the bootstrap configuration, so that all initial members compute the same IDs
  * without communicating. 0 is reserved for "none" and is never an ID.
  */
-import { createHash, randomBytes } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { compareBigints } from '../lib/bytes.js';
 
 /** Returns the first 8 bytes (big-endian) of the SHA-256 of the sorted URLs and the token, joined by newlines. */
@@ -15,11 +15,6 @@ export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const bytes = Buffer.alloc(8 * memberIds.length);
   [...memberIds].sort(compareBigints).forEach((id, position) => bytes.writeBigUInt64BE(id, 8 * position));
   return idOf(bytes);
-}
-
-/** Returns a cluster or member ID for a cluster that one member founds alone. */
-export function randomId(): bigint {
-  return randomBytes(8).readBigUInt64BE() | 1n;
 }
 
 function idOf(bytes: Buffer): bigint {

@@ -8,7 +8,7 @@ import { QuorateError } from '../lib/quorate-error.js';
 import { admit, type Applicant } from './join-request.js';
 import { type Admin, AS_MEMBER } from '../member/member.js';
 import type { RaftNode } from '../node/raft-node.js';
-import { newMemberId } from '../rpc/admin/member-id.js';
+import { randomId } from '../rpc/admin/random-id.js';
 import type { AddressHints } from '../rpc/peer/address-hints.js';
 import { GrpcPeerTransport, type PeerUrls } from '../rpc/peer/peer-transport.js';
 import type { MemberInfo } from '../state/model/result.js';
@@ -85,7 +85,7 @@ export class Peers {
 
   /** Updates the peer connections on each change of leader or membership. Call it before the Raft node starts. */
   follow(node: RaftNode, member: Admin): void {
-    this.#admit = (applicant) => admit(member, applicant, newMemberId());
+    this.#admit = (applicant) => admit(member, applicant, randomId());
     const { identity, config, clock } = this.#parts;
     this.#machine = () => node.machine;
     this.#hasLeader = () => node.leader !== 0n;

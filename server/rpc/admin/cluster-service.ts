@@ -5,7 +5,7 @@ import { compareBigints } from '../../lib/bytes.js';
 import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import type { ListedMember, Admin, MemberChange } from '../../member/member.js';
 import { headerToWire } from '../kv/kv-response.js';
-import { newMemberId } from './member-id.js';
+import { randomId } from './random-id.js';
 import type { UnaryCalls } from '../call/unary-calls.js';
 
 export function serveCluster(calls: UnaryCalls, member: Admin): void {
@@ -21,7 +21,7 @@ export function serveCluster(calls: UnaryCalls, member: Admin): void {
   );
 
   calls.serve(ClusterDefinition, memberAdd, async ({ peerURLs, isLearner }, { options }) => {
-    const id = newMemberId();
+    const id = randomId();
     const change: MemberChange = { change: isLearner ? 'addLearner' : 'add', id, peerUrls: checkedUrls(peerURLs) };
     const response = await toResponse(await member.changeMember(change, options));
     return { ...response, member: response.members.find(({ ID }) => ID === id) };

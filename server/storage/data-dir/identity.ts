@@ -93,6 +93,16 @@ export interface StoredIdentity extends MemberIdentity {
   readonly isAlone: boolean;
 }
 
+/** Returns the identity of a member that bootstraps or joins a cluster, and has no store yet. */
+export function foundingIdentity(
+  { clusterId, memberId }: MemberIdentity,
+  engine: EngineName,
+  founders: BootstrapDisks,
+  guard?: ClusterGuard,
+): StoredIdentity {
+  return { clusterId, memberId, engine, phase: 'founding', founders, isAlone: false, guard };
+}
+
 /** The storage of identity.json: a real file, or memory. */
 export interface IdentityFile {
   /** Resolves with undefined if the file does not exist. */

@@ -59,6 +59,7 @@ export async function restoredFrom(
     identityFile,
     identity: { clusterId: CLUSTER, memberId: MEMBER },
     members: MEMBERS,
+    pendingRestore: { name: 'a', peerUrls: [], restoreId: 'r', others: [], waitsFor: 'none', isImport: false },
     clear: () => Promise.resolve(),
     newKey: () => 'key',
     attachLease: (key, lease) => leased.attach(key, lease),
