@@ -40,13 +40,17 @@ const runner = `
   }
 `;
 
+/** An embedded member must not take the default ports, which test/repo/docs.long.test.ts uses at the same time. */
+const ANY_PORTS = "'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0'";
+
 /** Compiles an example to import the built packages and connect to `endpoint`. Returns the name of the file. */
 async function writeExample(folder: string, { name, code }: DocBlock, endpoint: string): Promise<string> {
   const source = code
     .replaceAll(/(?<=from )'((?:quorate|@quorate|@grpc|node-cron|zod)(?:\/[\w-]+)?)'/g, (_, specifier: string) =>
       JSON.stringify(builtModules[specifier]),
     )
-    .replaceAll('127.0.0.1:2379', endpoint);
+    .replaceAll('127.0.0.1:2379', endpoint)
+    .replaceAll('createConfig({', `createConfig({ ${ANY_PORTS},`);
   const compiled = await transform(source, { loader: 'ts', target: 'node20', sourcefile: name });
   const file = `${name.replaceAll(/\W/g, '-')}.mjs`;
   await writeFile(join(folder, file), compiled.code);
