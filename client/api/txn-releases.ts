@@ -29,7 +29,7 @@ export interface Releasable {
   assertHeld(): void;
   /** Stops reporting the lock as held, until `endTxn`. */
   beginTxn(): void;
-  /** Never rejects. `options` limit the wait for a separate release. */
+  /** Applies the transaction's outcome to the lock. Never rejects. `options` limit the wait for a separate release. */
   endTxn(outcome: ReleaseOutcome, options: CallOptions): Promise<void>;
 }
 
@@ -64,6 +64,10 @@ export class TxnReleases {
     send: (encode: EncodeTxn) => Promise<TxnResponse>,
   ): Promise<TxnResponse> {
     const locks = [...new Set([...success, ...failure].flatMap(({ releases }) => releases ?? []))];
+    // The release operation checks its lock only in its own branch.
+    const unchecked = locks.filter((lock) =>
+      [success, failure].some((ops) => ops.length > 0 && !ops.some(({ releases }) => releases === lock)),
+    );
     const left = timeLeft(this.#clock, { signal, timeout });
     const end = (outcomeOf: (lock: Releasable) => ReleaseOutcome): Promise<unknown> =>
       Promise.all(locks.map((lock) => lock.endTxn(outcomeOf(lock), left())));
@@ -71,7 +75,7 @@ export class TxnReleases {
     for (const lock of locks) lock.beginTxn();
     let response: TxnResponse;
     try {
-      response = await send((txn) => this.#request(txn, locks, encode));
+      response = await send((txn) => this.#request(requiring(txn, unchecked), locks, encode));
     } catch (error) {
       const hadNoEffect = isQuorateError(error) && error.outcome === 'notApplied';
       await end(() => (hadNoEffect ? 'notReleased' : 'unknown'));
@@ -109,16 +113,19 @@ export class TxnReleases {
   }
 }
 
+/** Returns `txn` with guards for those of `locks` that it does not require yet. */
+function requiring(txn: Branches<TxnOp>, locks: readonly Releasable[]): Branches<TxnOp> {
+  if (locks.length === 0) return txn;
+  const { guards = [] } = txn;
+  const isNew = ({ token }: Guard): boolean => !guards.some((guard) => 'name' in guard && guard.token === token);
+  return { ...txn, guards: [...guards, ...locks.flatMap((lock) => lock.guards).filter(isNew)] };
+}
+
 /** Encodes a transaction that requires `locks` instead of releasing them. Its results keep their positions. */
 function split(txn: Branches<TxnOp>, locks: readonly Releasable[], encode: EncodeTxn): Request<TxnResponse> {
-  const { guards = [], success, failure } = txn;
+  const { guards, success, failure } = requiring(txn, locks);
   const isSent = ({ kind }: TxnOp): boolean => kind !== 'release';
-  const isNew = ({ token }: Guard): boolean => !guards.some((guard) => 'name' in guard && guard.token === token);
-  const request = encode({
-    guards: [...guards, ...locks.flatMap((lock) => lock.guards).filter(isNew)],
-    success: success.filter(isSent),
-    failure: failure.filter(isSent),
-  });
+  const request = encode({ guards, success: success.filter(isSent), failure: failure.filter(isSent) });
   return {
     ...request,
     decode(reader) {

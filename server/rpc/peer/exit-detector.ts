@@ -8,7 +8,7 @@ import { parseEndpointUrl } from '../../lib/endpoint-url.js';
 import type { PeerRoute } from './address-hints.js';
 import type { PeerChannel } from './peer-frames.js';
 
-/** A probe that is neither refused nor closed within this time proves nothing. */
+/** If a probe is neither refused nor closed within this time, no exit is reported. */
 const PROBE_MS = 1_000;
 const REFUSAL_CODES: ReadonlySet<string | undefined> = new Set(['ECONNREFUSED', 'ECONNRESET']);
 
@@ -62,7 +62,8 @@ export class ExitDetector {
 
 /**
  * Opens a TCP connection and sends nothing. A connection that the other end closes counts as refused: a sidecar proxy
- * accepts before it connects to the member, and so does the kernel for a dying process. Returns a function that cancels.
+ * accepts before it connects to the member, and so does the kernel for a dying process. Returns a function that
+ * cancels the probe.
  */
 function probe({ url, ip }: PeerRoute, clock: Clock, refused: () => void): () => void {
   const { host, port } = parseEndpointUrl(url);

@@ -426,7 +426,7 @@ export class Exchange implements SessionExchange {
     this.#goodbye = error;
     this.#flow();
     for (const frame of this.#unread.splice(0)) this.#refuseRest(frame, error);
-    // The long poll of a lock holder or waiter would keep the client here, unable to write, for the whole grace period.
+    // A lock's long poll would keep the client on this member, unable to write, until the shutdown closes the stream.
     for (const { number, isWait } of this.#inFlight.values()) if (isWait) this.#cancel(number);
     this.#maybeEnd();
   }

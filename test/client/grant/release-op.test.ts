@@ -145,6 +145,14 @@ describe.each([6, 5])('releaseOp with failures at feature level %i', (level) => 
     expect([lock.state, next.state, await versionOf('k')]).toEqual(['lost', 'held', 0]);
   });
 
+  scenario('writes nothing in the branch without the release after the lock was lost', async () => {
+    const lock = await client.mutex('x').acquire();
+    await leader().grants.force({ kind: 'grantForce', name: 'app/mutex/x', token: lock.token });
+    const txn = client.txn().if(cmp('k').exists()).then(lock.releaseOp()).else(put('k', 'v'));
+    await expect(txn.commit()).rejects.toMatchObject({ code: 'FENCED' });
+    expect(await versionOf('k')).toBe(0);
+  });
+
   for (const lost of [1, 2, 3, 4, 5, 6].slice(0, level === 6 ? 2 : 6)) {
     scenario(`applies once if message ${lost} is lost`, async () => {
       await client.mutex('x').run((lock) => {

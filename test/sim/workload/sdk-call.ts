@@ -39,7 +39,7 @@ export async function callSdk(client: Client, call: Call, options: SdkCallOption
         .if(...call.compares.map(conditionOf))
         .then(...call.success.map(opOf))
         .else(...call.failure.map(opOf));
-      const { ok, results, ...done } = await given.commit(options);
+      const { ok, results, ...done } = await given.commit(writeOptions);
       const ops = ok ? call.success : call.failure;
       const answers = ops.map((op, place) => opAnswer(op, results[place]));
       return { revision: done.revision, answer: { kind: 'txn', succeeded: ok, results: answers } };
