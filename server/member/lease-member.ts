@@ -10,8 +10,9 @@ import { type Caller, NOBODY } from '../state/model/caller.js';
 import type { LeaseGrantCommand } from '../state/model/command.js';
 import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
-import type { LeaseTime } from '../node/ports.js';
+import type { LeaseBinding, LeaseTime } from '../node/ports.js';
 import { LIMITS } from '../node/limits.js';
+import { type BoundLeases, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
 import { type MemberParts, Requests, resultOf } from './requests.js';
 
@@ -27,6 +28,8 @@ export interface LeaseKeepAliveReply {
   readonly id: bigint;
   /** The granted TTL, or 0n if the lease does not exist. */
   readonly ttl: bigint;
+  /** The lease's binding epoch, if the renewal had a binding and the leader supports bindings. */
+  readonly epoch?: string | undefined;
 }
 
 export interface LeaseTimeToLiveReply {
@@ -76,6 +79,7 @@ export class NodeLeaseMember {
   readonly #parts: LeaseMemberParts;
   readonly #requests: Requests;
   readonly #ttlMin: bigint;
+  readonly #boundLeases = { count: 0 };
 
   constructor(parts: LeaseMemberParts) {
     this.#parts = parts;
@@ -116,11 +120,28 @@ export class NodeLeaseMember {
   }
 
   /** Renews a lease. Rejects with NO_LEADER, or with TIMEOUT if the leader cannot confirm its leadership. */
-  async keepAlive(id: bigint, options?: RequestOptions): Promise<LeaseKeepAliveReply> {
+  async keepAlive(id: bigint, options?: RequestOptions, binding?: LeaseBinding): Promise<LeaseKeepAliveReply> {
     await this.#requests.allow({ kind: 'renewLease', id }, options);
+    if (binding !== undefined) await this.#requests.allow({ kind: 'leaseRevoke', id }, options);
     const header = this.#requests.header();
-    const { ttlMs } = await this.#requestFromLeader(id, true, options);
-    return { header, id, ttl: seconds(ttlMs) };
+    const { ttlMs, epoch } = await this.#requestFromLeader(id, true, options, binding);
+    return { header, id, ttl: seconds(ttlMs), epoch };
+  }
+
+  /** Returns an empty set of bound leases for a keepalive stream of `caller`. The stream must close it. */
+  boundLeases(caller: Caller, onNewLeader: () => void): BoundLeases {
+    const reportDisconnect = (id: bigint, binding: LeaseBinding): void => {
+      // The caller's permissions and the lease's keys may have changed since the renewal.
+      const consistency = this.#parts.node.machine.auth.isEnabled ? LINEARIZABLE : SERIALIZABLE;
+      this.#requests
+        .read({ kind: 'leaseRevoke', id }, consistency, { caller }, () => undefined)
+        .then(() => this.#requestFromLeader(id, false, undefined, binding))
+        .catch((error: unknown) => {
+          // Without the notice, the lease expires by its TTL.
+          if (!(error instanceof QuorateError)) throw error;
+        });
+    };
+    return new NodeBoundLeases({ ...this.#parts, total: this.#boundLeases, reportDisconnect, onNewLeader });
   }
 
   async timeToLive(
@@ -187,10 +208,15 @@ export class NodeLeaseMember {
     });
   }
 
-  #requestFromLeader(id: bigint, renew: boolean, options: RequestOptions | undefined): Promise<LeaseTime> {
+  #requestFromLeader(
+    id: bigint,
+    renew: boolean,
+    options: RequestOptions | undefined,
+    binding?: LeaseBinding,
+  ): Promise<LeaseTime> {
     const deadline = this.#requests.deadline(options);
     return new Promise((resolve, reject) => {
-      const request = { id, renew, caller: options?.address };
+      const request = { id, renew, caller: options?.address, binding };
       this.#parts.node.requestLease(request, deadline, { answered: resolve, failed: reject });
     });
   }

@@ -32,6 +32,8 @@ export interface AppliedOp {
 }
 
 export class ClusterStats implements NodeObserver {
+  /** Leases that this member, as the leader, expired because their clients disconnected. */
+  disconnectedLeases = 0;
   /** Applied commands by operation. Every member updates this field and the next three, except `leases.renewed`. */
   readonly ops = new Map<string, AppliedOp>();
   slowApplies = 0;
@@ -77,6 +79,10 @@ export class ClusterStats implements NodeObserver {
   renewed(leftMs: number, ttlMs: number): void {
     this.leases.renewed += 1;
     this.leaseMargins.add(Math.max(0, leftMs) / ttlMs);
+  }
+
+  expiredByDisconnect(): void {
+    this.disconnectedLeases += 1;
   }
 
   #countTime({ kind }: Command, success: boolean, ms: number): void {

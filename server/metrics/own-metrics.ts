@@ -26,6 +26,11 @@ export function addOwnMetrics(metrics: MetricSet, sources: Sources): void {
   metrics.counters('quorate_leases_ended_total', 'Leases that ended, by cause.', () =>
     byLabel('cause', cluster.leaseEnds),
   );
+  metrics.counter(
+    'quorate_leases_disconnected_total',
+    'Leases with releaseOnDisconnect that this leader expired because their client disconnected.',
+    () => cluster.disconnectedLeases,
+  );
   metrics.histogram(
     'quorate_lease_margin_ratio',
     'Fraction of the TTL that remained when a lease was renewed.',

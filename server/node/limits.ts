@@ -10,6 +10,10 @@ export const LIMITS = {
   leaseRequestsPerMessage: 4_096,
   /** Pending lease requests at the leader, from all members. More are rejected, and their senders retry. */
   leaderLeaseRequestsMax: 4 * 65_536,
+  /** Leases that are bound to this member's keepalive streams. Further leases get no binding, and their clients warn. */
+  boundLeasesMax: 65_536,
+  /** Grace periods that the leader times at once. Further disconnected leases expire by their TTL. */
+  leaseGracesMax: 65_536,
   /** Maximum leases in one expiry command and in one checkpoint command. */
   leasesPerExpiry: 1_000,
   leasesPerCheckpoint: 1_000,

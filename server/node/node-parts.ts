@@ -35,4 +35,6 @@ export interface NodeObserver {
   applied(command: Command, applied: Applied, stamp: Stamp | undefined): void;
   /** Called on the leader when a lease is renewed. `leftMs` is the time that the lease had left. */
   renewed(leftMs: number, ttlMs: number): void;
+  /** Called on the leader when a lease has expired early because its client disconnected. */
+  expiredByDisconnect?(): void;
 }

@@ -112,6 +112,17 @@ export interface LeaseRequest {
   readonly renew: boolean;
   /** Address of the renewing client, for diagnostics. */
   readonly caller?: string | undefined;
+  /** The binding of a renewal. Without `renew`, a notice that the client of that renewal has disconnected. */
+  readonly binding?: LeaseBinding | undefined;
+}
+
+/** Binds a lease to the keepalive stream of one renewal. See lease/disconnects.ts. */
+export interface LeaseBinding {
+  readonly graceMs: number;
+  /** The client increases it with each renewal of the lease. */
+  readonly sequence: bigint;
+  /** The leader's epoch for the lease, as the client knew it when it sent the renewal, or ''. */
+  readonly epoch: string;
 }
 
 export interface LeaseAnswers {
@@ -130,6 +141,8 @@ export interface LeaseTime {
   /** The granted TTL, or 0 if the lease does not exist. */
   readonly ttlMs: number;
   readonly leftMs: number;
+  /** The lease's current epoch, in the response to a renewal with a binding. */
+  readonly epoch?: string | undefined;
 }
 
 /**

@@ -83,6 +83,22 @@ export interface LeaseCheckpointResponse {
 export interface LeaseKeepAliveRequest {
   /** The lease ID. */
   ID: bigint;
+  /** Quorate extension: ends the lease early if the client disconnects. It needs the permission to revoke the lease. */
+  binding?: LeaseBinding | undefined;
+}
+
+/**
+ * Quorate extension: binds a lease to the keepalive stream. If the client closes the connection or resets the stream
+ * without a half-close, the lease expires after the grace period, unless a newer renewal arrives on any stream.
+ * After a leader change, a stream with bindings receives an extra response with the ID 0, which requests new renewals.
+ */
+export interface LeaseBinding {
+  /** The grace period in milliseconds, from 100 to 60,000. */
+  graceMs: number;
+  /** A number that the client increases with each renewal of this lease, across all streams. */
+  sequence: bigint;
+  /** The last `binding_epoch` that this stream returned for the lease, or empty. */
+  epoch: string;
 }
 
 /** The result of one renewal. */
@@ -95,6 +111,11 @@ export interface LeaseKeepAliveResponse {
   ID: bigint;
   /** The renewed TTL in seconds, or 0 if the lease no longer exists. */
   TTL: bigint;
+  /**
+   * Quorate extension: the lease is bound if this equals the request's `binding.epoch`. Otherwise the client renews
+   * again with this value. Absent if the request had no binding, or if the cluster cannot bind the lease.
+   */
+  bindingEpoch?: string | undefined;
 }
 
 /** Selects the lease to query. */
@@ -616,7 +637,7 @@ export const LeaseCheckpointResponse: MessageFns<LeaseCheckpointResponse> = {
 };
 
 function createBaseLeaseKeepAliveRequest(): LeaseKeepAliveRequest {
-  return { ID: 0n };
+  return { ID: 0n, binding: undefined };
 }
 
 export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
@@ -626,6 +647,9 @@ export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
         throw new globalThis.Error("value provided for field message.ID of type int64 too large");
       }
       writer.uint32(8).int64(message.ID);
+    }
+    if (message.binding !== undefined) {
+      LeaseBinding.encode(message.binding, writer.uint32(8002).fork()).join();
     }
     return writer;
   },
@@ -651,6 +675,14 @@ export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
             message.ID = reader.int64() as bigint;
             continue;
           }
+          case 1000: {
+            if (tag !== 8002) {
+              break;
+            }
+
+            message.binding = LeaseBinding.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -669,12 +701,97 @@ export const LeaseKeepAliveRequest: MessageFns<LeaseKeepAliveRequest> = {
   fromPartial(object: DeepPartial<LeaseKeepAliveRequest>): LeaseKeepAliveRequest {
     const message = createBaseLeaseKeepAliveRequest();
     message.ID = (object.ID !== undefined && object.ID !== null) ? BigInt(object.ID) : 0n;
+    message.binding = (object.binding !== undefined && object.binding !== null)
+      ? LeaseBinding.fromPartial(object.binding)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseLeaseBinding(): LeaseBinding {
+  return { graceMs: 0, sequence: 0n, epoch: "" };
+}
+
+export const LeaseBinding: MessageFns<LeaseBinding> = {
+  encode(message: LeaseBinding, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.graceMs !== 0) {
+      writer.uint32(8).uint32(message.graceMs);
+    }
+    if (message.sequence !== 0n) {
+      if (BigInt.asUintN(64, message.sequence) !== message.sequence) {
+        throw new globalThis.Error("value provided for field message.sequence of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.sequence);
+    }
+    if (message.epoch !== "") {
+      writer.uint32(26).string(message.epoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LeaseBinding {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLeaseBinding();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.graceMs = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.sequence = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.epoch = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<LeaseBinding>): LeaseBinding {
+    return LeaseBinding.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<LeaseBinding>): LeaseBinding {
+    const message = createBaseLeaseBinding();
+    message.graceMs = object.graceMs ?? 0;
+    message.sequence = (object.sequence !== undefined && object.sequence !== null) ? BigInt(object.sequence) : 0n;
+    message.epoch = object.epoch ?? "";
     return message;
   },
 };
 
 function createBaseLeaseKeepAliveResponse(): LeaseKeepAliveResponse {
-  return { header: undefined, ID: 0n, TTL: 0n };
+  return { header: undefined, ID: 0n, TTL: 0n, bindingEpoch: undefined };
 }
 
 export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
@@ -693,6 +810,9 @@ export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
         throw new globalThis.Error("value provided for field message.TTL of type int64 too large");
       }
       writer.uint32(24).int64(message.TTL);
+    }
+    if (message.bindingEpoch !== undefined) {
+      writer.uint32(8002).string(message.bindingEpoch);
     }
     return writer;
   },
@@ -734,6 +854,14 @@ export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
             message.TTL = reader.int64() as bigint;
             continue;
           }
+          case 1000: {
+            if (tag !== 8002) {
+              break;
+            }
+
+            message.bindingEpoch = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -756,6 +884,7 @@ export const LeaseKeepAliveResponse: MessageFns<LeaseKeepAliveResponse> = {
       : undefined;
     message.ID = (object.ID !== undefined && object.ID !== null) ? BigInt(object.ID) : 0n;
     message.TTL = (object.TTL !== undefined && object.TTL !== null) ? BigInt(object.TTL) : 0n;
+    message.bindingEpoch = object.bindingEpoch ?? undefined;
     return message;
   },
 };

@@ -2,17 +2,17 @@
  * Tracks lease expiry on the leader, for one term. It is created once the leader has applied an entry of its own term,
  * and thus all earlier checkpoints, and is closed when leadership ends. No other member tracks lease time.
  *
- * A lease never expires early. A new leader gives each lease its full TTL, or its checkpointed remaining time, counted
- * from now; all renewals by earlier leaders happened before now. A renewal writes nothing to the log. It is
- * acknowledged once a quorum has confirmed this leadership after the renewal arrived, so any successor starts counting
- * later. If the lease has a checkpoint, applied or in flight, the renewal first clears it through the log.
+ * A lease never expires early, unless its client has requested that for a disconnect (disconnects.ts). A new leader
+ * gives each lease its full TTL, or its checkpointed remaining time, counted from now; all renewals by earlier leaders
+ * happened before now. A renewal writes nothing to the log. It is acknowledged once a quorum has confirmed this
+ * leadership after the renewal arrived, so any successor starts counting later. If the lease has a checkpoint, applied
+ * or in flight, the renewal first clears it through the log.
  *
  * A lease does expire. Only the leader proposes expiry, in its own term and never by forwarding, so an expiry entry
  * that survives a leader change precedes all entries of the successor. While a lease's expiry is in flight, its
  * renewals wait for the outcome.
  */
 import { assert } from '../../lib/assert.js';
-import type { Clock } from '../../lib/clock.js';
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { ProposeResult } from '../../raft/raft.js';
 import type { LogIndex, Term } from '../../raft/types.js';
@@ -20,7 +20,7 @@ import type { Command, LeaseCheckpointCommand, LeaseGranted } from '../../state/
 import type { LeaseView } from '../../state/lease/lease-table.js';
 import type { Applied, LeaseInfo } from '../../state/model/result.js';
 import type { LeaseRequest, LeaseTime } from '../ports.js';
-import type { ReadWaiter } from '../read/revision-waits.js';
+import { Disconnects, type DisconnectsParts } from './disconnects.js';
 import { LeaseDeadlines, type TimedLease } from './lease-deadlines.js';
 import { LIMITS } from '../limits.js';
 import type { NodeObserver } from '../node-parts.js';
@@ -31,19 +31,14 @@ export interface KeeperRequest extends Omit<LeaseRequest, 'number'> {
   refused(): void;
 }
 
-export interface KeeperParts {
-  readonly term: Term;
+export interface KeeperParts extends DisconnectsParts {
   readonly leases: LeaseView;
-  readonly clock: Clock;
   /** Appends to this member's own log. It never forwards to another leader. */
   readonly propose: (command: Command) => ProposeResult;
-  /** Requests a linearizable read (ReadIndex). Throws TOO_MANY_REQUESTS or STOPPED. */
-  readonly read: (waiter: ReadWaiter) => void;
-  readonly requestTimeoutMs: number;
   readonly checkpointMs: number;
   /** Lease requests are refused if their ReadIndex took longer than this, because the process may have been paused. */
   readonly staleMs: number;
-  readonly observer?: Pick<NodeObserver, 'renewed'> | undefined;
+  readonly observer?: Pick<NodeObserver, 'renewed' | 'expiredByDisconnect'> | undefined;
 }
 
 const NO_LEASE: LeaseTime = { ttlMs: 0, leftMs: 0 };
@@ -53,6 +48,7 @@ export class LeaseKeeper {
   readonly #parts: KeeperParts;
   readonly #since: number;
   readonly #deadlines = new LeaseDeadlines();
+  readonly #disconnects: Disconnects;
   /** The inherited leases that have no deadline under this leader yet. Undefined once all have one. */
   #untimed: Iterator<LeaseInfo> | undefined;
   /** All lease renewals and TTL queries that have no response yet. */
@@ -64,6 +60,7 @@ export class LeaseKeeper {
     | {
         readonly index: LogIndex;
         readonly taken: readonly TimedLease[];
+        readonly disconnected: readonly TimedLease[];
         readonly waiting: Map<bigint, KeeperRequest[]>;
       }
     | undefined;
@@ -83,6 +80,7 @@ export class LeaseKeeper {
   constructor(parts: KeeperParts) {
     this.#parts = parts;
     this.term = parts.term;
+    this.#disconnects = new Disconnects(parts);
     this.#since = parts.clock.now();
     this.#untimed = parts.leases.all();
     this.#nextCheckpointAt = this.#since + parts.checkpointMs;
@@ -100,6 +98,7 @@ export class LeaseKeeper {
       return;
     }
     if (request.renew) this.#postponeExpiry(request.id);
+    this.#trackBinding(request);
     this.#open.add(request);
     this.#arrived.push(request);
   }
@@ -116,7 +115,8 @@ export class LeaseKeeper {
     return (
       this.#arrived.length > 0 ||
       this.#untimed !== undefined ||
-      (this.#expiry === undefined && this.#deadlines.mayBeDue(now)) ||
+      this.#mayExpire(now) ||
+      this.#disconnects.hasWork(now) ||
       (this.#clear === undefined && this.#clearing.size > 0) ||
       (this.#checkpoint === undefined &&
         (this.#checkpointScan !== undefined || this.#checkpointRetries.length > 0 || now >= this.#nextCheckpointAt))
@@ -132,6 +132,7 @@ export class LeaseKeeper {
   step(now: number): void {
     this.#timeSlice();
     this.#confirmLeadership(now);
+    this.#disconnects.step(now);
     this.#proposeExpiry(now);
     this.#proposeClear();
     this.#checkpointIdleLeases(now);
@@ -148,6 +149,13 @@ export class LeaseKeeper {
   }
 
   // Requests
+
+  /** Starts or cancels a grace period as soon as the request arrives, without waiting for a quorum. */
+  #trackBinding({ id, renew, binding }: KeeperRequest): void {
+    if (binding === undefined || this.#parts.leases.get(id) === undefined) return;
+    if (renew) this.#disconnects.renewed(id, binding);
+    else this.#disconnects.disconnected(id, binding);
+  }
 
   /**
    * Confirms that this member still leads, with one ReadIndex round for all newly arrived lease requests. A round that
@@ -209,7 +217,8 @@ export class LeaseKeeper {
     timed.confirmedDeadline = timed.deadline;
     // Assign only if the address differs, so that the lease does not retain a new copy of the string from each message.
     if (timed.renewedBy !== caller) timed.renewedBy = caller;
-    this.#respond(request, { ttlMs: lease.ttlMs, leftMs: lease.ttlMs });
+    const epoch = this.#disconnects.renewed(lease.id, request.binding);
+    this.#respond(request, { ttlMs: lease.ttlMs, leftMs: lease.ttlMs, epoch });
   }
 
   #respond(request: KeeperRequest, time: LeaseTime): void {
@@ -254,6 +263,7 @@ export class LeaseKeeper {
 
   #ended(id: bigint): void {
     this.#deadlines.remove(id);
+    this.#disconnects.forget(id);
     for (const waiting of [this.#expiry?.waiting, this.#clearing]) {
       const requests = waiting?.get(id) ?? [];
       waiting?.delete(id);
@@ -263,23 +273,39 @@ export class LeaseKeeper {
 
   // Expiry
 
+  #mayExpire(now: number): boolean {
+    return this.#expiry === undefined && (this.#deadlines.mayBeDue(now) || this.#disconnects.due.size > 0);
+  }
+
   /** Proposes the expiry of due leases. One bounded command is in flight at a time, so other work can interleave. */
   #proposeExpiry(now: number): void {
-    if (this.#expiry !== undefined || !this.#deadlines.mayBeDue(now)) return;
+    if (!this.#mayExpire(now)) return;
     const due = this.#deadlines.takeDue(now, LIMITS.leasesPerExpiry, LIMITS.leaseSlice);
     // Spare a lease whose renewal waits for the in-flight entry that clears its checkpoint. Check it again later.
     const spared = new Set(this.#clear?.ids);
     const expired = due.filter(({ id }) => !spared.has(id));
     for (const timed of due) if (spared.has(timed.id)) this.#deadlines.requeue(timed);
-    if (expired.length === 0) return;
-    const leases = expired.map(({ id }) => this.#granted(id));
+    const disconnected = this.#disconnectedLeases(now, LIMITS.leasesPerExpiry - expired.length);
+    if (expired.length + disconnected.length === 0) return;
+    const leases = [...expired, ...disconnected].map(({ id }) => this.#granted(id));
     const proposed = this.#parts.propose({ kind: 'leaseExpire', term: this.term, leases });
     if (!proposed.ok) {
       for (const timed of expired) this.#deadlines.requeue(timed);
       return;
     }
-    const waiting = new Map(expired.map(({ id }): [bigint, KeeperRequest[]] => [id, []]));
-    this.#expiry = { index: proposed.id.index, taken: expired, waiting };
+    const waiting = new Map(leases.map(({ id }): [bigint, KeeperRequest[]] => [id, []]));
+    this.#expiry = { index: proposed.id.index, taken: expired, disconnected, waiting };
+  }
+
+  /** Returns up to `max` leases whose grace period is over, but whose TTL is not. They stay in the deadline heap. */
+  #disconnectedLeases(now: number, max: number): readonly TimedLease[] {
+    const found: TimedLease[] = [];
+    for (const id of this.#disconnects.due) {
+      if (found.length >= max) break;
+      const timed = this.timed(id);
+      if (timed !== undefined && timed.deadline > now) found.push(timed);
+    }
+    return found;
   }
 
   /** Identifies a lease by id and grant index, because the id may be reused before a proposed command is applied. */
@@ -290,7 +316,12 @@ export class LeaseKeeper {
   }
 
   #expiryApplied(): void {
-    const { taken = [], waiting } = this.#expiry ?? {};
+    const { taken = [], disconnected = [], waiting } = this.#expiry ?? {};
+    for (const { id, isGone } of disconnected) {
+      if (isGone || this.#parts.leases.get(id) !== undefined) continue;
+      this.#ended(id);
+      this.#parts.observer?.expiredByDisconnect?.();
+    }
     for (const timed of taken) {
       if (this.#parts.leases.get(timed.id) === undefined) this.#ended(timed.id);
       // The expiry command hit its size limit before reaching this lease. Queue it for the next command.

@@ -1,6 +1,6 @@
 /**
- * Tracks this member's lease requests to the leader: renewals and time-to-live queries. Both are idempotent, so a lost
- * or rejected request is retried until its deadline.
+ * Tracks this member's lease requests to the leader: renewals, TTL queries and disconnect notices. All are idempotent,
+ * so a lost or rejected request is retried until its deadline.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import { LIMITS } from '../limits.js';
@@ -46,13 +46,13 @@ export class LeaseRequests {
   }
 
   /** Queues a request. Throws TOO_MANY_REQUESTS if the queue is full. */
-  add({ id, renew, caller }: Omit<LeaseRequest, 'number'>, deadline: number, waiter: LeaseWaiter): void {
+  add({ id, renew, caller, binding }: Omit<LeaseRequest, 'number'>, deadline: number, waiter: LeaseWaiter): void {
     if (this.#byNumber.size >= LIMITS.leaseRequestsMax) {
       throw new QuorateError('TOO_MANY_REQUESTS', `${LIMITS.leaseRequestsMax} lease requests are already pending`);
     }
     this.#lastNumber += 1;
     // Copy field by field: an object spread costs more than the rest of a renewal.
-    const pending = { id, renew, caller, number: this.#lastNumber, deadline, waiter, sentAt: Infinity };
+    const pending = { id, renew, caller, binding, number: this.#lastNumber, deadline, waiter, sentAt: Infinity };
     this.#byNumber.set(pending.number, pending);
     this.#unsent.add(pending);
     this.#earliestDeadline = Math.min(this.#earliestDeadline, deadline);
@@ -71,7 +71,7 @@ export class LeaseRequests {
   }
 
   take({ answers, refused }: Pick<LeaseAnswers, 'answers' | 'refused'>, now: number): void {
-    for (const { number, ttlMs, leftMs } of answers) {
+    for (const { number, ttlMs, leftMs, epoch } of answers) {
       const pending = this.#byNumber.get(number);
       if (pending === undefined) continue;
       if (now - pending.sentAt > this.#staleMs) {
@@ -79,7 +79,7 @@ export class LeaseRequests {
         continue;
       }
       this.#remove(pending);
-      pending.waiter.answered({ ttlMs, leftMs });
+      pending.waiter.answered({ ttlMs, leftMs, epoch });
     }
     for (const number of refused) {
       const pending = this.#byNumber.get(number);

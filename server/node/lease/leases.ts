@@ -164,19 +164,20 @@ export class Leases {
     for (let at = 0; at < unsent.length; at += LIMITS.leaseRequestsPerMessage) {
       const asks = unsent
         .slice(at, at + LIMITS.leaseRequestsPerMessage)
-        .map(({ number, id, renew, caller }) => ({ number, id, renew, caller }));
+        .map(({ number, id, renew, caller, binding }) => ({ number, id, renew, caller, binding }));
       transport.send(raft.leader, { kind: 'leaseQuestions', boot, asks });
     }
   }
 
   /** Serves a lease request on the leader. `outbox` collects a follower's responses; local requests have none. */
-  #serve({ number, id, renew, caller }: LeaseRequest, outbox?: () => Outbox): void {
+  #serve({ number, id, renew, caller, binding }: LeaseRequest, outbox?: () => Outbox): void {
     const request: KeeperRequest = {
       id,
       renew,
       caller,
-      answered: ({ ttlMs, leftMs }) => {
-        const answer = { number, ttlMs, leftMs };
+      binding,
+      answered: ({ ttlMs, leftMs, epoch }) => {
+        const answer = { number, ttlMs, leftMs, epoch };
         if (outbox === undefined) this.#requests.take({ answers: [answer], refused: [] }, this.#parts.clock.now());
         else outbox().answers.push(answer);
       },

@@ -33,6 +33,8 @@ export interface LocalStreamHandler {
   onMessage(bytes: Uint8Array): void;
   /** Called once, after the last message. */
   onEnd(status: LocalStatus): void;
+  /** @internal For a simulated network: returns whether the stream was canceled because its client disconnected. */
+  readonly isDisconnected?: (() => boolean) | undefined;
 }
 
 /** The client side of an in-process stream. */
@@ -110,6 +112,7 @@ export class InProcessServer implements InProcessTransport {
   stream(method: string, metadata: LocalMetadata, handler: LocalStreamHandler, from?: Socket): LocalStream {
     const stream: InProcessStream = new InProcessStream(metadata, from, this.#clock, {
       onMessage: (bytes) => handler.onMessage(bytes),
+      isDisconnected: handler.isDisconnected,
       onEnd: (end) => {
         this.#open.delete(stream);
         handler.onEnd(end);
@@ -195,6 +198,7 @@ class InProcessStream implements MessageStream {
   readonly credentials: Credentials;
   readonly requiresLeader: boolean;
   readonly client: LocalStream;
+  readonly isDisconnected: MessageStream['isDisconnected'];
   readonly #clock: Clock;
   readonly #from: Socket | undefined;
   readonly #handler: LocalStreamHandler;
@@ -219,6 +223,7 @@ class InProcessStream implements MessageStream {
     this.requiresLeader = info.requiresLeader;
     this.#clock = clock;
     this.#handler = handler;
+    this.isDisconnected = handler.isDisconnected;
     this.client = {
       send: (bytes, done) =>
         this.#enqueue((reader) => {

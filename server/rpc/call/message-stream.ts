@@ -18,6 +18,11 @@ export interface MessageStream extends CallInfo {
   reset?(): void;
   /** Returns a number that changes whenever the client reads a part of the queued messages. */
   readProgress?(): number;
+  /**
+   * Returns whether the client's side closed the connection or reset the stream, without a half-close before. Valid from
+   * `StreamReader.closed` on. Undefined if the transport cannot detect that.
+   */
+  readonly isDisconnected?: (() => boolean) | undefined;
 }
 
 /** The callbacks through which a transport reports the events of one stream to a service. */

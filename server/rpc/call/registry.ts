@@ -82,6 +82,7 @@ function counted(stream: MessageStream, serve: ServeStream, method: MethodStats,
     resume: () => stream.resume(),
     reset: () => stream.reset?.(),
     readProgress: () => stream.readProgress?.() ?? 0,
+    isDisconnected: stream.isDisconnected?.bind(stream),
     end(failure) {
       if (code !== undefined) return;
       code = failure?.code ?? status.OK;

@@ -16,6 +16,7 @@ import type { MethodRegistry } from '../call/registry.js';
 import type { CallInfo, UnaryCall } from '../call/unary-call.js';
 import { passBytes } from '../framing/codec.js';
 import { MessageBundle, serializeBundle } from '../framing/message-bundle.js';
+import { watchDisconnect } from './disconnect.js';
 
 type LibraryCall = ServerUnaryCall<Buffer, Buffer>;
 type LibraryStream = ServerDuplexStream<Buffer, Buffer | MessageBundle>;
@@ -67,6 +68,7 @@ function unaryCall(call: LibraryCall, callback: sendUnaryData<Buffer>, clock: Cl
 class GrpcJsStream implements MessageStream {
   readonly credentials: Credentials;
   readonly requiresLeader: boolean;
+  readonly isDisconnected: () => boolean;
   readonly #call: LibraryStream;
   #reader: StreamReader | undefined;
   #unsentBytes = 0;
@@ -77,6 +79,7 @@ class GrpcJsStream implements MessageStream {
     const info = callInfoOf(call);
     this.credentials = info.credentials;
     this.requiresLeader = info.requiresLeader;
+    this.isDisconnected = watchDisconnect(call);
     this.#call = call;
   }
 

@@ -90,6 +90,10 @@ export class Http2MessageStream implements MessageStream, DataReader {
     return this.#stream.unsentBytes;
   }
 
+  isDisconnected(): boolean {
+    return this.#stream.isDisconnected;
+  }
+
   // DataReader: called by the HTTP/2 stream
 
   data(bytes: Buffer): void {

@@ -6,6 +6,7 @@ import { constants } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { ReadThrottle } from '../call/read-throttle.js';
+import { isClosedByRemote } from '../call/remote-close.js';
 import { isSliceUsedUp } from '../call/time-slices.js';
 import { ConnectionError, protocolError, windowOverflowError } from './connection-error.js';
 import {
@@ -121,7 +122,7 @@ export class Http2Connection implements StreamTransport {
     this.send(serverSettings(streamsMax, windowBytes));
     this.send(windowFrame(0, windowBytes - INITIAL_WINDOW_BYTES));
     socket.on('error', () => undefined);
-    socket.on('close', () => this.#close());
+    socket.on('close', () => this.#close(isClosedByRemote(socket)));
     socket.on('data', (chunk: Buffer) => {
       const throttle = chunk.length < THROTTLED_READ_BYTES_MIN ? undefined : options.throttle;
       this.#read(chunk, throttle);
@@ -426,7 +427,7 @@ export class Http2Connection implements StreamTransport {
     expectBytes(frame, 4);
     const stream = this.#streamOf(frame);
     if (stream?.isAnswered === false) this.#resets.chargeReset();
-    stream?.close();
+    stream?.close(true);
   }
 
   #window(frame: Frame): void {
@@ -485,12 +486,12 @@ export class Http2Connection implements StreamTransport {
     this.#socket.once('close', () => timer.cancel());
   }
 
-  #close(): void {
+  #close(isByRemote = false): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#keepalive.stop();
     this.#unusedTimer?.cancel();
-    for (const stream of this.#streams.values()) stream.close();
+    for (const stream of this.#streams.values()) stream.close(isByRemote);
   }
 
   #endUnused(): void {

@@ -68,6 +68,7 @@ export class Http2Stream {
   /** True as soon as a frame with END_STREAM arrives, even before its data is delivered to the reader. */
   #isRemoteClosed = false;
   #wasLastDataEmpty = false;
+  #isDisconnected = false;
 
   constructor(id: number, transport: StreamTransport, sendWindow: number) {
     this.id = id;
@@ -90,6 +91,11 @@ export class Http2Stream {
    */
   get isAnswered(): boolean {
     return this.#isAnswered;
+  }
+
+  /** Whether the remote end reset the stream or closed the connection before it had sent END_STREAM. */
+  get isDisconnected(): boolean {
+    return this.#isDisconnected;
   }
 
   /** Whether the last DATA frame so far was empty. */
@@ -240,8 +246,9 @@ export class Http2Stream {
   }
 
   /** Closes the stream, drops its buffers and notifies the reader. Idempotent. */
-  close(): void {
+  close(isByRemote = false): void {
     if (this.#isClosed) return;
+    this.#isDisconnected = isByRemote && !this.#hasReceivedEnd;
     this.#isClosed = true;
     this.#toSend = [];
     this.#bytesToSend = 0;

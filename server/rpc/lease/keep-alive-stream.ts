@@ -1,15 +1,17 @@
 /**
  * Serves one LeaseKeepAlive stream: one response per request, in request order. Reading pauses while too many renewals
  * are pending, which also happens when the client does not read, so the memory per stream is bounded. Responses that
- * are ready together are written together.
+ * are ready together are written together. A stream with bound leases gets one extra response per leader change.
  */
+import type { LeaseBinding } from '@quorate/proto/etcd/lease.js';
 import { soon } from '../../lib/soon.js';
+import type { BoundLeases } from '../../member/bound-leases.js';
 import type { LeaseKeepAliveReply, LeaseMember } from '../../member/lease-member.js';
 import type { Caller } from '../../state/model/caller.js';
 import { wireStatusOf, type WireStatus } from '../call/errors.js';
 import type { MessageStream, StreamReader } from '../call/message-stream.js';
 import { MessageBundle } from '../framing/message-bundle.js';
-import { decodeRenewal, RenewalEncoder } from './renewal-codec.js';
+import { decodeRenewal, REBIND_REQUEST, RenewalEncoder } from './renewal-codec.js';
 import type { RequestLimiter } from '../call/request-limiter.js';
 
 export const renewalsPerStreamMax = 1_024;
@@ -22,7 +24,7 @@ interface Renewal {
 }
 
 export interface KeepAliveParts {
-  readonly leases: Pick<LeaseMember, 'keepAlive'>;
+  readonly leases: Pick<LeaseMember, 'keepAlive' | 'boundLeases'>;
   readonly caller: Caller;
   readonly limiter: RequestLimiter;
   /** Called once when the stream ends. `status` is set if the member ended it with an error. */
@@ -35,6 +37,9 @@ export class KeepAliveStream implements StreamReader {
   readonly #encoder = new RenewalEncoder();
   /** Renewals whose response has not been written, in request order. */
   readonly #waiting: Renewal[] = [];
+  /** Created by the first renewal that has a binding. */
+  #bound: BoundLeases | undefined;
+  #needsRebind = false;
   #isFlushing = false;
   #isHalfClosed = false;
   #isBlocked = false;
@@ -56,7 +61,7 @@ export class KeepAliveStream implements StreamReader {
   }
 
   closed(): void {
-    this.#finish(undefined);
+    this.#finish(undefined, this.#stream.isDisconnected?.());
   }
 
   /** Ends the stream with an error and drops the pending renewals. */
@@ -85,13 +90,24 @@ export class KeepAliveStream implements StreamReader {
       this.#flushSoon();
     };
     try {
-      leases.keepAlive(decodeRenewal(bytes), { caller, address }).then((result) => {
+      const { ID, binding } = decodeRenewal(bytes);
+      leases.keepAlive(ID, { caller, address }, binding && this.#bind(ID, binding)).then((result) => {
         renewal.result = result;
         this.#flushSoon();
       }, failed);
     } catch (error) {
       failed(error);
     }
+  }
+
+  /** Returns `binding`, or undefined if the lease cannot be bound to this stream. */
+  #bind(id: bigint, binding: LeaseBinding): LeaseBinding | undefined {
+    if (this.#stream.isDisconnected === undefined) return undefined;
+    this.#bound ??= this.#parts.leases.boundLeases(this.#parts.caller, () => {
+      this.#needsRebind = true;
+      this.#flushSoon();
+    });
+    return this.#bound.bind(id, binding) ? binding : undefined;
   }
 
   /** Renewals that complete together resolve in consecutive microtasks. This flushes once, after the last of them. */
@@ -119,7 +135,9 @@ export class KeepAliveStream implements StreamReader {
       decided += 1;
     }
     this.#waiting.splice(0, decided);
-    if (decided > 0) this.#isBlocked = !this.#stream.write(bundle);
+    if (this.#needsRebind) bundle.add([REBIND_REQUEST]);
+    this.#needsRebind = false;
+    if (bundle.size > 0) this.#isBlocked = !this.#stream.write(bundle);
     if (failure !== undefined) this.refuse(failure);
     else if (this.#isHalfClosed && this.#waiting.length === 0) {
       this.#finish(undefined);
@@ -127,9 +145,10 @@ export class KeepAliveStream implements StreamReader {
     } else if (!this.#isBlocked && this.#waiting.length < renewalsPerStreamMax / 2) this.#stream.resume();
   }
 
-  #finish(status: WireStatus | undefined): void {
+  #finish(status: WireStatus | undefined, isDisconnect = false): void {
     if (this.#isOver) return;
     this.#isOver = true;
+    this.#bound?.close(isDisconnect);
     for (const { bytes } of this.#waiting.splice(0)) this.#parts.limiter.leave(bytes);
     this.#parts.ended(status);
   }

@@ -19,14 +19,17 @@ const TTL_TAG = 3 << 3;
 /** The maximum size of the ID and TTL fields together, including their tags. */
 const NUMBERS_BYTES_MAX = 22;
 
-/** Returns the lease ID in a LeaseKeepAliveRequest. Throws MalformedMessage. */
-export function decodeRenewal(bytes: Buffer): bigint {
+/** The response with the lease ID 0, which requests a renewal of all bound leases. All its fields have default values. */
+export const REBIND_REQUEST: Buffer = Buffer.alloc(0);
+
+/** Decodes a LeaseKeepAliveRequest. Throws MalformedMessage. */
+export function decodeRenewal(bytes: Buffer): LeaseKeepAliveRequest {
   const reader = new WireReader(bytes);
   if (reader.has(REQUEST_ID_TAG)) {
     const id = reader.varint64();
-    if (reader.isAt(bytes.length)) return id;
+    if (reader.isAt(bytes.length)) return { ID: id };
   }
-  return decodeMessage(LeaseKeepAliveRequest, bytes).ID;
+  return decodeMessage(LeaseKeepAliveRequest, bytes);
 }
 
 /** Encodes keepalive responses. The header rarely changes, so it is encoded once and shared between responses. */
@@ -35,7 +38,11 @@ export class RenewalEncoder {
   #header: Header | undefined;
   #headerField: Buffer = Buffer.alloc(0);
 
-  encode({ header, id, ttl }: LeaseKeepAliveReply): Message {
+  encode({ header, id, ttl, epoch }: LeaseKeepAliveReply): Message {
+    if (epoch !== undefined) {
+      const fields = { header: undefined, ID: id, TTL: ttl, bindingEpoch: epoch };
+      return [this.#fieldOf(header), encodeMessage(LeaseKeepAliveResponse, fields)];
+    }
     const writer = this.#writer;
     writer.begin(NUMBERS_BYTES_MAX);
     if (id !== 0n) {

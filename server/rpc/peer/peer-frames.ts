@@ -190,15 +190,16 @@ function leaseToWire(message: LeaseQuestions | LeaseAnswers): WireFrame {
       callers.set(caller, place);
       return place;
     };
-    const questions = message.asks.map(({ number, id, renew, caller }) => {
-      return { number: BigInt(number), id, renew, caller: placeOf(caller) };
+    const questions = message.asks.map(({ number, id, renew, caller, binding }) => {
+      return { number: BigInt(number), id, renew, caller: placeOf(caller), binding };
     });
     return { $case: 'leaseQuestions', value: { boot, questions, callers: [...callers.keys()] } };
   }
-  const answers = message.answers.map(({ number, ttlMs, leftMs }) => ({
+  const answers = message.answers.map(({ number, ttlMs, leftMs, epoch }) => ({
     number: BigInt(number),
     ttlMs: BigInt(ttlMs),
     leftMs: BigInt(Math.floor(leftMs)),
+    epoch,
   }));
   return { $case: 'leaseAnswers', value: { boot, answers, refused: message.refused.map(BigInt) } };
 }
@@ -283,17 +284,18 @@ export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
     }
     case 'leaseQuestions': {
       const { boot, questions, callers } = frame.value;
-      const asks = questions.map(({ number, id, renew, caller }) => {
-        return { number: safeInteger(number), id, renew, caller: callers[caller - 1] };
+      const asks = questions.map(({ number, id, renew, caller, binding }) => {
+        return { number: safeInteger(number), id, renew, caller: callers[caller - 1], binding };
       });
       return [{ kind: 'leaseQuestions', boot: safeInteger(boot), asks }];
     }
     case 'leaseAnswers': {
       const { boot, refused } = frame.value;
-      const answers = frame.value.answers.map(({ number, ttlMs, leftMs }) => ({
+      const answers = frame.value.answers.map(({ number, ttlMs, leftMs, epoch }) => ({
         number: safeInteger(number),
         ttlMs: safeInteger(ttlMs),
         leftMs: safeInteger(leftMs),
+        epoch,
       }));
       return [{ kind: 'leaseAnswers', boot: safeInteger(boot), answers, refused: refused.map(safeInteger) }];
     }

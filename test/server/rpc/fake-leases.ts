@@ -6,6 +6,7 @@ import type {
   LeaseMember,
   LeaseTimeToLiveReply,
 } from '../../../server/member/lease-member.js';
+import type { BoundLeases } from '../../../server/member/bound-leases.js';
 import { header } from './fake-member.js';
 
 export class FakeLeases implements LeaseMember {
@@ -15,6 +16,8 @@ export class FakeLeases implements LeaseMember {
   onKeepAlive: (id: bigint) => Promise<bigint> = async () => 60n;
   onTimeToLive: Omit<LeaseTimeToLiveReply, 'header' | 'id'> = { ttl: 5n, grantedTtl: 60n, keys: ['\xff', 'a'] };
   onLeases: readonly bigint[] = [];
+  /** Reports a new leader to the last stream that has bound a lease. */
+  changeLeader: (() => void) | undefined;
 
   async grant(request: { id: bigint; ttl: bigint }): Promise<LeaseGrantReply> {
     this.#take('grant', request);
@@ -29,6 +32,11 @@ export class FakeLeases implements LeaseMember {
   async keepAlive(id: bigint): Promise<LeaseKeepAliveReply> {
     this.#take('keepAlive', id);
     return { header, id, ttl: await this.onKeepAlive(id) };
+  }
+
+  boundLeases(_: unknown, onNewLeader: () => void): BoundLeases {
+    this.changeLeader = onNewLeader;
+    return { bind: () => true, close: (isDisconnect) => this.#take('close', { isDisconnect }) };
   }
 
   async timeToLive(request: { id: bigint; keys: boolean }): Promise<LeaseTimeToLiveReply> {

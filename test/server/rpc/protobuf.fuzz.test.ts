@@ -63,7 +63,7 @@ describe('a fast path of the server returns what the generated code returns, or 
 
   test('lease renewals', () => {
     const read = (input: Buffer): bigint | undefined => {
-      const id = attempt(() => decodeRenewal(input), MalformedMessage);
+      const id = attempt(() => decodeRenewal(input).ID, MalformedMessage);
       return id instanceof Error ? undefined : id;
     };
     return compare(

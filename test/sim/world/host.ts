@@ -43,7 +43,7 @@ export interface Running {
   readonly auth: NodeAuthMember;
   readonly kvEndpoint: KvEndpoint;
   readonly watches: WatchEndpoint;
-  readonly leaseEndpoint: LeaseMember;
+  readonly leaseEndpoint: Omit<LeaseMember, 'boundLeases'>;
   readonly grantEndpoint: GrantTarget;
   readonly servedGrants: ServedGrants;
   /** Checks that this member wakes its waiters and observers. */

@@ -18,7 +18,7 @@ export interface LeaseEndpointParts {
   readonly renewing: (id: bigint) => () => void;
 }
 
-export class LeaseEndpoint implements LeaseMember {
+export class LeaseEndpoint implements Omit<LeaseMember, 'boundLeases'> {
   readonly #parts: LeaseEndpointParts;
 
   constructor(parts: LeaseEndpointParts) {

@@ -83,10 +83,11 @@ function watched(leases: LeaseMember, renewing: SdkStreamsOptions['renewing']): 
     revoke: (id, options) => leases.revoke(id, options),
     timeToLive: (request, options) => leases.timeToLive(request, options),
     leases: (options) => leases.leases(options),
-    async keepAlive(id, options) {
+    boundLeases: (caller, onNewLeader) => leases.boundLeases(caller, onNewLeader),
+    async keepAlive(id, options, binding) {
       const renewed = renewing(id);
       try {
-        return await leases.keepAlive(id, options);
+        return await leases.keepAlive(id, options, binding);
       } finally {
         renewed();
       }
@@ -103,6 +104,7 @@ class SimulatedStream implements MessageStream, ServedStream {
   readonly #requests: Buffer[] = [];
   #isPaused = false;
   #isClosed = false;
+  #isDisconnected = false;
 
   constructor(serve: ServeStream, metadata: ClientMetadata, outlet: StreamOutlet) {
     this.requiresLeader = requiresLeader(metadata);
@@ -115,8 +117,13 @@ class SimulatedStream implements MessageStream, ServedStream {
     this.#flow();
   }
 
-  gone(): void {
+  isDisconnected(): boolean {
+    return this.#isDisconnected;
+  }
+
+  gone(isDisconnect = false): void {
     if (this.#isClosed) return;
+    this.#isDisconnected = isDisconnect;
     this.#isClosed = true;
     this.#reader.closed();
   }

@@ -27,7 +27,7 @@ export interface Target {
   readonly id: bigint;
   readonly kv: Member;
   readonly watches: WatchTarget;
-  readonly leases: LeaseMember;
+  readonly leases: Omit<LeaseMember, 'boundLeases'>;
   readonly grants: GrantTarget;
 }
 

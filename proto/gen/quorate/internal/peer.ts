@@ -245,6 +245,21 @@ export interface LeaseQuestion {
   renew: boolean;
   /** The client's position in `LeaseQuestions.callers`, counting from 1, or 0 if unknown. */
   caller: number;
+  /**
+   * The binding of a renewal. Without `renew`, it reports that the client of that renewal has disconnected, which older
+   * leaders treat as a TTL query.
+   */
+  binding: ForwardedBinding | undefined;
+}
+
+/** A copy of a client's etcdserverpb.LeaseBinding. */
+export interface ForwardedBinding {
+  /** The grace period in milliseconds. */
+  graceMs: number;
+  /** The client's number of the renewal. */
+  sequence: bigint;
+  /** The epoch that the client knew when it sent the renewal. */
+  epoch: string;
 }
 
 /** The leader's responses to lease renewals and TTL queries. */
@@ -265,6 +280,8 @@ export interface LeaseAnswer {
   ttlMs: bigint;
   /** The lease's remaining TTL, rounded down. */
   leftMs: bigint;
+  /** The lease's current binding epoch, if the request was a renewal with a binding. */
+  epoch?: string | undefined;
 }
 
 /** A message of the protocol that compares the members' state hashes at one log index. */
@@ -1530,7 +1547,7 @@ export const LeaseQuestions: MessageFns<LeaseQuestions> = {
 };
 
 function createBaseLeaseQuestion(): LeaseQuestion {
-  return { number: 0n, id: 0n, renew: false, caller: 0 };
+  return { number: 0n, id: 0n, renew: false, caller: 0, binding: undefined };
 }
 
 export const LeaseQuestion: MessageFns<LeaseQuestion> = {
@@ -1552,6 +1569,9 @@ export const LeaseQuestion: MessageFns<LeaseQuestion> = {
     }
     if (message.caller !== 0) {
       writer.uint32(32).uint32(message.caller);
+    }
+    if (message.binding !== undefined) {
+      ForwardedBinding.encode(message.binding, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -1601,6 +1621,14 @@ export const LeaseQuestion: MessageFns<LeaseQuestion> = {
             message.caller = reader.uint32();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.binding = ForwardedBinding.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1622,6 +1650,91 @@ export const LeaseQuestion: MessageFns<LeaseQuestion> = {
     message.id = (object.id !== undefined && object.id !== null) ? BigInt(object.id) : 0n;
     message.renew = object.renew ?? false;
     message.caller = object.caller ?? 0;
+    message.binding = (object.binding !== undefined && object.binding !== null)
+      ? ForwardedBinding.fromPartial(object.binding)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseForwardedBinding(): ForwardedBinding {
+  return { graceMs: 0, sequence: 0n, epoch: "" };
+}
+
+export const ForwardedBinding: MessageFns<ForwardedBinding> = {
+  encode(message: ForwardedBinding, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.graceMs !== 0) {
+      writer.uint32(8).uint32(message.graceMs);
+    }
+    if (message.sequence !== 0n) {
+      if (BigInt.asUintN(64, message.sequence) !== message.sequence) {
+        throw new globalThis.Error("value provided for field message.sequence of type uint64 too large");
+      }
+      writer.uint32(16).uint64(message.sequence);
+    }
+    if (message.epoch !== "") {
+      writer.uint32(26).string(message.epoch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForwardedBinding {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForwardedBinding();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.graceMs = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.sequence = reader.uint64() as bigint;
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.epoch = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<ForwardedBinding>): ForwardedBinding {
+    return ForwardedBinding.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<ForwardedBinding>): ForwardedBinding {
+    const message = createBaseForwardedBinding();
+    message.graceMs = object.graceMs ?? 0;
+    message.sequence = (object.sequence !== undefined && object.sequence !== null) ? BigInt(object.sequence) : 0n;
+    message.epoch = object.epoch ?? "";
     return message;
   },
 };
@@ -1726,7 +1839,7 @@ export const LeaseAnswers: MessageFns<LeaseAnswers> = {
 };
 
 function createBaseLeaseAnswer(): LeaseAnswer {
-  return { number: 0n, ttlMs: 0n, leftMs: 0n };
+  return { number: 0n, ttlMs: 0n, leftMs: 0n, epoch: undefined };
 }
 
 export const LeaseAnswer: MessageFns<LeaseAnswer> = {
@@ -1748,6 +1861,9 @@ export const LeaseAnswer: MessageFns<LeaseAnswer> = {
         throw new globalThis.Error("value provided for field message.leftMs of type uint64 too large");
       }
       writer.uint32(24).uint64(message.leftMs);
+    }
+    if (message.epoch !== undefined) {
+      writer.uint32(34).string(message.epoch);
     }
     return writer;
   },
@@ -1789,6 +1905,14 @@ export const LeaseAnswer: MessageFns<LeaseAnswer> = {
             message.leftMs = reader.uint64() as bigint;
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.epoch = reader.string();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1809,6 +1933,7 @@ export const LeaseAnswer: MessageFns<LeaseAnswer> = {
     message.number = (object.number !== undefined && object.number !== null) ? BigInt(object.number) : 0n;
     message.ttlMs = (object.ttlMs !== undefined && object.ttlMs !== null) ? BigInt(object.ttlMs) : 0n;
     message.leftMs = (object.leftMs !== undefined && object.leftMs !== null) ? BigInt(object.leftMs) : 0n;
+    message.epoch = object.epoch ?? undefined;
     return message;
   },
 };

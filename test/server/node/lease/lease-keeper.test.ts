@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { LeaseKeeper } from '../../../../server/node/lease/lease-keeper.js';
 import { LIMITS } from '../../../../server/node/limits.js';
-import type { LeaseTime } from '../../../../server/node/ports.js';
+import type { LeaseBinding, LeaseTime } from '../../../../server/node/ports.js';
 import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
 import type { Command } from '../../../../server/state/model/command.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
@@ -58,11 +58,12 @@ class Scene {
     for (const waiter of this.reads.splice(0)) waiter.ready();
   }
 
-  ask(id: bigint, renew = true): (LeaseTime | 'refused')[] {
+  ask(id: bigint, renew = true, binding?: LeaseBinding): (LeaseTime | 'refused')[] {
     const answers: (LeaseTime | 'refused')[] = [];
     this.keeper?.submit({
       id,
       renew,
+      binding,
       answered: (time) => answers.push(time),
       refused: () => answers.push('refused'),
     });
@@ -360,5 +361,71 @@ describe('a renewal that waits while the leader applies something large', () => 
     ['is only a question', false, 4500],
   ])('keeps nothing when it %s', async (_, renew, askedAt) => {
     expect((await waiting(renew, askedAt)).ends()).toBe(1);
+  });
+});
+
+describe('a lease that is bound to a connection', () => {
+  const binding = (sequence: bigint, epoch = `${TERM}.1`): LeaseBinding => ({ graceMs: 500, sequence, epoch });
+
+  /** Runs the leader with a quorum for `ms`, and returns whether the lease still exists. */
+  async function survives(scene: Scene, ms: number): Promise<boolean> {
+    for (let left = ms; left > 0; left -= 10) {
+      scene.step();
+      scene.confirm();
+      scene.apply();
+      await scene.clock.advance(10);
+    }
+    return scene.machine.leases.get(1n) !== undefined;
+  }
+
+  function bound(): Scene {
+    const scene = new Scene();
+    scene.takeOffice();
+    scene.apply(grant(1n, 60_000));
+    const answers = scene.ask(1n, true, binding(2n));
+    scene.step();
+    scene.confirm();
+    expect(answers).toMatchObject([{ epoch: `${TERM}.1` }]);
+    return scene;
+  }
+
+  it('expires one grace period after the first notice, even if the notice overtakes its renewal', async () => {
+    const scene = bound();
+    scene.ask(1n, false, binding(3n));
+    expect(await survives(scene, 500)).toBe(true);
+    scene.ask(1n, true, binding(3n));
+    scene.ask(1n, false, binding(3n));
+    expect(await survives(scene, 40)).toBe(false);
+    expect(scene.keeper?.hasWork(scene.clock.now())).toBe(false);
+  });
+
+  it.each([
+    ['a newer renewal', binding(3n, '')],
+    ['a renewal through an older member', undefined],
+  ])('survives after %s, also if the old renewal and its notice arrive again', async (_, newer) => {
+    const scene = bound();
+    scene.ask(1n, false, binding(2n));
+    await survives(scene, 400);
+    scene.ask(1n, true, newer);
+    await survives(scene, 10);
+    scene.ask(1n, true, binding(2n));
+    scene.ask(1n, false, binding(2n));
+    expect(await survives(scene, 1_000)).toBe(true);
+  });
+
+  it('survives a renewal and notice that were meant for an earlier leader', async () => {
+    const scene = bound();
+    for (const renew of [true, false]) scene.ask(1n, renew, binding(5n, `${TERM - 1}.1`));
+    expect(await survives(scene, 1_000)).toBe(true);
+  });
+
+  it('keeps its grace while the leader has no quorum, and the checkpoint has its TTL', async () => {
+    const scene = bound();
+    scene.ask(1n, false, binding(2n));
+    scene.step();
+    await scene.clock.advance(CHECKPOINT_MS);
+    expect(await survives(scene, 400)).toBe(true);
+    expect(scene.machine.leases.get(1n)?.remainingMs).toBe(50_000);
+    expect(await survives(scene, 140)).toBe(false);
   });
 });

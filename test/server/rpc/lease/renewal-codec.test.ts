@@ -17,10 +17,10 @@ it('requests name their lease, whatever stands beside it', () => {
   fc.assert(
     fc.property(int64, (ID) => {
       const bytes = encodeMessage(LeaseKeepAliveRequest, { ID });
-      expect(decodeRenewal(bytes)).toBe(ID);
+      expect(decodeRenewal(bytes).ID).toBe(ID);
       // An unknown field; the lease named twice, of which the last counts.
-      expect(decodeRenewal(Buffer.concat([bytes, Buffer.from([0x10, 5])]))).toBe(ID);
-      expect(decodeRenewal(Buffer.concat([Buffer.from([0x08, 9]), bytes]))).toBe(ID === 0n ? 9n : ID);
+      expect(decodeRenewal(Buffer.concat([bytes, Buffer.from([0x10, 5])])).ID).toBe(ID);
+      expect(decodeRenewal(Buffer.concat([Buffer.from([0x08, 9]), bytes])).ID).toBe(ID === 0n ? 9n : ID);
     }),
   );
 });
@@ -37,7 +37,7 @@ it('any other bytes are read, or refused, as the generated code does it', () => 
   const named = bytes.map((rest) => Buffer.concat([Buffer.from([0x08]), rest]));
   fc.assert(
     fc.property(fc.oneof(bytes, named), (message) => {
-      expect(outcome(() => decodeRenewal(message))).toEqual(
+      expect(outcome(() => decodeRenewal(message).ID)).toEqual(
         outcome(() => decodeMessage(LeaseKeepAliveRequest, message).ID),
       );
     }),

@@ -1,0 +1,123 @@
+/**
+ * Decides on the leader which leases expire early because their clients have disconnected (adr/0039). Lease deadlines
+ * never change here, so a grace period cannot get into a checkpoint and outlive this leader.
+ *
+ * A disconnect notice names the last renewal of the closed stream, and counts only if no newer renewal exists. Sequence
+ * numbers order the renewals that this leader has recorded. The epoch covers all others: a client that names the
+ * record's epoch sent its renewal after the record was created, so the record has every newer renewal.
+ */
+import { QuorateError } from '../../lib/quorate-error.js';
+import type { Clock } from '../../lib/clock.js';
+import type { Term } from '../../raft/types.js';
+import { LIMITS } from '../limits.js';
+import type { LeaseBinding } from '../ports.js';
+import type { ReadWaiter } from '../read/revision-waits.js';
+
+/** While a grace period runs, the leader confirms its quorum at this interval. */
+const CONFIRM_EVERY_MS = 20;
+/** The most grace that passes between two confirmations. In a longer gap, the leader could not serve renewals. */
+const COUNTED_GAP_MS_MAX = 100;
+
+export interface DisconnectsParts {
+  readonly term: Term;
+  readonly clock: Clock;
+  /** Requests a linearizable read (ReadIndex). Throws TOO_MANY_REQUESTS or STOPPED. */
+  readonly read: (waiter: ReadWaiter) => void;
+  readonly requestTimeoutMs: number;
+}
+
+export class Disconnects {
+  readonly #parts: DisconnectsParts;
+  /** The newest renewal of each lease whose client sends bindings. */
+  readonly #newest = new Map<bigint, { readonly epoch: string; sequence: bigint }>();
+  /** The running grace periods by lease ID, each with the value of `#servedMs` at which it ends. */
+  readonly #graces = new Map<bigint, number>();
+  readonly #due = new Set<bigint>();
+  #epochs = 0;
+  /** A clock that advances only while this leader runs and has a quorum. */
+  #servedMs = 0;
+  #confirmedAt = -Infinity;
+  #isConfirming = false;
+
+  constructor(parts: DisconnectsParts) {
+    this.#parts = parts;
+  }
+
+  /** The leases whose grace period is over. */
+  get due(): ReadonlySet<bigint> {
+    return this.#due;
+  }
+
+  /** Records a renewal of an existing lease, and returns the lease's epoch if the renewal has a binding. Idempotent. */
+  renewed(id: bigint, binding: LeaseBinding | undefined): string | undefined {
+    if (binding === undefined) {
+      // An older member drops the binding, so this renewal may be the client's newest.
+      if (this.#newest.size > 0) this.forget(id);
+      return undefined;
+    }
+    let newest = this.#newest.get(id);
+    if (newest === undefined) {
+      this.#epochs += 1;
+      newest = { epoch: `${this.#parts.term}.${this.#epochs}`, sequence: binding.sequence };
+      this.#newest.set(id, newest);
+    } else if (binding.sequence > newest.sequence) {
+      newest.sequence = binding.sequence;
+      this.#cancelGrace(id);
+    }
+    return newest.epoch;
+  }
+
+  /** Starts the lease's grace period, unless the notice is outdated or a duplicate. */
+  disconnected(id: bigint, { epoch, sequence, graceMs }: LeaseBinding): void {
+    const newest = this.#newest.get(id);
+    if (newest?.epoch !== epoch || sequence < newest.sequence) return;
+    // The notice may have overtaken its own renewal, which must not cancel the grace period when it arrives.
+    this.renewed(id, { epoch, sequence, graceMs });
+    if (this.#graces.has(id) || this.#graces.size >= LIMITS.leaseGracesMax) return;
+    this.#graces.set(id, this.#servedMs + this.#gapMs(this.#parts.clock.now()) + graceMs);
+  }
+
+  forget(id: bigint): void {
+    if (this.#newest.delete(id)) this.#cancelGrace(id);
+  }
+
+  hasWork(now: number): boolean {
+    return this.#graces.size > 0 && !this.#isConfirming && now >= this.#confirmedAt + CONFIRM_EVERY_MS;
+  }
+
+  /** Requests the next confirmation of the quorum, if one is due. */
+  step(now: number): void {
+    if (!this.hasWork(now)) return;
+    const failed = (): void => {
+      this.#isConfirming = false;
+    };
+    this.#isConfirming = true;
+    try {
+      this.#parts.read({ deadline: now + this.#parts.requestTimeoutMs, ready: () => this.#confirmed(), failed });
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      failed();
+    }
+  }
+
+  #confirmed(): void {
+    const now = this.#parts.clock.now();
+    this.#isConfirming = false;
+    this.#servedMs += this.#gapMs(now);
+    this.#confirmedAt = now;
+    for (const [id, endsAt] of this.#graces) {
+      if (endsAt > this.#servedMs) continue;
+      this.#graces.delete(id);
+      this.#due.add(id);
+    }
+  }
+
+  #gapMs(now: number): number {
+    return Math.min(now - this.#confirmedAt, COUNTED_GAP_MS_MAX);
+  }
+
+  #cancelGrace(id: bigint): void {
+    this.#graces.delete(id);
+    this.#due.delete(id);
+  }
+}
