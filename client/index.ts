@@ -142,3 +142,4 @@ export type { Job } from './work/queue-consumer.js';
 export type { InstanceState, RegisterOptions, Registration } from './work/registration.js';
 export type { Instance, InstanceList, Registry } from './work/registry.js';
 export type { WorkerOptions } from './work/worker.js';
+export type { DisconnectOptions } from './core/disconnect-options.js';

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptionsByPolicy, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
@@ -6,17 +7,26 @@ import type { LeaseState } from '../core/lease-deadline.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { type HeldLease, type Keeper, momentOf } from '../calls/stream/lease-keeper.js';
+import { waitAtMost } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
+import { createDeferred } from '../lib/deferred.js';
+import { warnOnce } from '../lib/logger.js';
 import { printAsJson, printedBytes, withJson } from '../lib/printing.js';
 import type { Namespace } from '../wire/key-range.js';
 import { leaseGrant, type LeaseInfo, leaseRevoke, leaseTimeToLive } from '../wire/lease-wire.js';
 import type { LeaseEvent } from './lease-event.js';
 
 /** Options of {@link Leases.grant}. */
-export interface GrantOptions extends CallOptions {
+export interface GrantOptions extends CallOptions, DisconnectOptions {
   /** How long the lease lives without a keepalive, in milliseconds. The cluster counts in whole seconds. */
   readonly ttl: number;
 }
+
+/** The longest time that `grant` waits for a lease to be bound to its connection. Binding then continues in the background. */
+const BINDING_WAIT_MS_MAX = 1_000;
+const UNBOUND_WARNING =
+  'releaseOnDisconnect has no effect, so the TTL applies: the member or its leader is etcd or an older Quorate release, ' +
+  'the member runs in this process, or it has reached its limit of such leases';
 
 interface LeasePorts extends OptionPolicy {
   readonly clock: Clock;
@@ -29,6 +39,7 @@ export class Lease implements AsyncDisposable {
   readonly revision: Revision;
   /** @internal */
   readonly [LEASE_REVISION]: Revision;
+  readonly #graceMs: number | undefined;
   readonly #kept: HeldLease;
   readonly #ended: AbortController;
   readonly #verify: () => void;
@@ -39,8 +50,13 @@ export class Lease implements AsyncDisposable {
     kept: HeldLease,
     revision: Revision,
     ended: AbortController,
-    hooks: { readonly verify: () => void; readonly revoke: (options: CallOptions) => Promise<void> },
+    hooks: {
+      readonly verify: () => void;
+      readonly revoke: (options: CallOptions) => Promise<void>;
+      readonly graceMs?: number | undefined;
+    },
   ) {
+    this.#graceMs = hooks.graceMs;
     this.id = kept.id;
     this.revision = revision;
     this[LEASE_REVISION] = this.revision;
@@ -63,6 +79,16 @@ export class Lease implements AsyncDisposable {
   /** How much longer the lease is guaranteed to live without another keepalive; 0 once it is lost. */
   get remainingMs(): number {
     return this.#ended.signal.aborted ? 0 : this.#kept.remainingMs;
+  }
+
+  /** @internal The grace period of `releaseOnDisconnect`, or undefined without that option. */
+  get graceMs(): number | undefined {
+    return this.#graceMs;
+  }
+
+  /** @internal Whether the grace period is running. */
+  get isDisconnected(): boolean {
+    return this.#kept.isDisconnected;
   }
 
   /** The current state, computed from the clock on each access. */
@@ -136,19 +162,30 @@ export class Leases {
    * await client.kv.put('workers/1', 'up', { lease });
    * ```
    */
-  async grant({ ttl, ...options }: GrantOptions): Promise<Lease> {
-    checkOptionsByPolicy(this.#ports, 'client.lease.grant', options, { ttl: true, ...CALL_OPTIONS });
+  async grant({ ttl, releaseOnDisconnect, ...options }: GrantOptions): Promise<Lease> {
+    checkOptionsByPolicy(this.#ports, 'client.lease.grant', options, {
+      ttl: true,
+      releaseOnDisconnect: true,
+      ...CALL_OPTIONS,
+    });
     checkMs('ttl', ttl);
+    const graceMs = graceOf({ releaseOnDisconnect });
     // Count the TTL from before the request is first sent: even if it is retried, the first one may have been applied.
     const sent = momentOf(this.#ports.clock);
-    const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent };
+    const granted = { ...(await this.#caller.call(leaseGrant(ttl), options)), sent, graceMs };
     const { id, ttlMs, revision } = granted;
     // The client was closed during the request. It would neither renew nor revoke the new lease, so fail the call.
     if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     const ended = new AbortController();
     // Every lock on the lease adds an abort listener, so Node's listener leak warning would be a false alarm.
     setMaxListeners(0, ended.signal);
+    const bound = createDeferred<void>();
     const kept: HeldLease = this.#keeper.keep(granted, {
+      onBinding: (isBound) => {
+        if (!isBound) warnOnce(this.#ports.logger, UNBOUND_WARNING, UNBOUND_WARNING);
+        bound.resolve();
+      },
+      onDisconnected: () => this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs: kept.remainingMs }),
       onRenewed: (marginMs) => this.#onRenewed(kept, marginMs),
       onRisk: (remainingMs) => this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs }),
       onLost: () => {
@@ -158,6 +195,7 @@ export class Leases {
       },
     });
     const lease: Lease = new Lease(kept, revision, ended, {
+      graceMs,
       verify: () => this.#keeper.verify(kept),
       revoke: async (revokeOptions) => {
         checkOptionsByPolicy(this.#ports, 'lease.revoke', revokeOptions, CALL_OPTIONS);
@@ -169,6 +207,14 @@ export class Leases {
     });
     this.#held.add(lease);
     this.#onEvent({ kind: 'leaseGranted', lease: id, ttlMs, requestedMs: ttl, askedMs: ttl });
+    if (graceMs !== undefined) {
+      // Without this wait, a process that dies right after it has acquired a lock would keep the lock for the whole TTL.
+      const { clock } = this.#ports;
+      const leftMs = Math.max(0, sent.now + (options.timeout ?? Infinity) - clock.now());
+      ended.signal.addEventListener('abort', () => bound.resolve(), { once: true });
+      await waitAtMost(clock, Math.min(BINDING_WAIT_MS_MAX, leftMs), bound.promise, options.signal);
+      if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
+    }
     // The lease may have expired while the response was on its way.
     try {
       lease.assertAlive();

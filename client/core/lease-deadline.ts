@@ -9,6 +9,9 @@
 /** How much faster the server's clock may run than the client's: 1 %, far more than real hardware drifts. */
 export const CLOCK_DRIFT = 0.01;
 
+/** The share of a grace period on which the client relies. The member may have seen the connection close earlier. */
+const GRACE_SHARE = 0.9;
+
 /** One instant, read from the monotonic clock (`now`) and the wall clock (`wall`). */
 export interface Moment {
   readonly now: number;
@@ -34,9 +37,13 @@ export class LeaseDeadline {
   #sent: Moment;
   #ttlMs: number;
   #isLost = false;
+  readonly #graceMs: number;
+  /** When the connection to which the lease was bound broke, unless a renewal has succeeded since. */
+  disconnectedAt: Moment | undefined;
 
   /** `sent` is the time just before the first attempt to grant the lease, and `ttlMs` is the granted TTL. */
-  constructor(sent: Moment, ttlMs: number) {
+  constructor(sent: Moment, ttlMs: number, graceMs = Infinity) {
+    this.#graceMs = graceMs * GRACE_SHARE;
     this.#sent = sent;
     this.#ttlMs = ttlMs;
   }
@@ -80,13 +87,17 @@ export class LeaseDeadline {
   }
 
   get #at(): number {
-    return this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT);
+    const graceEndsAt = (this.disconnectedAt?.now ?? Infinity) + this.#graceMs;
+    return Math.min(graceEndsAt, this.#sent.now + this.#ttlMs * (1 - CLOCK_DRIFT));
   }
 
   #remaining(at: Moment): number {
     // The monotonic clock stops during a suspend or a VM migration, so check the wall clock too. If the wall clock was
     // merely set forward, the lease appears shorter until its next renewal.
     const elapsed = Math.max(at.now - this.#sent.now, at.wall - this.#sent.wall);
-    return this.#ttlMs * (1 - CLOCK_DRIFT) - elapsed;
+    const leftMs = this.#ttlMs * (1 - CLOCK_DRIFT) - elapsed;
+    const from = this.disconnectedAt;
+    if (from === undefined) return leftMs;
+    return Math.min(leftMs, this.#graceMs - Math.max(at.now - from.now, at.wall - from.wall));
   }
 }

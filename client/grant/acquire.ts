@@ -4,9 +4,10 @@
  * that lease for new requests, so that the lease ends and the cluster removes the request.
  */
 import type { Lease } from '../api/lease.js';
+import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../core/numbers.js';
 import { checkOptionsByPolicy, type NamesOf, type OptionPolicy } from '../core/option-names.js';
-import { isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { tracedAttempt } from '../core/trace-context.js';
 import { randomId } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
@@ -32,7 +33,7 @@ export interface GrantPorts extends ReleasePorts, SharedLeasePorts, OptionPolicy
 }
 
 /** Options for acquiring a lock or semaphore permits. */
-export interface AcquireOptions {
+export interface AcquireOptions extends DisconnectOptions {
   /** The TTL of the lock's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
   readonly ttl?: number;
   /** Attaches the lock to this lease instead of one that the client manages. `ttl` then has no effect. */
@@ -67,6 +68,7 @@ export const TOKENS_KEPT = 256;
 /** The accepted option names. `value` and `stopTimeout` apply only to elections. */
 const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; readonly stopTimeout: unknown }> = {
   ttl: true,
+  releaseOnDisconnect: true,
   lease: true,
   timeout: true,
   signal: true,
@@ -101,6 +103,9 @@ export function tryGrant(
   checkOptionsByPolicy(ports, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
+  const grace = graceOf(options);
+  if (lease !== undefined && options.releaseOnDisconnect !== undefined && grace !== lease.graceMs)
+    throw invalidArgument('releaseOnDisconnect differs from that of the given lease: pass it to client.lease.grant');
   // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.
   if (spec.weight !== undefined) checkInteger('weight', spec.weight, 1, UINT32_MAX);
   checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
@@ -112,7 +117,7 @@ export function tryGrant(
   };
   const grant =
     lease === undefined
-      ? underSharedLease(ports, { ttl, timeout, signal }, attempt)
+      ? underSharedLease(ports, { ttl, grace, timeout, signal }, attempt)
       : attempt({ lease, isRetired: false, end: () => undefined }, ports.clock.now() + timeout);
   return tracer === undefined ? grant : traceRefusal(tracer, grant);
 }

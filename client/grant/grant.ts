@@ -355,7 +355,7 @@ export class Grant implements AsyncDisposable {
 }
 
 /** Returns the state of a lock that is held under this lease. `jeopardy` means that the lease may expire soon. */
-export function grantStateOf({ state, remainingMs, ttlMs }: Lease): 'held' | 'jeopardy' | 'lost' {
+export function grantStateOf({ state, remainingMs, ttlMs, isDisconnected }: Lease): 'held' | 'jeopardy' | 'lost' {
   if (state === 'lost') return 'lost';
-  return state === 'atRisk' || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
+  return state === 'atRisk' || isDisconnected || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
 }

@@ -1,6 +1,6 @@
 /**
  * Shares leases between the locks of a client, so that acquiring a lock does not also cost a lease request. Up to 900
- * locks with the same TTL share one lease. A lease that stays unused for its TTL is revoked.
+ * locks with the same TTL and grace period share one lease. A lease that stays unused for its TTL is revoked.
  */
 import type { Lease, Leases } from '../api/lease.js';
 import { withTimeout } from '../calls/waiting.js';
@@ -14,6 +14,9 @@ const USERS_MAX = 900;
 const WAITING_MAX = 65_536;
 
 interface Shared {
+  /** Identifies the TTL and the grace period of `releaseOnDisconnect`. */
+  readonly key: number | string;
+  readonly ttl: number;
   readonly granted: Promise<Lease>;
   lease: Lease | undefined;
   users: number;
@@ -34,7 +37,7 @@ export interface LeaseUse {
 export class LeasePool {
   readonly #leases: Pick<Leases, 'grant'>;
   readonly #ports: RetryPorts;
-  readonly #byTtl = new Map<number, Shared>();
+  readonly #byKey = new Map<Shared['key'], Shared>();
   /** The timeout of one lease grant request. */
   readonly #grantMs: number;
   #waiting = 0;
@@ -50,20 +53,20 @@ export class LeasePool {
    * Returns a reference to a shared lease with this TTL, retrying until the cluster grants one. Rejects with
    * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, LEASE_LOST, LEASE_AT_RISK, or a permanent error of `Leases.grant`.
    */
-  async take(ttl: number, timeout: number, signal: AbortSignal | undefined): Promise<LeaseUse> {
+  async take(ttl: number, timeout: number, signal: AbortSignal | undefined, grace?: number): Promise<LeaseUse> {
     if (this.#waiting >= WAITING_MAX) {
       throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls may wait for a lease` });
     }
-    const shared = this.#shared(ttl);
+    const shared = this.#shared(ttl, grace);
     shared.users += 1;
     shared.idle?.cancel();
     this.#waiting += 1;
     try {
       const lease = await withTimeout(this.#ports.clock, { timeout, signal }, shared.granted);
       lease.assertAlive();
-      return this.#use(ttl, shared, lease);
+      return this.#use(shared, lease);
     } catch (error) {
-      this.#leave(ttl, shared, true);
+      this.#leave(shared, true);
       throw error;
     } finally {
       this.#waiting -= 1;
@@ -73,23 +76,24 @@ export class LeasePool {
   /** Cancels the idle timers, so that they do not keep the process alive. The client revokes the leases itself. */
   close(): void {
     this.#isClosed = true;
-    for (const { idle } of this.#byTtl.values()) idle?.cancel();
+    for (const { idle } of this.#byKey.values()) idle?.cancel();
   }
 
-  #shared(ttl: number): Shared {
-    const known = this.#byTtl.get(ttl);
+  #shared(ttl: number, grace: number | undefined): Shared {
+    const key = grace === undefined ? ttl : `${ttl} ${grace}`;
+    const known = this.#byKey.get(key);
     if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
     let isAgain = false;
     const granted = withRetries(this.#ports, {}, () => {
       if (isAgain && shared.users === 0) {
-        this.#forget(ttl, shared);
+        this.#forget(shared);
         throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'no call is waiting for the lease' });
       }
       isAgain = true;
-      return this.#grant(ttl);
+      return this.#grant(ttl, grace);
     });
-    const shared: Shared = { granted, lease: undefined, users: 0, isRetired: false, idle: undefined };
-    this.#byTtl.set(ttl, shared);
+    const shared: Shared = { key, ttl, granted, lease: undefined, users: 0, isRetired: false, idle: undefined };
+    this.#byKey.set(key, shared);
     granted.then(
       (lease) => {
         shared.lease = lease;
@@ -97,16 +101,20 @@ export class LeasePool {
       () => {
         // The LeaseGrant request failed, so there is no lease to revoke and no idle timer is needed.
         shared.isRetired = true;
-        this.#forget(ttl, shared);
+        this.#forget(shared);
       },
     );
     return shared;
   }
 
   /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
-  async #grant(ttl: number): Promise<Lease> {
+  async #grant(ttl: number, grace: number | undefined): Promise<Lease> {
     try {
-      return await this.#leases.grant({ ttl, timeout: Math.min(this.#grantMs, ttl) });
+      return await this.#leases.grant({
+        ttl,
+        timeout: Math.min(this.#grantMs, ttl),
+        ...(grace !== undefined && { releaseOnDisconnect: { grace } }),
+      });
     } catch (error) {
       if (!isQuorateError(error, 'LEASE_LOST') && !isQuorateError(error, 'LEASE_AT_RISK')) throw error;
       throw new QuorateError('DEADLINE_EXCEEDED', {
@@ -116,7 +124,7 @@ export class LeasePool {
     }
   }
 
-  #use(ttl: number, shared: Shared, lease: Lease): LeaseUse {
+  #use(shared: Shared, lease: Lease): LeaseUse {
     let isOver = false;
     return {
       lease,
@@ -126,30 +134,30 @@ export class LeasePool {
       end: (isClean) => {
         if (isOver) return;
         isOver = true;
-        this.#leave(ttl, shared, isClean);
+        this.#leave(shared, isClean);
       },
     };
   }
 
-  #leave(ttl: number, shared: Shared, isClean: boolean): void {
+  #leave(shared: Shared, isClean: boolean): void {
     shared.users -= 1;
     if (!isClean) {
       shared.isRetired = true;
-      this.#forget(ttl, shared);
+      this.#forget(shared);
     }
     if (shared.users > 0 || this.#isClosed) return;
     // A lease that the pool no longer hands out cannot be reused, so revoke it without an idle period.
-    if (this.#byTtl.get(ttl) !== shared) this.#revoke(ttl, shared);
-    else shared.idle = this.#ports.clock.setTimer(() => this.#revoke(ttl, shared), ttl);
+    if (this.#byKey.get(shared.key) !== shared) this.#revoke(shared);
+    else shared.idle = this.#ports.clock.setTimer(() => this.#revoke(shared), shared.ttl);
   }
 
-  #revoke(ttl: number, shared: Shared): void {
-    this.#forget(ttl, shared);
+  #revoke(shared: Shared): void {
+    this.#forget(shared);
     // If the revocation fails, the lease expires by itself.
     shared.granted.then((lease) => lease.revoke()).catch(() => undefined);
   }
 
-  #forget(ttl: number, shared: Shared): void {
-    if (this.#byTtl.get(ttl) === shared) this.#byTtl.delete(ttl);
+  #forget(shared: Shared): void {
+    if (this.#byKey.get(shared.key) === shared) this.#byKey.delete(shared.key);
   }
 }

@@ -28,6 +28,8 @@ export interface SharedLeasePorts extends RetryPorts {
 
 export interface SharedLeaseOptions extends CallOptions {
   readonly ttl: number;
+  /** The grace period of `releaseOnDisconnect`. */
+  readonly grace?: number | undefined;
 }
 
 /**
@@ -37,13 +39,13 @@ export interface SharedLeaseOptions extends CallOptions {
  */
 export async function underSharedLease<Result>(
   { pool, clock, random }: SharedLeasePorts,
-  { ttl, timeout = Infinity, signal }: SharedLeaseOptions,
+  { ttl, grace, timeout = Infinity, signal }: SharedLeaseOptions,
   work: (use: LeaseUse, deadlineAt: number) => Promise<Result>,
 ): Promise<Result> {
   const deadlineAt = deadlineAfter(clock.now(), timeout);
   for (let losses = 1; ; losses += 1) {
     try {
-      return await work(await pool.take(ttl, deadlineAt - clock.now(), signal), deadlineAt);
+      return await work(await pool.take(ttl, deadlineAt - clock.now(), signal, grace), deadlineAt);
     } catch (error) {
       if (!isLoss(error)) throw error;
       const pauseMs = backoffMs(losses, random);

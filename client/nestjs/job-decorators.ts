@@ -1,4 +1,5 @@
 /** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
+import { graceOf } from '../core/disconnect-options.js';
 import { checkMs, invalid } from '../core/numbers.js';
 import { checkOptionsStrictly, type NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
@@ -26,6 +27,7 @@ const JOB = 'quorate:job';
 
 const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
   ttl: true,
+  releaseOnDisconnect: true,
   value: true,
   stopTimeout: true,
   priority: true,
@@ -65,6 +67,7 @@ export function ClusterCron(name: string, options: CronOptions): JobDecorator<Cr
 export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<Term> {
   checkOptionsStrictly('@LeaderOnly', options, LEADER_ONLY_OPTIONS);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
+  graceOf(options);
   return marker({ decorator: '@LeaderOnly', name, options });
 }
 

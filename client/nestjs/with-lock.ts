@@ -1,6 +1,7 @@
 import { Inject } from '@nestjs/common';
 import { CallContext } from '../api/call-context.js';
 import { Client } from '../client.js';
+import { graceOf } from '../core/disconnect-options.js';
 import { checkMs, invalid } from '../core/numbers.js';
 import { checkOptionsStrictly, type NamesOf } from '../core/option-names.js';
 import { invalidArgument } from '../core/quorate-error.js';
@@ -26,6 +27,7 @@ const TIMEOUT_MS = 30_000;
 const WITH_LOCK_OPTIONS: NamesOf<WithLockOptions> = {
   timeout: true,
   ttl: true,
+  releaseOnDisconnect: true,
   priority: true,
   lockDelay: true,
   metadata: true,
@@ -53,6 +55,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   const { timeout = TIMEOUT_MS } = options;
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
+  graceOf(options);
   return (target, key, descriptor: PropertyDescriptor) => {
     const method = checkMethod('@WithLock', target, key, descriptor);
     const body = descriptor.value as (...args: never[]) => unknown;

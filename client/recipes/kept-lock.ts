@@ -7,6 +7,7 @@
  * released in the cluster and acquired again.
  */
 import { withTimeout } from '../calls/waiting.js';
+import { graceOf } from '../core/disconnect-options.js';
 import { isQuorateError } from '../core/quorate-error.js';
 import type { Timer } from '../lib/clock.js';
 import { grantAwait } from '../wire/grant-wire.js';
@@ -171,5 +172,11 @@ export class KeptLock {
 }
 
 function hasSameOptions(a: AcquireOptions, b: AcquireOptions): boolean {
-  return a.ttl === b.ttl && a.lease === b.lease && a.lockDelay === b.lockDelay && a.metadata === b.metadata;
+  return (
+    a.ttl === b.ttl &&
+    a.lease === b.lease &&
+    a.lockDelay === b.lockDelay &&
+    a.metadata === b.metadata &&
+    graceOf(a) === graceOf(b)
+  );
 }

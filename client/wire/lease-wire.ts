@@ -1,6 +1,7 @@
 /** Encodes lease requests and decodes their responses, using the generated protobuf code. */
 import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import {
+  type LeaseBinding,
   LeaseGrantRequest,
   LeaseGrantResponse,
   LeaseKeepAliveRequest,
@@ -82,9 +83,12 @@ function keysIn(namespace: Namespace = EMPTY, keys: readonly Uint8Array[]): read
   return keys.filter((key) => namespace.equals(key.subarray(0, length))).map((key) => copyOf(key, length, key.length));
 }
 
-export function keepAliveMessage(id: LeaseId): Uint8Array {
-  return LeaseKeepAliveRequest.encode({ ID: leaseIdNumber(id) }).finish();
+export function keepAliveMessage(id: LeaseId, binding?: LeaseBinding): Uint8Array {
+  return LeaseKeepAliveRequest.encode({ ID: leaseIdNumber(id), binding }).finish();
 }
+
+/** The lease ID of the extra response with which a member requests a renewal of all bound leases. */
+export const REBIND_ID: LeaseId = leaseIdFrom(0n);
 
 export interface Renewed {
   readonly id: LeaseId;
@@ -92,11 +96,13 @@ export interface Renewed {
   readonly ttlMs: number;
   /** The cluster ID in hexadecimal, or '' if the response has none. */
   readonly clusterId: string;
+  /** The epoch that binds the lease to the stream. Undefined if no binding was requested or the cluster has none. */
+  readonly epoch?: string | undefined;
 }
 
 export function readKeepAliveResponse(bytes: Uint8Array): Renewed {
-  const { ID, TTL, header } = LeaseKeepAliveResponse.decode(bytes);
-  return { id: leaseIdFrom(ID), ttlMs: Math.max(0, Number(TTL)) * 1_000, clusterId: clusterIdIn(header) };
+  const { ID, TTL, header, bindingEpoch: epoch } = LeaseKeepAliveResponse.decode(bytes);
+  return { id: leaseIdFrom(ID), ttlMs: Math.max(0, Number(TTL)) * 1_000, clusterId: clusterIdIn(header), epoch };
 }
 
 /** Returns the cluster ID as a string, because tracers may serialize results as JSON, which has no bigint. */

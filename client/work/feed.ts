@@ -105,7 +105,7 @@ export class Feed {
   async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
-    checkOptionsStrictly('feed.consume', options, { ttl: true, signal: true });
+    checkOptionsStrictly('feed.consume', options, { ttl: true, releaseOnDisconnect: true, signal: true });
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
     const restarts = { count: 0 };
     await runWorker(this.#ports, spec, async (worker) => {

@@ -87,7 +87,7 @@ export class Partitions {
    */
   async run(body: (partition: Partition) => unknown, options: WorkerOptions = {}): Promise<void> {
     checkFunction('the argument of partitions.run', body);
-    checkOptionsStrictly('partitions.run', options, { ttl: true, signal: true });
+    checkOptionsStrictly('partitions.run', options, { ttl: true, releaseOnDisconnect: true, signal: true });
     const spec = { ...options, name: `the worker of the partitions ${JSON.stringify(this.#settings.name)}` };
     await runWorker(this.#ports, spec, (worker) => new PartitionWorker(worker, this.#settings, body).run());
   }

@@ -71,6 +71,7 @@ const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
   backoff: true,
   stopTimeout: true,
   ttl: true,
+  releaseOnDisconnect: true,
   signal: true,
 };
 const DEPTH_MAX = 100_000;

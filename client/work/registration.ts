@@ -6,6 +6,7 @@ import type { CallOptions } from '../calls/caller.js';
 import { ChangeSignal } from '../calls/change-signal.js';
 import { pause, withTimeout } from '../calls/waiting.js';
 import { revision } from '../core/ids.js';
+import type { DisconnectOptions } from '../core/disconnect-options.js';
 import { checkMs, invalid } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptionsStrictly, type NamesOf } from '../core/option-names.js';
 import { invalidArgument, messageOf, QuorateError } from '../core/quorate-error.js';
@@ -18,7 +19,7 @@ import { checkFunction, checkName, fieldsOf, runWorker, type Worker, type WorkPo
 export type InstanceState = 'ready' | 'failing' | 'draining';
 
 /** Options of {@link Registry.register}. `timeout` (default: none) and `signal` apply to the first registration. */
-export interface RegisterOptions extends CallOptions {
+export interface RegisterOptions extends CallOptions, DisconnectOptions {
   /** Identifies the instance. A new registration with the same ID replaces the older one. Default: a random ID. */
   readonly id?: string;
   /** Where clients reach the instance. For gRPC and DNS it must be `HOST:PORT`. */
@@ -45,6 +46,7 @@ const OPTIONS: NamesOf<RegisterOptions> = {
   check: true,
   checkInterval: true,
   ttl: true,
+  releaseOnDisconnect: true,
   dns: true,
   ...CALL_OPTIONS,
 };
@@ -141,9 +143,15 @@ export class Registration implements AsyncDisposable {
 
   /** @internal Waits for the first check and the first write. */
   async start(): Promise<this> {
-    const { ttl, timeout, signal, check } = this.#options;
+    const { ttl, releaseOnDisconnect, timeout, signal, check } = this.#options;
     const checked = createDeferred<void>();
-    const spec = { name: this.#name, signal: this.signal, takesOverKeys: true, ...(ttl !== undefined && { ttl }) };
+    const spec = {
+      name: this.#name,
+      signal: this.signal,
+      takesOverKeys: true,
+      releaseOnDisconnect,
+      ...(ttl !== undefined && { ttl }),
+    };
     this.#running = runWorker(this.#ports, spec, async (worker) => {
       await withTimeout(this.#ports.clock, worker, checked.promise);
       await this.#publish(worker);

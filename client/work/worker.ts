@@ -4,6 +4,7 @@ import type { CallOptions } from '../calls/caller.js';
 import { ChangeSignal } from '../calls/change-signal.js';
 import { pause, waitAtMost } from '../calls/waiting.js';
 import { backoffMs } from '../core/backoff.js';
+import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import { checkMs, invalid } from '../core/numbers.js';
 import { isQuorateError, messageOf, QuorateError } from '../core/quorate-error.js';
 import { RangeMirror, type RecipePorts } from '../grant/range-mirror.js';
@@ -27,7 +28,7 @@ export interface WorkPorts extends RecipePorts {
 }
 
 /** The options that `partitions.run`, `queue.process` and `feed.consume` share. */
-export interface WorkerOptions {
+export interface WorkerOptions extends DisconnectOptions {
   /** The TTL of the lease in milliseconds, which is how long a dead process keeps its work. Default: 10,000. */
   readonly ttl?: number;
   /** Stops the work gracefully, as `client.close` does. The call then resolves. */
@@ -141,6 +142,7 @@ export async function runWorker(
 ): Promise<void> {
   const { ttl = TTL_MS, signal } = spec;
   checkMs('ttl', ttl);
+  graceOf(spec);
   ports.terms.assertOpen();
   const stopping = new AbortController();
   const stop = (): void => stopping.abort(new QuorateError('CLOSED', { detail: `${spec.name} is stopping` }));
@@ -154,7 +156,13 @@ export async function runWorker(
 
 async function runPeriods(
   ports: WorkPorts,
-  { name, ttl, signal, takesOverKeys }: WorkerSpec & Required<WorkerOptions>,
+  {
+    name,
+    ttl,
+    signal,
+    takesOverKeys,
+    releaseOnDisconnect,
+  }: WorkerSpec & Required<Pick<WorkerOptions, 'ttl' | 'signal'>>,
   work: (worker: Worker) => Promise<unknown>,
 ): Promise<void> {
   const { clock, leases, logger, random } = ports;
@@ -165,7 +173,9 @@ async function runPeriods(
   for (let losses = 1; !signal.aborted; losses += 1) {
     try {
       const lost = lease;
-      lease = await sendUntilDone(ports, name, signal, () => leases.grant({ ttl, timeout, signal }));
+      lease = await sendUntilDone(ports, name, signal, () =>
+        leases.grant({ ttl, releaseOnDisconnect, timeout, signal }),
+      );
       // The cluster is reachable again. It may have kept the lost lease, whose keys would delay the new period.
       if (takesOverKeys !== true) await revoke(lost);
       await runPeriod(new Worker(ports, lease, name), signal, work);

@@ -14,15 +14,17 @@ export const LEASES_MAX = 4_096;
 
 /**
  * The number of shared-memory cells per lease: a seqlock version, the send time of the last renewal on the monotonic
- * clock (microseconds) and on the wall clock (ms), and the TTL (ms).
+ * clock (microseconds) and on the wall clock (ms), the TTL (ms), and the time of a disconnect on both clocks, or 0.
  */
-const FIELDS = 4;
+const FIELDS = 6;
 const TICK = LEASES_MAX * FIELDS;
 
 export interface Renewal {
   /** When the keepalive was sent, on the monotonic clock that all threads share. */
   readonly sent: Moment;
   readonly ttlMs: number;
+  /** When the lease's connection broke after this renewal, if that started a grace period. */
+  readonly disconnectedAt?: Moment | undefined;
 }
 
 /** Converts to microseconds, rounding down so that a renewal never appears newer than it is. */
@@ -47,12 +49,14 @@ export class LeaseTable {
     return milliseconds(Atomics.load(this.#cells, TICK));
   }
 
-  write(slot: number, { sent, ttlMs }: Renewal): void {
+  write(slot: number, { sent, ttlMs, disconnectedAt }: Renewal): void {
     const at = slot * FIELDS;
     Atomics.add(this.#cells, at, 1n);
     Atomics.store(this.#cells, at + 1, microseconds(sent.now));
     Atomics.store(this.#cells, at + 2, BigInt(Math.floor(sent.wall)));
     Atomics.store(this.#cells, at + 3, BigInt(Math.floor(ttlMs)));
+    Atomics.store(this.#cells, at + 4, microseconds(disconnectedAt?.now ?? 0));
+    Atomics.store(this.#cells, at + 5, BigInt(Math.floor(disconnectedAt?.wall ?? 0)));
     Atomics.add(this.#cells, at, 1n);
   }
 
@@ -64,6 +68,9 @@ export class LeaseTable {
     const now = milliseconds(Atomics.load(this.#cells, at + 1));
     const wall = Number(Atomics.load(this.#cells, at + 2));
     const ttlMs = Number(Atomics.load(this.#cells, at + 3));
-    return Atomics.load(this.#cells, at) === version ? { sent: { now, wall }, ttlMs } : undefined;
+    const brokeAt = milliseconds(Atomics.load(this.#cells, at + 4));
+    const disconnectedAt =
+      brokeAt === 0 ? undefined : { now: brokeAt, wall: Number(Atomics.load(this.#cells, at + 5)) };
+    return Atomics.load(this.#cells, at) === version ? { sent: { now, wall }, ttlMs, disconnectedAt } : undefined;
   }
 }

@@ -24,6 +24,8 @@ export type FromRenewer =
   /** The thread is ready. */
   | { readonly kind: 'started' }
   | { readonly kind: 'renewed'; readonly slot: number; readonly marginMs: number }
+  | { readonly kind: 'binding'; readonly slot: number; readonly isBound: boolean }
+  | { readonly kind: 'disconnected'; readonly slot: number }
   /** The lease was not renewed in time, or the cluster reported that it does not exist. */
   | { readonly kind: 'lost'; readonly slot: number }
   /** The renewal thread will not write to this lease's entry (`slot`) in shared memory again, so it can be reused. */

@@ -39,6 +39,11 @@ function keep({ slot, granted }: Extract<ToRenewer, { readonly kind: 'keep' }>):
       table.write(slot, { sent, ttlMs: lease.ttlMs });
       post({ kind: 'renewed', slot, marginMs });
     },
+    onBinding: (isBound) => post({ kind: 'binding', slot, isBound }),
+    onDisconnected(disconnectedAt) {
+      table.write(slot, { ...(table.read(slot) ?? granted), disconnectedAt });
+      post({ kind: 'disconnected', slot });
+    },
     // The main thread detects overdue renewals itself, from the times in shared memory.
     onRisk: () => undefined,
     onLost() {

@@ -32,18 +32,20 @@ export class WorkerLease implements HeldLease {
   readonly id: LeaseId;
   readonly slot: number;
   readonly events: LeaseEvents;
+  readonly hasBinding: boolean;
   readonly #table: LeaseTable;
   readonly #deadline: LeaseDeadline;
   #timer: Timer | undefined;
   #isAtRisk = false;
   #isOver = false;
 
-  constructor({ id, sent, ttlMs }: GrantedLease, slot: number, table: LeaseTable, events: LeaseEvents) {
+  constructor({ id, sent, ttlMs, graceMs }: GrantedLease, slot: number, table: LeaseTable, events: LeaseEvents) {
     this.id = id;
     this.slot = slot;
     this.events = events;
     this.#table = table;
-    this.#deadline = new LeaseDeadline(sent, ttlMs);
+    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs);
+    this.hasBinding = graceMs !== undefined;
     // Defer the first check, so that `onLost` cannot fire before the caller has received the lease.
     this.#timer = sharedClock.setTimer(() => this.#check(), 0);
   }
@@ -76,6 +78,11 @@ export class WorkerLease implements HeldLease {
     return this.#deadline.ttlMs;
   }
 
+  get isDisconnected(): boolean {
+    this.#pull();
+    return this.#deadline.disconnectedAt !== undefined;
+  }
+
   lose(): void {
     this.#deadline.end();
     if (this.#isOver) return;
@@ -90,7 +97,9 @@ export class WorkerLease implements HeldLease {
 
   #pull(): void {
     const renewal = this.#table.read(this.slot);
-    if (renewal !== undefined && !this.#isOver) this.#deadline.renewed(renewal.sent, renewal.ttlMs);
+    if (renewal === undefined || this.#isOver) return;
+    this.#deadline.renewed(renewal.sent, renewal.ttlMs);
+    this.#deadline.disconnectedAt = renewal.disconnectedAt;
   }
 }
 
@@ -214,6 +223,8 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     worker.on('exit', () => {
       this.#starting.reject(new Error('the thread exited during startup'));
       if (this.#worker === worker) this.#worker = undefined;
+      // The thread's connections have closed with it, so the cluster ends the bound leases after their grace period.
+      for (const lease of [...this.#leases.values()]) if (lease.hasBinding) lease.lose();
     });
     return worker;
   }
@@ -233,6 +244,8 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
     const lease = this.#leases.get(message.slot);
     if (lease === undefined) return;
     if (message.kind === 'lost') return lease.lose();
+    if (message.kind === 'binding') return lease.events.onBinding?.(message.isBound);
+    if (message.kind === 'disconnected') return lease.events.onDisconnected?.(momentOf(sharedClock));
     lease.events.onRenewed(message.marginMs, momentOf(sharedClock));
   }
 

@@ -4,10 +4,11 @@
  */
 import { backoffMs } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
+import { LeaseBinding } from '../../core/lease-binding.js';
 import { LeaseDeadline, type LeaseState, type Moment } from '../../core/lease-deadline.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { CallStatus, Stream } from '../../transport/transport.js';
-import { readKeepAliveResponse, keepAliveMessage, type Renewed } from '../../wire/lease-wire.js';
+import { readKeepAliveResponse, keepAliveMessage, REBIND_ID, type Renewed } from '../../wire/lease-wire.js';
 import { faultOf } from '../call-faults.js';
 import type { StreamOptions } from './member-stream.js';
 
@@ -20,6 +21,8 @@ const TIMEOUT_FACTOR_MAX = 4;
 const CHECK_INTERVAL_MS = 1_000;
 /** The delay before a renewal that `mayRenew` postponed is tried again. */
 const RETRY_MS = 50;
+/** Replaces the backoff between two members while a grace period runs. */
+const GRACE_RETRY_MS = 10;
 const responseTimeoutMs = (ttlMs: number): number => Math.min(RESPONSE_MS_MAX, ttlMs / 6);
 
 /** The current state of a lease that is being kept alive. */
@@ -28,6 +31,8 @@ export interface HeldLease {
   readonly state: LeaseState;
   readonly remainingMs: number;
   readonly ttlMs: number;
+  /** Whether the grace period of `releaseOnDisconnect` is running. */
+  readonly isDisconnected: boolean;
 }
 
 /** A newly granted lease, with the data needed to compute its deadline. */
@@ -38,6 +43,8 @@ export interface GrantedLease {
   readonly ttlMs: number;
   /** The ID of the cluster that granted the lease, or '' if the response had none. */
   readonly clusterId: string;
+  /** The grace period of `releaseOnDisconnect`, or undefined without that option. */
+  readonly graceMs?: number | undefined;
 }
 
 /** Renews leases, either on the main thread or in a worker thread. */
@@ -61,6 +68,10 @@ export interface LeaseEvents {
   onRenewed(marginMs: number, sent: Moment): void;
   /** Called when two thirds of the TTL have passed without a successful renewal. */
   onRisk(remainingMs: number): void;
+  /** Called after a renewal that has bound the lease to its connection, or has shown that the cluster cannot do that. */
+  onBinding?(isBound: boolean): void;
+  /** Called when the connection of a bound lease breaks, which starts the grace period. */
+  onDisconnected?(at: Moment): void;
   /** Called once when the lease is lost. No callback follows. */
   onLost(): void;
 }
@@ -78,11 +89,16 @@ export class KeptLease implements HeldLease {
   #riskTimer: Timer | undefined;
   #isOver = false;
   readonly #clusterId: string;
+  readonly #binding: LeaseBinding | undefined;
+  /** Whether the binding needs another renewal at once. */
+  #isBindingPending: boolean;
 
-  constructor({ id, sent, ttlMs, clusterId }: GrantedLease, clock: Clock, events: LeaseEvents) {
+  constructor({ id, sent, ttlMs, clusterId, graceMs }: GrantedLease, clock: Clock, events: LeaseEvents) {
     this.id = id;
     this.#clusterId = clusterId;
-    this.#deadline = new LeaseDeadline(sent, ttlMs);
+    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs);
+    this.#binding = graceMs === undefined ? undefined : new LeaseBinding(graceMs);
+    this.#isBindingPending = this.hasBinding;
     this.#clock = clock;
     this.#events = events;
   }
@@ -100,6 +116,14 @@ export class KeptLease implements HeldLease {
 
   get ttlMs(): number {
     return this.#deadline.ttlMs;
+  }
+
+  get hasBinding(): boolean {
+    return this.#binding !== undefined;
+  }
+
+  get isDisconnected(): boolean {
+    return this.#deadline.disconnectedAt !== undefined;
   }
 
   get isOver(): boolean {
@@ -124,6 +148,7 @@ export class KeptLease implements HeldLease {
     const oldest = this.#unanswered[0];
     if (oldest === undefined) return Infinity;
     const waitMs = responseTimeoutMs(this.ttlMs);
+    if (this.isDisconnected) return oldest.now + Math.min(waitMs, (this.#binding?.graceMs ?? Infinity) / 2);
     const latest = this.#deadline.lostAt - waitMs;
     return Math.max(oldest.now + waitMs, Math.min(oldest.now + timeoutFactor * waitMs, latest));
   }
@@ -133,7 +158,8 @@ export class KeptLease implements HeldLease {
     this.#renewTimer?.cancel();
     this.#lossTimer?.cancel();
     this.#riskTimer?.cancel();
-    this.#renewTimer = this.#clock.setTimer(renew, Math.max(0, this.#deadline.renewAt - now));
+    const renewAt = this.#isBindingPending ? now : this.#deadline.renewAt;
+    this.#renewTimer = this.#clock.setTimer(renew, Math.max(0, renewAt - now));
     this.#awaitLoss();
     const riskAt = this.#deadline.renewAt + this.#deadline.ttlMs / 3;
     this.#riskTimer = this.#clock.setTimer(() => this.#events.onRisk(this.remainingMs), Math.max(0, riskAt - now));
@@ -152,20 +178,33 @@ export class KeptLease implements HeldLease {
     }, leftMs);
   }
 
-  sent(): void {
+  /** Returns the request for a renewal that is sent now. */
+  nextRenewal(): Uint8Array {
     this.#unanswered.push(momentOf(this.#clock));
+    return keepAliveMessage(this.id, this.#binding?.next());
+  }
+
+  /** Starts the grace period if the lease was bound to the stream that has just broken. */
+  disconnected(): void {
+    if (this.#isOver || this.#binding?.mayBeBound !== true) return;
+    const at = momentOf(this.#clock);
+    this.#deadline.disconnectedAt = at;
+    this.#lossTimer?.cancel();
+    this.#awaitLoss();
+    this.#events.onDisconnected?.(at);
   }
 
   /** Forgets the pending renewals, because their stream has ended. */
   streamLost(): void {
     this.#unanswered = [];
+    this.#binding?.streamLost();
   }
 
   /**
    * Handles a renewal response. The lease's deadline is counted from the send time of the oldest unanswered renewal.
    * That is safe: if the response belongs to a later renewal, the deadline is only too early.
    */
-  answered({ ttlMs, clusterId }: Pick<Renewed, 'ttlMs' | 'clusterId'>): void {
+  answered({ ttlMs, clusterId, epoch }: Omit<Renewed, 'id'>): void {
     const sent = this.#unanswered.shift();
     if (sent === undefined || this.#isOver) return;
     // A different cluster ID means a restored or different cluster. The lease may exist there, but without the locks
@@ -174,7 +213,13 @@ export class KeptLease implements HeldLease {
     if (ttlMs === 0 || isElsewhere) return this.lose();
     const marginMs = this.remainingMs;
     this.#deadline.renewed(sent, ttlMs);
+    // A response after the end of the grace period must not be reported as a renewal.
+    if (this.isDisconnected && this.state === 'lost') return;
+    this.#deadline.disconnectedAt = undefined;
+    const binding = this.#binding?.answered(epoch);
+    this.#isBindingPending = binding === 'pending';
     this.#events.onRenewed(marginMs, sent);
+    if (binding !== undefined && binding !== 'pending') this.#events.onBinding?.(binding === 'bound');
   }
 
   lose(): void {
@@ -264,9 +309,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       this.#openSoon(0);
       return;
     }
-    lease.sent();
     this.#pending.push(lease);
-    this.#stream.send(keepAliveMessage(lease.id));
+    this.#stream.send(lease.nextRenewal());
     this.#awaitResponse(lease.responseDueAt(this.#timeoutFactor));
   }
 
@@ -302,7 +346,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#stream = stream;
     const now = this.#clock.now();
     for (const lease of this.#leases.values()) {
-      if (lease.dueAt <= now) this.#renew(lease);
+      if (lease.dueAt <= now || lease.hasBinding) this.#renew(lease);
     }
   }
 
@@ -313,12 +357,18 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     } catch {
       return this.#lost();
     }
+    if (response.id === REBIND_ID) {
+      for (const lease of this.leases) if (lease.hasBinding) this.#renew(lease);
+      return;
+    }
     this.#failures = 0;
     this.#pending.shift();
     this.#leases.get(response.id)?.answered(response);
   }
 
   #onEnd(status: CallStatus): void {
+    // A member that ends the stream itself sends its error code, and reports no disconnect to the leader.
+    if (status.quorateCode === undefined) for (const lease of this.leases) lease.disconnected();
     const { code } = faultOf(status);
     const [refused] = this.#pending;
     if (code === 'PERMISSION_DENIED' && refused !== undefined) return this.#goOnWithout(refused);
@@ -370,7 +420,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   #nextPause(): number {
     const pauseMs = this.#failures === 0 ? 0 : backoffMs(this.#failures, this.#options.random);
     this.#failures += 1;
-    return pauseMs;
+    return this.leases.some((lease) => lease.isDisconnected) ? Math.min(pauseMs, GRACE_RETRY_MS) : pauseMs;
   }
 
   /** Closes the stream and resets the backoff when no lease is left. */

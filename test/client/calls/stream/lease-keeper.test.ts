@@ -38,13 +38,16 @@ class Setup {
     random: { below: (bound) => bound - 1 },
   });
 
-  keep(id = 1n, ttlMs = 9_000): KeptLease {
+  keep(id = 1n, ttlMs = 9_000, graceMs?: number): KeptLease {
     const granted = { id: leaseIdFrom(id), sent: momentOf(this.clock), ttlMs, clusterId: this.clusterId.toString(16) };
-    return this.keeper.keep(granted, {
-      onRenewed: (marginMs) => this.events.push(`${this.clock.now()} ${id} renewed, ${marginMs} left`),
-      onRisk: (remainingMs) => this.events.push(`${this.clock.now()} ${id} at risk, ${remainingMs} left`),
-      onLost: () => this.events.push(`${this.clock.now()} ${id} lost`),
-    });
+    return this.keeper.keep(
+      { ...granted, graceMs },
+      {
+        onRenewed: (marginMs) => this.events.push(`${this.clock.now()} ${id} renewed, ${marginMs} left`),
+        onRisk: (remainingMs) => this.events.push(`${this.clock.now()} ${id} at risk, ${remainingMs} left`),
+        onLost: () => this.events.push(`${this.clock.now()} ${id} lost`),
+      },
+    );
   }
 
   asked(stream: ScriptedStream = this.members.last): readonly bigint[] {
@@ -52,9 +55,10 @@ class Setup {
   }
 
   clusterId = 7n;
+  bindingEpoch: string | undefined;
 
   answer(id: bigint, ttl = 9n, stream: ScriptedStream = this.members.last): void {
-    const answer = { header: { clusterId: this.clusterId }, ID: id, TTL: ttl };
+    const answer = { header: { clusterId: this.clusterId }, ID: id, TTL: ttl, bindingEpoch: this.bindingEpoch };
     stream.deliver(LeaseKeepAliveResponse.encode(LeaseKeepAliveResponse.fromPartial(answer)).finish());
   }
 }
@@ -250,5 +254,51 @@ describe('the lease keeper', () => {
     expect(setup.asked()).toEqual([1n]);
     setup.answer(1n, 0n);
     expect(setup.events).toEqual(['1100 1 lost']);
+  });
+});
+
+describe('a lease with releaseOnDisconnect', () => {
+  async function renewed(bindingEpoch: string | undefined): Promise<{ setup: Setup; lease: KeptLease }> {
+    const setup = Object.assign(new Setup(), { bindingEpoch });
+    const lease = setup.keep(1n, 9_000, 500);
+    await setup.clock.advance(1);
+    setup.answer(1n);
+    await setup.clock.advance(1);
+    if (bindingEpoch !== undefined) setup.answer(1n);
+    return { setup, lease };
+  }
+
+  it('tries other members without backoff after a broken stream, and is lost before the grace ends', async () => {
+    const { setup, lease } = await renewed('1.1');
+    for (let attempt = 0; attempt < 45; attempt += 1) {
+      expect([lease.state, setup.members.last.isOver]).toEqual(['held', false]);
+      setup.members.last.end();
+      await setup.clock.advance(10);
+    }
+    expect(setup.events.at(-1)).toBe('452 1 lost');
+  });
+
+  it('leaves a silent member in time to renew through the next one', async () => {
+    const { setup, lease } = await renewed('1.1');
+    setup.members.last.end();
+    await setup.clock.advance(300);
+    expect([lease.isDisconnected, setup.members.streams.length]).toEqual([true, 3]);
+    setup.answer(1n);
+    await setup.clock.advance(1_000);
+    expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
+  });
+
+  it('counts a suspend of the machine as grace', async () => {
+    const { setup, lease } = await renewed('1.1');
+    setup.members.last.end();
+    setup.clock.sleptMs = 500;
+    expect(lease.state).toBe('atRisk');
+  });
+
+  it('has no grace period if the cluster cannot bind it', async () => {
+    const { setup, lease } = await renewed(undefined);
+    setup.members.last.end();
+    await setup.clock.advance(1_000);
+    expect(lease.state).toBe('held');
   });
 });

@@ -1,0 +1,28 @@
+/** The option `releaseOnDisconnect`, which leases, locks and workers share. */
+import { checkInteger, invalid } from './numbers.js';
+import { checkOptionsStrictly } from './option-names.js';
+
+/** The option that ends a lease soon after its process has died. */
+export interface DisconnectOptions {
+  /**
+   * Ends the lease before its TTL if the client's connection closes, as when its process is killed, and the client does
+   * not renew through any member within `grace` milliseconds (100 to 60,000; `true` means 500). A live client whose
+   * connection breaks must also renew within that time, or it loses the lease. Default: false.
+   */
+  readonly releaseOnDisconnect?: boolean | { readonly grace: number } | undefined;
+}
+
+const GRACE_MS = 500;
+const GRACE_MS_MIN = 100;
+const GRACE_MS_MAX = 60_000;
+
+/** Returns the grace period in milliseconds, or undefined if the option is off. Throws INVALID_ARGUMENT. */
+export function graceOf({ releaseOnDisconnect: option }: DisconnectOptions): number | undefined {
+  if (option === undefined || option === false) return undefined;
+  if (option === true) return GRACE_MS;
+  if (typeof option !== 'object' || option === null)
+    throw invalid('releaseOnDisconnect must be a boolean or { grace }', option);
+  checkOptionsStrictly('releaseOnDisconnect', option, { grace: true });
+  checkInteger('releaseOnDisconnect.grace, in milliseconds,', option.grace, GRACE_MS_MIN, GRACE_MS_MAX);
+  return option.grace;
+}

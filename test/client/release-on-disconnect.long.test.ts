@@ -1,0 +1,174 @@
+/**
+ * Tests `releaseOnDisconnect` with real processes. The TTL exceeds every timeout here, so only a disconnect can end a
+ * lease. QUORATE_EXPLORE=1 restarts the members 20 times, with the default grace period instead of a generous one.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { type Client, connect, type ConnectOptions } from '../../client/index.js';
+import { silentLogger } from '../../client/lib/logger.js';
+import { Authority } from '../harness/certificates.js';
+import { createConfig, startServer } from '../../server/index.js';
+import { type Cluster, withCluster } from '../harness/cluster.js';
+import { quorateMain, requirePeer } from '../harness/etcd.js';
+import { isExploring, runs } from '../harness/seed.js';
+import { buildRelease, needsHistory } from '../released/old-release.js';
+
+const TTL_MS = 3_600_000;
+/** Acquires a lock, waits for the two renewals that bind its lease, and exits with code 3 when it loses the lock. */
+const HOLDER = `
+  const { endpoints, options, name, grace } = JSON.parse(process.argv[1]);
+  const { subscribe } = await import('node:diagnostics_channel');
+  const { connect } = await import(${JSON.stringify(resolve(import.meta.dirname, '../../client/dist/index.js'))});
+  let renewals = 0;
+  const bound = new Promise((done) => subscribe('quorate:lease', ({ kind }) => kind === 'leaseRenewed' && ++renewals === 2 && done()));
+  const client = await connect(endpoints, { ...options, connectTimeout: 60_000 });
+  const lock = await client.mutex(name).acquire({ ttl: ${TTL_MS}, releaseOnDisconnect: { grace } });
+  lock.signal.addEventListener('abort', () => process.exit(3));
+  await bound;
+  console.log('held');
+`;
+
+async function startHolder(
+  endpoints: readonly string[],
+  name: string,
+  options: ConnectOptions,
+  grace = 500,
+): Promise<ChildProcess> {
+  const args = [
+    '--no-warnings',
+    '--input-type=module',
+    '-e',
+    HOLDER,
+    JSON.stringify({ endpoints, options, name, grace }),
+  ];
+  const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+  onTestFinished(() => void holder.kill('SIGKILL'));
+  const [output] = await Promise.race([once(holder.stdout, 'data'), once(holder, 'exit')]);
+  expect(String(output)).toBe('held\n');
+  return holder;
+}
+
+async function connected(endpoints: readonly string[], options: ConnectOptions = {}): Promise<Client> {
+  const client = await connect(endpoints, { logger: silentLogger, timeout: 60_000, ...options });
+  onTestFinished(() => client.abandon());
+  return client;
+}
+
+const endpointsOf = ({ members }: Cluster): string[] => members.map(({ spec }) => spec.endpoint);
+
+describe.runIf(requirePeer('quorate'))('a holder', () => {
+  it.each([
+    ['builtin', 'worker'],
+    ['grpc-js', 'loop'],
+  ] as const)(
+    'keeps its lock when stopped and frees it when killed: TLS, login, %s, %s',
+    async (grpcServer, leaseRenewer) => {
+      const authority = new Authority();
+      const { certFile, keyFile } = authority.issue('member');
+      const server = await startServer(
+        createConfig({
+          'data-dir': ':memory:',
+          'listen-client-urls': 'https://127.0.0.1:0',
+          'listen-peer-urls': 'http://127.0.0.1:0',
+          'cert-file': certFile,
+          'key-file': keyFile,
+          'grpc-server': grpcServer,
+        }),
+      );
+      onTestFinished(() => server.stop());
+      const tls = { caFile: authority.certFile };
+      const { admin } = await connected(server.clientUrls, { tls });
+      await admin.roles.add('app');
+      await admin.roles.grantPermission('app', 'readwrite', { prefix: 'mutex/' });
+      for (const user of ['root', 'app']) {
+        await admin.users.add(user, 'secret');
+        await admin.users.grantRole(user, user);
+      }
+      await admin.auth.enable();
+      const options = { tls, auth: { user: 'app', password: 'secret' } };
+      const holder = await startHolder(server.clientUrls, 'a', { ...options, leaseRenewer });
+      const mutex = (await connected(server.clientUrls, options)).mutex('a');
+      holder.kill('SIGSTOP');
+      await delay(1_500);
+      expect(await mutex.tryAcquire()).toBeNull();
+      const killedAt = performance.now();
+      holder.kill('SIGKILL');
+      await mutex.acquire({ timeout: isExploring ? 1_000 : 60_000 });
+      expect(performance.now() - killedAt).toBeGreaterThanOrEqual(500);
+    },
+  );
+
+  it('is counted in a metric when killed, and gives up its lock when its only member is killed', () =>
+    withCluster({ program: 'quorate', size: 1 }, async (cluster) => {
+      const endpoints = endpointsOf(cluster);
+      const survivor = await startHolder(endpoints, 'a', { leaseRenewer: 'worker' });
+      (await startHolder(endpoints, 'b', {})).kill('SIGKILL');
+      const metrics = async (): Promise<string> => (await fetch(`http://${endpoints[0]}/metrics`)).text();
+      await expect.poll(metrics).toContain('\nquorate_leases_disconnected_total 1\n');
+      cluster.members[0]?.kill();
+      await expect.poll(() => survivor.exitCode).toBe(3);
+    }));
+
+  it('keeps its lock through rolling restarts and leader kills', () =>
+    withCluster({ program: 'quorate' }, async (cluster) => {
+      const endpoints = endpointsOf(cluster);
+      const grace = isExploring ? 500 : 30_000;
+      const renewers = ['loop', 'loop', 'worker'] as const;
+      const holders = await Promise.all(
+        renewers.map((leaseRenewer, at) => startHolder(endpoints, `${at}`, { leaseRenewer }, grace)),
+      );
+      const client = await connected(endpoints);
+      for (let round = 1; round <= runs({ always: 1, exploring: 20 }); round += 1) {
+        for (const member of cluster.members) {
+          await member.stop();
+          await member.start();
+          await cluster.untilSettled();
+        }
+        const { leader } = await cluster.untilSettled();
+        leader.kill();
+        await leader.exited();
+        await cluster.untilLeadership();
+        await leader.start();
+        await cluster.untilSettled();
+        for (const [at, { exitCode }] of holders.entries())
+          expect([round, exitCode, await client.mutex(`${at}`).tryAcquire()]).toEqual([round, null, null]);
+      }
+      if (!isExploring) return;
+      for (const [at, holder] of holders.entries()) {
+        holder.kill('SIGKILL');
+        await client.mutex(`${at}`).acquire({ timeout: 1_000 });
+      }
+    }));
+});
+
+describe('the client warns that the TTL applies', () => {
+  async function expectWarning(endpoint = ''): Promise<void> {
+    const warnings: string[] = [];
+    const client = await connected([endpoint], {
+      logger: { ...silentLogger, warn: (text) => void warnings.push(text) },
+    });
+    const lease = await client.lease.grant({ ttl: TTL_MS, releaseOnDisconnect: true });
+    await expect.poll(() => warnings.join()).toContain('releaseOnDisconnect has no effect');
+    expect(lease.state).toBe('held');
+    await client.close();
+  }
+
+  it.runIf(requirePeer('etcd 3.4'))('on etcd', () =>
+    withCluster({ program: 'etcd 3.4', size: 1 }, (cluster) => expectWarning(endpointsOf(cluster)[0])),
+  );
+
+  it.runIf(requirePeer('quorate') && needsHistory())('on an older member, and in front of an older leader', async () =>
+    withCluster({ program: 'quorate', main: await buildRelease('66fa5c96') }, async (cluster) => {
+      const [upgraded] = cluster.members;
+      do {
+        await upgraded?.stop();
+        await cluster.untilLeadership();
+        await upgraded?.start(quorateMain);
+      } while ((await cluster.untilSettled()).leader === upgraded);
+      for (const endpoint of endpointsOf(cluster)) await expectWarning(endpoint);
+    }),
+  );
+});
