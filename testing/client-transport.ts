@@ -8,6 +8,7 @@ import type {
   UnaryDone,
   UnaryOptions,
 } from '../client/transport/transport.js';
+import { readKeepAliveResponse } from '../client/wire/lease-wire.js';
 import { serverFrame } from '../client/wire/server-frames.js';
 import type { Random } from '../server/lib/random.js';
 import type { InProcessServer } from '../server/rpc/call/in-process.js';
@@ -27,6 +28,7 @@ export interface ClientTransportParts {
 }
 
 const SESSION = '/quorate.v1.Session/Exchange';
+const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive';
 /** The number of unread frames at which a member stops writing to a stream. */
 const WINDOW_FRAMES = 64;
 const TIMED_OUT: CallStatus = { name: 'DEADLINE_EXCEEDED', text: 'the deadline passed', wasSent: true };
@@ -37,6 +39,8 @@ export class ClientTransport implements Transport {
   onReplyLost: (() => void) | undefined;
   readonly #parts: ClientTransportParts;
   readonly #streams = new Map<ClientStream, { readonly address: string }>();
+  /** The keepalive streams of leases with `releaseOnDisconnect`, for which a close and a silence differ in effect. */
+  readonly #bound = new WeakSet<ClientStream>();
 
   constructor(parts: ClientTransportParts) {
     this.#parts = parts;
@@ -55,7 +59,11 @@ export class ClientTransport implements Transport {
 
   /** Breaks the streams to the members from which this process is cut off. */
   breakCutStreams(): void {
-    for (const [stream, { address }] of [...this.#streams]) if (this.#parts.isCutOff(address)) stream.break();
+    for (const [stream, { address }] of [...this.#streams]) {
+      if (!this.#parts.isCutOff(address)) continue;
+      if (this.#bound.has(stream)) stream.breakSilently();
+      else stream.break();
+    }
   }
 
   /** Cancels a pending loss of a reply, and lets the client notice the streams that broke without notice. */
@@ -69,7 +77,10 @@ export class ClientTransport implements Transport {
   }
 
   processEnded(): void {
-    for (const stream of [...this.#streams.keys()]) stream.clientEnded();
+    for (const stream of [...this.#streams.keys()]) {
+      if (this.#bound.has(stream)) stream.disconnect();
+      stream.clientEnded();
+    }
   }
 
   /** Sends a unary call as a stream with one message in each direction, as gRPC does. */
@@ -123,6 +134,10 @@ export class ClientTransport implements Transport {
       time.soon(onReplyLost);
       return true;
     };
+    const onMessage = (bytes: Uint8Array): void => {
+      if (method === KEEP_ALIVE && readKeepAliveResponse(bytes).epoch !== undefined) this.#bound.add(stream);
+      handler.onMessage(bytes);
+    };
     const onEnd = (status: CallStatus): void => {
       this.#streams.delete(stream);
       handler.onEnd(status);
@@ -130,7 +145,7 @@ export class ClientTransport implements Transport {
     const stream: ClientStream = new ClientStream(
       method,
       metadata,
-      { onMessage: (bytes) => handler.onMessage(bytes), onEnd },
+      { onMessage, onEnd },
       {
         ...{
           time,
@@ -154,13 +169,19 @@ export class ClientTransport implements Transport {
 }
 
 function serveStream(server: InProcessServer, method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {
+  let isDisconnected = false;
   const stream = server.stream(method, metadata, {
+    isDisconnected: () => isDisconnected,
     onMessage: (bytes) => {
       if (!outlet.write(Buffer.from(bytes))) stream.pause();
     },
     onEnd: (status) => outlet.end(status),
   });
-  return { receive: (frame) => stream.send(frame), drained: () => stream.resume(), gone: () => stream.cancel() };
+  const gone = (isDisconnect = false): void => {
+    isDisconnected ||= isDisconnect;
+    stream.cancel();
+  };
+  return { receive: (frame) => stream.send(frame), drained: () => stream.resume(), gone };
 }
 
 function serveUnary(

@@ -123,6 +123,8 @@ export class MemberHost implements TestMember {
       serving?.server.drain();
       await Promise.all([serving?.node.handOver(), serving?.services.stop()]);
       await serving?.node.stop();
+      // Like a real member, let the final statuses of the streams leave before the connections close.
+      await new Promise<void>((resolve) => current.process.setTimer(resolve, 1));
     };
     await scheduler.advanceUntil(stop(), CHANGE_MS_MAX);
     if (this.#current === current) this.#end(current, 'stops');

@@ -25,8 +25,8 @@ export interface ServedStream {
   receive(frame: Buffer): void;
   /** Signals that the flow-control window has room again. */
   drained(): void;
-  /** Signals that the client has disconnected. */
-  gone(): void;
+  /** Signals the end of the stream. `isDisconnect` means a FIN or RST, as opposed to a cancellation or a timeout. */
+  gone(isDisconnect?: boolean): void;
 }
 
 /** The operations through which a member writes to and controls a stream. */
@@ -80,6 +80,8 @@ export class ClientStream implements Stream {
   #isClosed = false;
   /** The connection is broken and delivers no more frames. */
   #isBroken = false;
+  /** A close is on its way to the member, and a later cancellation cannot overtake it. */
+  #isDisconnecting = false;
   /** Arrival time of the latest frame in each direction. Later frames never arrive before it. */
   readonly #arrivals = { up: 0, down: 0 };
   #isMemberPaused = false;
@@ -100,6 +102,10 @@ export class ClientStream implements Stream {
 
   get member(): StreamMember | undefined {
     return this.#member;
+  }
+
+  get isIntact(): boolean {
+    return !this.#isBroken && !this.#isClosed;
   }
 
   // Client side
@@ -188,6 +194,28 @@ export class ClientStream implements Stream {
     this.#notifyMember(this.#parts.random.below(3) > 0 ? 0 : this.#keepaliveMs());
   }
 
+  /** Breaks the connection without a notice to either end, as a partition does. Both ends detect it by keepalive pings. */
+  breakSilently(): void {
+    if (this.#isBroken) return;
+    this.#isBroken = true;
+    this.#parts.over(this);
+    this.#pingLater();
+    this.#notifyMember(this.#keepaliveMs());
+  }
+
+  /**
+   * Closes the member's side of an intact connection, as a proxy or the kernel of a killed client does. The member
+   * receives the close after `afterMs`. The client detects it only by a ping or through `notifyIfBroken`.
+   */
+  disconnect(afterMs = 0): void {
+    if (!this.isIntact) return;
+    this.#isBroken = true;
+    this.#parts.note('is closed toward its member');
+    this.#isDisconnecting = true;
+    this.#pingLater();
+    this.#notifyMember(afterMs, true);
+  }
+
   /** Ends the stream for the client if the connection is broken, as a keepalive ping would later. */
   notifyIfBroken(): void {
     if (this.#isBroken) this.#transmit('down', () => this.#notifyClient(BROKEN));
@@ -251,10 +279,11 @@ export class ClientStream implements Stream {
     });
   }
 
-  #notifyMember(afterMs: number): void {
+  #notifyMember(afterMs: number, isDisconnect = false): void {
+    if (this.#isDisconnecting && !isDisconnect) return;
     this.#parts.time.after(afterMs, () => {
       this.#transmit('up', () => {
-        this.#member?.process.run(() => this.#served?.gone());
+        this.#member?.process.run(() => this.#served?.gone(isDisconnect));
         this.#parts.over(this);
       });
     });

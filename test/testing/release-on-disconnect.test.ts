@@ -1,0 +1,118 @@
+/** Tests `releaseOnDisconnect` through the public API, on the test cluster. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { z } from 'zod';
+import type { Client, DisconnectOptions } from '../../client/index.js';
+import { type TestCluster, testCluster } from '../../testing/index.js';
+
+const ON = { releaseOnDisconnect: true } as const;
+const forever = (): Promise<never> => new Promise(() => undefined);
+
+async function start(options = {}) {
+  const cluster = await testCluster(options);
+  onTestFinished(() => cluster.close());
+  const holder = await cluster.connect('holder', { strictOptions: true });
+  const other = await cluster.connect('other');
+  const isFree = async (name = 'a') => (await cluster.advanceUntil(other.mutex(name).tryRun(() => 0))).acquired;
+  return { cluster, holder, other, isFree };
+}
+
+type Hold = (client: Client, work: () => Promise<never>, options: DisconnectOptions) => Promise<unknown>;
+const RECIPES: Readonly<Record<string, Hold>> = {
+  mutex: (client, work, options) => client.mutex('a').run(work, options),
+  semaphore: (client, work, options) => client.semaphore('a', { permits: 1 }).run(work, options),
+  'read-write lock': (client, work, options) => client.rwLock('a').run('write', work, options),
+  'multi-lock': (client, work, options) => client.multiLock(['a', 'b']).run(work, options),
+  election: (client, work, options) => client.election('a').lead(work, options),
+  partition: (client, work, options) => client.partitions('a', { count: 1 }).run(work, options),
+  job: (client, work, options) => client.queue('a', { value: z.string() }).process(work, options),
+  feed: (client, work, options) => client.feed('a', { prefix: 'k' }).consume(work, options),
+};
+
+describe.each(Object.entries(RECIPES))('a %s', (_, hold) => {
+  it('moves to another process one grace period after a kill', async () => {
+    const { cluster, other } = await start();
+    await other.queue('a', { value: z.string() }).add('job');
+    await other.kv.put('k', 'v');
+    const started: string[] = [];
+    for (const name of ['first', 'second']) {
+      const work = (): Promise<never> => {
+        started.push(name);
+        return forever();
+      };
+      cluster.spawn(name, (client) => hold(client, work, ON), { strictOptions: true });
+      await cluster.advance(1_000);
+    }
+    cluster.kill('first');
+    await cluster.advance(390);
+    expect(started).toEqual(['first']);
+    await cluster.advance(400);
+    expect(started).toEqual(['first', 'second']);
+  });
+
+  it('rejects an invalid grace', async () => {
+    const { holder } = await start({ members: 1 });
+    await expect(hold(holder, forever, { releaseOnDisconnect: { grace: 5 } })).rejects.toThrow('100 to 60000, not 5');
+  });
+});
+
+it('a kill right after the calls ends only the leases that have the option, each after its own grace', async () => {
+  const { cluster, holder, other, isFree } = await start();
+  await holder.registry('api').register({ id: '1', address: 'api:1', ...ON });
+  await holder.mutex('plain').acquire();
+  await holder.mutex('slow').acquire({ releaseOnDisconnect: { grace: 2_000 } });
+  const cached = holder.mutex('a', { keepFor: 5_000 });
+  await cached.run(() => 0);
+  await cached.acquire(ON);
+  cluster.kill(holder);
+  await cluster.advance(600);
+  expect(await other.kv.get('registry/api/1')).toBeNull();
+  expect([await isFree('a'), await isFree('slow'), await isFree('plain')]).toEqual([true, false, false]);
+  await cluster.advance(1_500);
+  expect([await isFree('slow'), await isFree('plain')]).toEqual([true, false]);
+});
+
+const FAULTS: Readonly<Record<string, (cluster: TestCluster) => unknown>> = {
+  'a pause of its holder': (cluster) => cluster.pause('holder'),
+  'a partition of its holder': (cluster) => cluster.isolate('holder'),
+  'a frozen leader': (cluster) => cluster.pause(cluster.leader),
+  'a partition of the leader': (cluster) => cluster.isolate(cluster.leader),
+  'a crash of the leader': (cluster) => cluster.leader.crash(),
+  'a crash of a follower': (cluster) => cluster.members.find((member) => member !== cluster.leader)?.crash(),
+  'a shutdown of all members': (cluster) => Promise.all(cluster.members.map((member) => member.stop())),
+};
+
+it.each(Object.entries(FAULTS))('a lock survives %s, and is still released after a later kill', async (_, inject) => {
+  for (let seed = 1; seed <= 6; seed += 1) {
+    const { cluster, holder, isFree } = await start({ seed });
+    const lock = await holder.mutex('a').acquire({ ttl: 60_000, ...ON });
+    await inject(cluster);
+    await cluster.advance(3_000);
+    await cluster.recover();
+    await cluster.advance(2_000);
+    expect([seed, lock.state, await isFree()]).toEqual([seed, 'held', false]);
+    cluster.kill(holder);
+    await cluster.advance(600);
+    expect([seed, await isFree()]).toEqual([seed, true]);
+    await cluster.close();
+  }
+});
+
+it('a holder whose connection breaks is in jeopardy, and loses the lock if it cannot renew', async () => {
+  const { cluster, holder } = await start({ members: 1 });
+  const lock = await holder.mutex('a').acquire({ releaseOnDisconnect: { grace: 5_000 } });
+  await cluster.leader.crash();
+  await cluster.advance(10);
+  expect(lock.state).toBe('jeopardy');
+  await cluster.advance(4_500);
+  expect(lock.signal.reason).toMatchObject({ code: 'GRANT_LOST' });
+});
+
+it('rejects a malformed option, and one that the given lease does not have', async () => {
+  const { holder } = await start({ members: 1 });
+  for (const releaseOnDisconnect of [500, 'true', null, {}, { grace: 60_001 }, { grace: 500, ms: 1 }] as never[])
+    await expect(holder.lease.grant({ ttl: 5_000, releaseOnDisconnect })).rejects.toMatchObject({
+      code: 'INVALID_ARGUMENT',
+    });
+  const lease = await holder.lease.grant({ ttl: 5_000 });
+  await expect(holder.mutex('a').acquire({ lease, ...ON })).rejects.toThrow('pass it to client.lease.grant');
+});
