@@ -4,6 +4,7 @@ import { firstSeed, runs } from '../harness/seed.js';
 import { runPlan } from './bundled.js';
 import { drawPlan } from './plan/draw-plan.js';
 import { REFUSAL_SEEDS } from './plan/draw-refusals.js';
+import { DISCONNECT_SEEDS_FROM } from './plan/draw-recipes.js';
 import type { Plan } from './plan/plan-types.js';
 
 const RUNS = runs({ always: 2, exploring: 20 });
@@ -62,4 +63,12 @@ it.each<{ name: string; plan: Partial<Plan>; covers: readonly string[] }>([
 it.each([3, 5])('a cluster of %i members passes all checks with refused peer connections', async (voters) => {
   const { violation } = await runPlan({ ...drawPlan(REFUSAL_SEEDS.from), ...BASE, voters, faultyMs: 4000 });
   expect(violation).toBeUndefined();
+});
+
+it('leases with releaseOnDisconnect pass all checks under one-sided closes and late notices', async () => {
+  const plan = { ...drawPlan(DISCONNECT_SEEDS_FROM), ...BASE, voters: 3, recipeClients: 6, faultyMs: 20_000 };
+  const { violation, counts } = await runPlan(plan);
+  expect(violation).toBeUndefined();
+  for (const name of ['keepalive one-sided closes', 'keepalive late notices', 'handovers checked after a kill'])
+    expect(counts[name], name).toBeGreaterThan(0);
 });

@@ -1,11 +1,11 @@
 /** The kinds of runs that can expose a mutant. The search skips other seeds, which would not reach the mutated code. */
 import { drawFullStore, FULL_STORE_SEEDS, type FullStore } from '../plan/draw-full-store.js';
 import { drawQuotaBytes } from '../plan/draw-quota.js';
-import { MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
 import { RELEASE_OP_SEEDS } from '../plan/draw-release-ops.js';
+import { DISCONNECT_SEEDS_FROM, MIRROR_SEEDS_FROM, RECIPE_SEEDS, WORK_SEEDS_FROM } from '../plan/draw-recipes.js';
 import type { FaultKind } from '../plan/plan-types.js';
 import { drawWorkMix, type WorkMix } from '../recipes/work-process.js';
-import { type Condition, strong } from './conditions.js';
+import { type Condition, faultsUpTo, strong } from './conditions.js';
 
 /** The plan's counts of clients that a run may lack. Key-value clients are in every run. */
 export const OPTIONAL_CLIENTS = [
@@ -59,6 +59,11 @@ export const MIRRORS: Focus = {
   from: MIRROR_SEEDS_FROM,
   needs: strong('partitionSymmetric', 'messageDelay'),
 };
+
+export function disconnectsWith(...faults: readonly FaultKind[]): Focus {
+  const needs: Condition = (plan) => plan.voters <= 3 && faultsUpTo(3)(plan) && strong(...faults)(plan);
+  return { from: DISCONNECT_SEEDS_FROM, isNarrow: true, needs };
+}
 
 export function workWith(recipe: WorkMix['recipes'][number], ...faults: readonly FaultKind[]): Focus {
   const needs: Condition = (plan) =>

@@ -1,6 +1,7 @@
 /** All mutants of the simulator, in the order in which they are reported. */
 import { CRON_MUTANTS } from './cron-mutants.js';
 import { EARLY_ELECTION_MUTANTS } from './early-election-mutants.js';
+import { DISCONNECT_MUTANTS } from './disconnect-mutants.js';
 import * as FOCUS from './focus.js';
 import { FULL_STORE_MUTANTS } from './full-store-mutants.js';
 import { GRANT_MUTANTS } from './grant-mutants.js';
@@ -29,6 +30,7 @@ export const MUTANTS: readonly FocusedMutant[] = [
   ...focused(STORAGE_MUTANTS, FOCUS.REPLICATION),
   ...focused(STATE_MUTANTS, FOCUS.REPLICATION),
   ...focused(LEASE_MUTANTS, FOCUS.LEASES),
+  ...focused(DISCONNECT_MUTANTS, FOCUS.disconnectsWith()),
   ...focused(LEVEL_MUTANTS, FOCUS.RELEASES),
   ...focused(MEMBERSHIP_MUTANTS, FOCUS.DISK_LOSS),
   ...focused(WATCH_MUTANTS, FOCUS.WATCHES),

@@ -4,11 +4,17 @@ import { isFullStoreSeed } from './draw-full-store.js';
 import type { Plan } from './plan-types.js';
 
 export const RECIPE_SEEDS = { from: 4_270_000_000, to: 4_280_000_000 } as const;
+/** From this recipe seed up to WORK_SEEDS_FROM, the clients only hold leases with `releaseOnDisconnect`. */
+export const DISCONNECT_SEEDS_FROM = 4_274_000_000;
 /** From this recipe seed up to MIRROR_SEEDS_FROM, the clients use registries, partitions, queues and feeds. */
 export const WORK_SEEDS_FROM = 4_275_000_000;
 /** From this recipe seed on, the clients only use mirrors, and are busier. */
 export const MIRROR_SEEDS_FROM = 4_279_000_000;
 const FAULTY_MS = { from: 8_000, to: 20_000 } as const;
+
+export function isDisconnectSeed(seed: number): boolean {
+  return seed >= DISCONNECT_SEEDS_FROM && seed < WORK_SEEDS_FROM;
+}
 
 export function isWorkSeed(seed: number): boolean {
   return seed >= WORK_SEEDS_FROM && seed < MIRROR_SEEDS_FROM;

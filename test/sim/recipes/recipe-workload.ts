@@ -4,10 +4,11 @@
  * compare what the processes saw with the log.
  */
 import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
-import { isWorkSeed, MIRROR_SEEDS_FROM } from '../plan/draw-recipes.js';
+import { isDisconnectSeed, isWorkSeed, MIRROR_SEEDS_FROM } from '../plan/draw-recipes.js';
 import type { Plan } from '../plan/plan-types.js';
 import { between, pick, pickSome } from '../workload/draw.js';
 import type { MakeWorkload, Workload, WorkloadPorts } from '../world/workload-ports.js';
+import { makeDisconnectWorkload } from './disconnect-workload.js';
 import { DRAIN_MS, FULL_DEPTH_MAX, FullStoreProcess } from './full-store-process.js';
 import { type Process, ProcessPool } from './process-pool.js';
 import { RecipeChecks } from './recipe-checks.js';
@@ -18,6 +19,7 @@ import { drawWorkMix, WorkProcess } from './work-process.js';
 const LIVES_MS = [5_000, 15_000, 60_000] as const;
 
 export const makeRecipeWorkload: MakeWorkload = (plan, ports) => {
+  if (isDisconnectSeed(plan.seed)) return makeDisconnectWorkload(plan, ports);
   const store = drawFullStore(plan.seed);
   if (store !== undefined) return fullStore(plan, ports, store);
   return (isWorkSeed(plan.seed) ? work : data)(plan, ports);

@@ -1,0 +1,79 @@
+/** Mutants of `releaseOnDisconnect`. */
+import { disconnectsWith } from './focus.js';
+import type { Mutant } from './mutant.js';
+
+export const DISCONNECT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'late disconnect notice accepted',
+    hazard: 'The close of an old connection ends a lease that was renewed through a new one.',
+    replacements: [{ file: 'node/lease/disconnects.ts', find: ' || sequence < newest.sequence', replace: '' }],
+  },
+  {
+    name: 'disconnect notice of another epoch accepted',
+    hazard: 'A leader that has no record of the newest renewal believes a late notice.',
+    replacements: [
+      {
+        file: 'node/lease/disconnects.ts',
+        find: 'newest?.epoch !== epoch || sequence < newest.sequence',
+        replace: 'newest !== undefined && sequence < newest.sequence',
+      },
+    ],
+  },
+  {
+    name: 'renewal does not cancel the grace',
+    hazard: 'A client that reconnects in time loses its lease.',
+    replacements: [
+      {
+        file: 'node/lease/disconnects.ts',
+        find: 'binding.sequence;\n      this.#cancelGrace(id);',
+        replace: 'binding.sequence;',
+      },
+    ],
+  },
+  {
+    name: 'unbound renewal keeps the binding',
+    hazard: 'A client that reconnects through an older member loses its lease.',
+    replacements: [
+      { file: 'node/lease/disconnects.ts', find: 'if (this.#newest.size > 0) this.forget(id);', replace: '' },
+    ],
+  },
+  {
+    name: 'grace ends early',
+    hazard: 'The lease expires while its client still relies on it.',
+    replacements: [{ file: 'node/lease/disconnects.ts', find: ' + graceMs);', replace: ' + graceMs / 2);' }],
+  },
+  {
+    name: 'every end of a stream is a disconnect',
+    focus: disconnectsWith('partitionSymmetric'),
+    hazard: 'A timeout, or a move to another member, ends the lease.',
+    replacements: [
+      { file: 'rpc/lease/keep-alive-stream.ts', find: 'close(isDisconnect)', replace: 'close(isDisconnect || true)' },
+    ],
+  },
+  {
+    name: 'no new binding after a leader change',
+    focus: disconnectsWith('leaderTransfer'),
+    hazard: 'A killed client keeps its lease for the whole TTL.',
+    replacements: [{ file: 'rpc/lease/keep-alive-stream.ts', find: 'this.#needsRebind = true;', replace: '' }],
+  },
+  {
+    name: 'client ignores its grace',
+    focus: disconnectsWith('partitionSymmetric'),
+    hazard: 'A disconnected client relies on a lease that has expired.',
+    replacements: [
+      { file: 'client/calls/stream/lease-keeper.ts', find: 'this.#deadline.disconnectedAt = at;', replace: '' },
+    ],
+  },
+  {
+    name: 'client counts a shutdown as a disconnect',
+    focus: disconnectsWith('gracefulStop'),
+    hazard: 'The restart of a member costs a live client its lease.',
+    replacements: [
+      {
+        file: 'client/calls/stream/lease-keeper.ts',
+        find: 'if (status.quorateCode === undefined) for',
+        replace: 'for',
+      },
+    ],
+  },
+];
