@@ -55,6 +55,7 @@ const expected: Record<string, () => number[]> = {
   'Requests in flight per member': () => [LIMITS.proposalsMax, LIMITS.readsMax],
   'Keys written by one request': () => [REQUEST_WRITES_MAX, REQUEST_WRITE_BYTES_MAX],
   Leases: () => [constant('member/lease-member', 'LEASES_MAX')],
+  'Leases with release on disconnect': () => [LIMITS.boundLeasesMax, LIMITS.leaseGracesMax],
   'Keys attached to one lease': () => [LEASE_KEYS_MAX, LEASE_KEY_BYTES_MAX],
   'Keys selected by one read': () => [constant('member/range-reader', 'RANGE_KEYS_MAX')],
   'Response size': () => [constant('rpc/call/request-limiter', 'answerBytesMax')],
