@@ -121,12 +121,16 @@ describe.runIf(requirePeer('quorate'))('a holder', () => {
         renewers.map((leaseRenewer, at) => startHolder(endpoints, `${at}`, { leaseRenewer }, grace)),
       );
       const client = await connected(endpoints);
+      const firstId =
+        (await client.admin.members.list()).find(({ name }) => name === cluster.members[0]?.name)?.id ?? '';
       for (let round = 1; round <= runs({ always: 1, exploring: 20 }); round += 1) {
         for (const member of cluster.members) {
           await member.stop();
           await member.start();
           await cluster.untilSettled();
         }
+        // The restarts have moved all keepalive streams to the first member. Its death as the leader is the hardest case.
+        await client.admin.members.moveLeader(firstId);
         const { leader } = await cluster.untilSettled();
         leader.kill();
         await leader.exited();

@@ -142,13 +142,14 @@ export class KeptLease implements HeldLease {
   /**
    * Returns the time at which to fail over if the oldest pending renewal still has no response, or Infinity if none is
    * pending. `timeoutFactor` multiplies the response timeout, but the extension is capped so that there is still time
-   * to try another member before the lease is lost.
+   * to try another member before the lease is lost. In a grace period, a member that has sent nothing (`isSilent`) gets
+   * only half of that period. Any other member is probably waiting for an election, which a failover would not speed up.
    */
-  responseDueAt(timeoutFactor: number): number {
+  responseDueAt(timeoutFactor: number, isSilent: boolean): number {
     const oldest = this.#unanswered[0];
     if (oldest === undefined) return Infinity;
     const waitMs = responseTimeoutMs(this.ttlMs);
-    if (this.isDisconnected) return oldest.now + Math.min(waitMs, (this.#binding?.graceMs ?? Infinity) / 2);
+    if (this.isDisconnected && isSilent) return oldest.now + Math.min(waitMs, (this.#binding?.graceMs ?? Infinity) / 2);
     const latest = this.#deadline.lostAt - waitMs;
     return Math.max(oldest.now + waitMs, Math.min(oldest.now + timeoutFactor * waitMs, latest));
   }
@@ -244,6 +245,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   readonly #leases = new Map<LeaseId, KeptLease>();
   #stream: Stream | undefined;
   #member = '';
+  /** The connection's count of received bytes when the stream was opened. */
+  #bytesAtOpen: number | undefined;
   /** The leases whose renewals have no response on the current stream. The member responds in this order. */
   #pending: KeptLease[] = [];
   #failures = 0;
@@ -311,7 +314,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     }
     this.#pending.push(lease);
     this.#stream.send(lease.nextRenewal());
-    this.#awaitResponse(lease.responseDueAt(this.#timeoutFactor));
+    this.#awaitResponse(lease.responseDueAt(this.#timeoutFactor, true));
   }
 
   verify(lease: KeptLease): void {
@@ -344,6 +347,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       },
     });
     this.#stream = stream;
+    this.#bytesAtOpen = connectionTo(this.#member).bytesReceived;
     const now = this.#clock.now();
     for (const lease of this.#leases.values()) {
       if (lease.dueAt <= now || lease.hasBinding) this.#renew(lease);
@@ -405,7 +409,11 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   #checkResponseTimeouts(): void {
     const timeoutFactor = this.#timeoutFactor;
-    const soonest = this.leases.reduce((least, lease) => Math.min(least, lease.responseDueAt(timeoutFactor)), Infinity);
+    const isSilent = this.#options.connectionTo(this.#member).bytesReceived === this.#bytesAtOpen;
+    const soonest = this.leases.reduce(
+      (least, lease) => Math.min(least, lease.responseDueAt(timeoutFactor, isSilent)),
+      Infinity,
+    );
     this.#responseDueAt = Infinity;
     if (soonest <= this.#clock.now()) this.#lost();
     else this.#awaitResponse(soonest);

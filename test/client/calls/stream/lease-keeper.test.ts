@@ -288,6 +288,17 @@ describe('a lease with releaseOnDisconnect', () => {
     expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
   });
 
+  it('stays with a reachable member whose response takes most of the grace', async () => {
+    const { setup, lease } = await renewed('1.1');
+    setup.members.last.end();
+    await setup.clock.advance(10);
+    const { last } = setup.members;
+    setup.members.bytesReceived += 9;
+    await setup.clock.advance(400);
+    setup.answer(1n, 9n, last);
+    expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
+  });
+
   it('counts a suspend of the machine as grace', async () => {
     const { setup, lease } = await renewed('1.1');
     setup.members.last.end();
