@@ -57,6 +57,11 @@ interface MethodDescriptor {
  * Quorate's extensions to etcd's messages, and their types. Field numbers start at 1000, and etcd clients skip them.
  */
 const extensions = [
+  'message etcdserverpb.LeaseKeepAliveRequest 1000 binding etcdserverpb.LeaseBinding in _binding',
+  'message etcdserverpb.LeaseKeepAliveResponse 1000 binding_epoch string in _binding_epoch',
+  'message etcdserverpb.LeaseBinding 1 grace_ms uint32',
+  'message etcdserverpb.LeaseBinding 2 sequence uint64',
+  'message etcdserverpb.LeaseBinding 3 epoch string',
   'message mvccpb.Event 1000 delete_cause mvccpb.Event.DeleteCause',
   'enum mvccpb.Event.DeleteCause 0 DELETE_CAUSE_UNSPECIFIED',
   'enum mvccpb.Event.DeleteCause 1 DELETE_CAUSE_DELETE',

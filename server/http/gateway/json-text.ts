@@ -113,7 +113,7 @@ function fieldText(field: DescField): FieldText {
   return {
     label: `${JSON.stringify(field.name)}:`,
     isList,
-    skipped: isList || field.oneof !== undefined ? undefined : zero,
+    skipped: isList || field.oneof !== undefined || field.proto.proto3Optional ? undefined : zero,
     read,
     message: field.message,
   };
