@@ -8,12 +8,21 @@ import { fileURLToPath } from 'node:url';
 import { percentile } from '../e2e/figures.js';
 import { openClient } from './clients.js';
 import type { Measurement, Run } from './compare.js';
-import type { BenchClient, KeyValues, Target } from './contender.js';
+import {
+  type BenchClient,
+  type Counters,
+  type KeyValues,
+  type LockSettings,
+  type Target,
+  TTL_SECONDS,
+} from './contender.js';
 import { RemoteProcess, serve } from './remote-process.js';
 
 export interface Work {
-  /** Each caller has its own key or lock, except with `shared lock`. A lock operation is an acquire and a release. */
-  readonly operation: 'put' | 'get' | 'lock' | 'cached lock' | 'shared lock';
+  /** A lock operation is an acquire and a release. For the increments, see `Counters`. */
+  readonly operation: 'put' | 'get' | 'lock' | 'cached lock' | 'increment' | 'increment, then release';
+  /** The lock or counter that all callers use. By default, each caller has its own key or lock. */
+  readonly sharedName?: string;
   /** The number of clients, each with its own connection. */
   readonly clients: number;
   /** The number of callers per client. */
@@ -23,7 +32,7 @@ export interface Work {
 type Request =
   | { readonly kind: 'open'; readonly target: Target; readonly work: Work }
   | { readonly kind: 'measure'; readonly seconds: number }
-  | { readonly kind: 'acquire'; readonly ttlSeconds: number; readonly releases: boolean }
+  | { readonly kind: 'acquire'; readonly settings: LockSettings; readonly releases: boolean }
   | { readonly kind: 'close' };
 
 interface Caller {
@@ -32,7 +41,6 @@ interface Caller {
 }
 
 const VALUE = Buffer.alloc(256, 'v');
-const TTL_SECONDS = 10;
 
 export class ClientLoad implements Run {
   readonly #process: RemoteProcess<Request>;
@@ -58,8 +66,8 @@ export class ClientLoad implements Run {
   }
 
   /** Waits for the lock of every caller, and returns the acquisition times (see `machineMs`). */
-  acquire(ttlSeconds: number, { releases }: { readonly releases: boolean }): Promise<readonly number[]> {
-    return this.#process.call<readonly number[]>({ kind: 'acquire', ttlSeconds, releases });
+  acquire(settings: LockSettings, { releases }: { readonly releases: boolean }): Promise<readonly number[]> {
+    return this.#process.call<readonly number[]>({ kind: 'acquire', settings, releases });
   }
 
   /** Kills the child process, to simulate a crash. */
@@ -78,13 +86,16 @@ export function machineMs(): number {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-async function openCallers(target: Target, { operation, clients, callers }: Work): Promise<readonly Caller[]> {
+async function openCallers(
+  target: Target,
+  { operation, clients, callers, sharedName }: Work,
+): Promise<readonly Caller[]> {
   const opened: Caller[] = [];
   while (opened.length < clients * callers) {
     const client = await openClient(target);
     for (let count = 0; count < callers; count += 1) {
       const name = operation === 'put' || operation === 'get' ? 'bench/' : 'lock-';
-      opened.push({ client, key: operation === 'shared lock' ? 'shared' : `${name}${opened.length}` });
+      opened.push({ client, key: sharedName ?? `${name}${opened.length}` });
     }
   }
   if (operation === 'put' || operation === 'get') await Promise.all(opened.map((caller) => call('put', caller)));
@@ -96,10 +107,17 @@ function kvOf({ kv }: BenchClient): KeyValues {
   return kv;
 }
 
+function countersOf({ counters }: BenchClient): Counters {
+  if (counters === undefined) throw new Error('this client has no counters');
+  return counters;
+}
+
 async function call(operation: Work['operation'], { client, key }: Caller): Promise<void> {
   if (operation === 'put') await kvOf(client).put(key, VALUE);
   else if (operation === 'get') {
     if ((await kvOf(client).get(key))?.length !== VALUE.length) throw new Error(`${key} has a wrong value`);
+  } else if (operation.startsWith('increment')) {
+    await countersOf(client).increment(key, operation === 'increment, then release');
   } else {
     const release = await client.lock(key, { ttlSeconds: TTL_SECONDS, isCached: operation === 'cached lock' });
     await release();
@@ -107,7 +125,8 @@ async function call(operation: Work['operation'], { client, key }: Caller): Prom
 }
 
 async function measure(callers: readonly Caller[], { operation }: Work, seconds: number): Promise<Measurement> {
-  const putsBefore = operation === 'put' ? await storedPuts(callers) : 0;
+  const hasWrites = operation === 'put' || operation.startsWith('increment');
+  const writesBefore = hasWrites ? await storedWrites(callers, operation) : 0;
   const latencies: number[] = [];
   const cpuBefore = process.cpuUsage();
   const startedAt = performance.now();
@@ -123,8 +142,8 @@ async function measure(callers: readonly Caller[], { operation }: Work, seconds:
   const elapsedMs = performance.now() - startedAt;
   const { user, system } = process.cpuUsage(cpuBefore);
   const calls = latencies.length;
-  const stored = operation === 'put' ? (await storedPuts(callers)) - putsBefore : calls;
-  if (stored !== calls) throw new Error(`${stored} puts are stored, not ${calls}`);
+  const stored = hasWrites ? (await storedWrites(callers, operation)) - writesBefore : calls;
+  if (stored !== calls) throw new Error(`${stored} writes are stored, not ${calls}`);
   return {
     calls,
     perSecond: calls / (elapsedMs / 1_000),
@@ -134,15 +153,25 @@ async function measure(callers: readonly Caller[], { operation }: Work, seconds:
   };
 }
 
-async function storedPuts(callers: readonly Caller[]): Promise<number> {
-  const versions = await Promise.all(callers.map(({ client, key }) => kvOf(client).version(key)));
-  return versions.reduce((sum, version) => sum + version, 0);
+/** Returns the sum of the keys' versions or of the counters' values. A lost update leaves a counter too low. */
+async function storedWrites(callers: readonly Caller[], operation: Work['operation']): Promise<number> {
+  const clients = new Map(callers.map(({ key, client }) => [key, client]));
+  const counts = await Promise.all(
+    [...clients].map(([key, client]) =>
+      operation === 'put' ? kvOf(client).version(key) : countersOf(client).read(key),
+    ),
+  );
+  return counts.reduce((sum, count) => sum + count, 0);
 }
 
-async function acquire(callers: readonly Caller[], ttlSeconds: number, releases: boolean): Promise<readonly number[]> {
+async function acquire(
+  callers: readonly Caller[],
+  settings: LockSettings,
+  releases: boolean,
+): Promise<readonly number[]> {
   const held = await Promise.all(
     callers.map(async ({ client, key }) => {
-      const release = await client.lock(key, { ttlSeconds, isCached: false });
+      const release = await client.lock(key, settings);
       return { release, at: machineMs() };
     }),
   );
@@ -159,7 +188,7 @@ function serveCallers(): void {
     }
     if (open === undefined) throw new Error('not open');
     if (request.kind === 'measure') return measure(open.callers, open.work, request.seconds);
-    if (request.kind === 'acquire') return acquire(open.callers, request.ttlSeconds, request.releases);
+    if (request.kind === 'acquire') return acquire(open.callers, request.settings, request.releases);
     for (const client of new Set(open.callers.map((caller) => caller.client))) await client.close();
     setImmediate(() => process.disconnect());
     return undefined;

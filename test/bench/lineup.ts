@@ -72,6 +72,14 @@ export async function startCluster(name: string, isSubject: boolean, options: Cl
     isSubject,
     target: { program: options.program === 'quorate' ? 'quorate' : 'etcd', endpoint: leader.spec.endpoint },
     pids: [leader, ...followers].map((member) => member.process.pid),
+    async servers() {
+      const current = await cluster.untilSettled();
+      return [current.leader, ...current.followers].map((member) => ({
+        endpoint: member.spec.endpoint,
+        process: member.process,
+        restart: () => member.start(),
+      }));
+    },
     async assertSameLeader() {
       if ((await cluster.untilLeadership()).term !== term) throw invalidResult(name, 'the leader changed');
     },

@@ -13,13 +13,26 @@ const CRASH_WORK: Work = { operation: 'lock', clients: 20, callers: 1 };
 const CRASH_AFTER_MS = 1_500;
 const LATE_MS_MAX = 500;
 
-export const LOCK_LOADS: readonly Load[] = [
+const PLAIN_LOADS: readonly Load[] = [
   lockLoad('1 client, 64 locks', { operation: 'lock', clients: 1, callers: 64 }, 5),
   lockLoad('64 clients, 64 locks', { operation: 'lock', clients: 64, callers: 1 }),
-  lockLoad('32 clients, 1 lock', { operation: 'shared lock', clients: 32, callers: 1 }, 3),
+  lockLoad('32 clients, 1 lock', { operation: 'lock', sharedName: 'shared', clients: 32, callers: 1 }, 3),
   lockLoad('1 client, 1 lock', { operation: 'lock', clients: 1, callers: 1 }),
   lockLoad('1 client, 1 cached lock', { operation: 'cached lock', clients: 1, callers: 1 }, 5),
 ];
+
+/** The loads of the `lock` benchmark, by the name that `--part` selects. */
+export const LOCK_LOADS: Readonly<Record<string, readonly Load[]>> = {
+  plain: PLAIN_LOADS,
+  guarded: [counterLoad('counter, separate release', 'increment, then release')],
+  'release-op': [{ ...counterLoad('counter, releaseOp', 'increment'), skipsBaseline: true }],
+};
+
+/** 32 clients increment one counter under one lock. */
+function counterLoad(name: string, operation: Work['operation']): Load {
+  const work = { operation, sharedName: 'counter', clients: 32, callers: 1 };
+  return { ...lockLoad(name, work), programs: ['quorate', 'etcd', 'zookeeper'] };
+}
 
 function lockLoad(name: string, work: Work, leastRatio?: number): Load {
   return {
@@ -36,8 +49,8 @@ export async function crashReport({ name, target, isSubject }: Contender): Promi
   const waiters = await ClientLoad.start(target, CRASH_WORK);
   for (let crash = 0; crash < CRASHES; crash += 1) {
     const holders = await ClientLoad.start(target, CRASH_WORK);
-    await holders.acquire(CRASH_TTL_SECONDS, { releases: false });
-    const granted = waiters.acquire(CRASH_TTL_SECONDS, { releases: true });
+    await holders.acquire({ ttlSeconds: CRASH_TTL_SECONDS }, { releases: false });
+    const granted = waiters.acquire({ ttlSeconds: CRASH_TTL_SECONDS }, { releases: true });
     await delay(CRASH_AFTER_MS + (crash * CRASH_TTL_SECONDS * 1_000) / (3 * CRASHES));
     const crashedAt = machineMs();
     holders.kill();

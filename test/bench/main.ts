@@ -1,7 +1,9 @@
 /**
  * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
  * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
- * npm run bench -- lock [--seconds 0.5] [--rounds 5] [SYSTEMS]
+ * npm run bench -- lock [--seconds 0.5] [--rounds 5] [--part plain,guarded,release-op] [SYSTEMS]
+ * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
+ *                           [--baseline CHECKOUT]
  * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
  *                          [--workers 32]
  * npm run bench -- expiry [--keys 1000000]
@@ -38,6 +40,7 @@ import type { Contender } from './contender.js';
 import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
 import { countingReport } from './counting.js';
 import { runExpiry } from './expiry.js';
+import { holderReport, leaderReport } from './failover.js';
 import { runHistory } from './history.js';
 import { runLeases } from './lease.js';
 import { crashReport, LOCK_LOADS } from './lock.js';
@@ -75,13 +78,28 @@ const { positionals, values } = parseArgs({
   },
 });
 
+const baseline = values.baseline === undefined ? undefined : resolve(values.baseline);
 const profileFolder = values.profile === undefined ? undefined : resolve(values.profile);
 const nodeArgs = profileFolder === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profileFolder];
 
 const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
   sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
   unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
-  lock: () => compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], LOCK_LOADS, schedule(0.5, 5)),
+  lock() {
+    const loads = chosen('part', values.part, Object.keys(LOCK_LOADS)).flatMap((part) => LOCK_LOADS[part] ?? []);
+    return compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], loads, schedule(0.5, 5));
+  },
+  async failover() {
+    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd', 'zookeeper']));
+    const parts = chosen('part', values.part, ['kill', 'freeze', 'stop', 'holder']);
+    const faults = { kill: 'SIGKILL', freeze: 'SIGSTOP', stop: 'SIGTERM' } as const;
+    await withContenders(startersOf({ systems, baseline, extraArgs: [], nodeArgs }), async (all) => {
+      for (const part of parts) {
+        const report = part === 'holder' ? holderReport(all, rounds(5)) : leaderReport(all, faults[part], rounds(10));
+        console.log(`\n${await report}`);
+      }
+    });
+  },
   async recipes() {
     const times = schedule(0.5, 9);
     const depth = positive('depth', values.depth ?? '100000');
@@ -154,7 +172,6 @@ await benchmark();
 
 async function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {
   const systems = withEtcdInstalled(chosen('only', values.only, known));
-  const baseline = values.baseline === undefined ? undefined : resolve(values.baseline);
   const busy = values.beside === undefined ? 0 : positive('beside', values.beside);
   await withContenders(startersOf({ systems, baseline, nodeArgs }), (contenders) =>
     withBusyProcesses(busy, () => compare(contenders, loads, times)),

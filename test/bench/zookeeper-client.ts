@@ -1,10 +1,13 @@
 /** The benchmark's operations on ZooKeeper, through `node-zookeeper-client`. */
 import { once } from 'node:events';
-import zookeeper, { type Client, type Stat } from 'node-zookeeper-client';
-import type { BenchClient, BenchQueue, Target } from './contender.js';
+import zookeeper, { type Client, type Option, type Stat } from 'node-zookeeper-client';
+import type { BenchClient, BenchQueue, Target, Writer } from './contender.js';
 
-export async function openZooKeeper({ endpoint }: Target): Promise<BenchClient> {
-  const client = await connect(endpoint);
+/** The longest random pause between a writer's connection attempts. The library's default of 1 s would add to a gap. */
+const RECONNECT_MS_MAX = 20;
+
+export async function openZooKeeper({ endpoint, sessionTimeoutMs = 30_000 }: Target): Promise<BenchClient> {
+  const client = await connect(endpoint, { sessionTimeout: sessionTimeoutMs });
   const existing = new Set<string>();
   const createOnce = async (path: string): Promise<void> => {
     await call<string>((done) => client.mkdirp(path, done));
@@ -14,6 +17,24 @@ export async function openZooKeeper({ endpoint }: Target): Promise<BenchClient> 
     new Promise((resolve, reject) => {
       call<Stat | null>((done) => client.exists(path, () => resolve(), done)).then((stat) => stat ?? resolve(), reject);
     });
+  /** ZooKeeper's lock recipe: the lowest ephemeral sequential node holds the lock, and each waits for the one before. */
+  const acquire = async (name: string): Promise<string> => {
+    const parent = `/locks/${name}`;
+    if (!existing.has(parent)) await createOnce(parent);
+    const mode = zookeeper.CreateMode.EPHEMERAL_SEQUENTIAL;
+    const own = await call<string>((done) => client.create(`${parent}/n`, mode, done));
+    for (;;) {
+      const children = await call<string[]>((done) => client.getChildren(parent, done));
+      const earlier = children.map((child) => `${parent}/${child}`).filter((path) => path < own);
+      const predecessor = earlier.sort().at(-1);
+      if (predecessor === undefined) return own;
+      await untilDeleted(predecessor);
+    }
+  };
+  const read = async (name: string): Promise<number> => {
+    if (!existing.has(`/${name}`)) await createOnce(`/${name}`);
+    return Number((await call<Buffer | undefined>((done) => client.getData(`/${name}`, done)))?.toString() ?? 0);
+  };
   return {
     kv: {
       async put(key, value) {
@@ -23,21 +44,38 @@ export async function openZooKeeper({ endpoint }: Target): Promise<BenchClient> 
       get: (key) => call<Buffer>((done) => client.getData(`/${key}`, done)),
       version: async (key) => (await call<Stat>((done) => client.exists(`/${key}`, done))).version,
     },
-    /** ZooKeeper's lock recipe: the lowest ephemeral sequential node holds the lock, and each waits for the one before. */
+    counters: {
+      read,
+      async increment(name) {
+        const own = await acquire(name);
+        const value = Buffer.from(String((await read(name)) + 1));
+        // The multi fails as a whole if the lock's node is gone.
+        await call<unknown>((done) => client.transaction().setData(`/${name}`, value, -1).remove(own, -1).commit(done));
+      },
+    },
     async lock(name) {
-      const parent = `/locks/${name}`;
-      if (!existing.has(parent)) await createOnce(parent);
-      const mode = zookeeper.CreateMode.EPHEMERAL_SEQUENTIAL;
-      const own = await call<string>((done) => client.create(`${parent}/n`, mode, done));
-      for (;;) {
-        const children = await call<string[]>((done) => client.getChildren(parent, done));
-        const earlier = children.map((child) => `${parent}/${child}`).filter((path) => path < own);
-        const predecessor = earlier.sort().at(-1);
-        if (predecessor === undefined) return () => call<void>((done) => client.remove(own, done));
-        await untilDeleted(predecessor);
-      }
+      const own = await acquire(name);
+      return () => call<void>((done) => client.remove(own, done));
     },
     close: () => client.close(),
+  };
+}
+
+/** A follower closes its client connections during an election, and the writer resumes its session right after it. */
+export async function openZooKeeperWriter({ endpoint }: Target): Promise<Writer> {
+  const client = await connect(endpoint, { spinDelay: RECONNECT_MS_MAX });
+  await call<string>((done) => client.mkdirp('/probe', done));
+  const isConnected = (): boolean => client.getState() === zookeeper.State.SYNC_CONNECTED;
+  return {
+    async write() {
+      // The library would queue the write, and the backlog would delay the first response after the election.
+      if (!isConnected()) throw new Error('not connected');
+      await call<Stat>((done) => client.setData('/probe', Buffer.from('v'), done));
+    },
+    async close() {
+      if (!isConnected()) await once(client, 'connected');
+      client.close();
+    },
   };
 }
 
@@ -90,8 +128,8 @@ export async function openZooKeeperQueue({ endpoint }: Target, job: Buffer, shar
   };
 }
 
-async function connect(endpoint: string): Promise<Client> {
-  const client = zookeeper.createClient(endpoint, { sessionTimeout: 30_000 });
+async function connect(endpoint: string, options: Partial<Option> = {}): Promise<Client> {
+  const client = zookeeper.createClient(endpoint, { sessionTimeout: 30_000, ...options });
   client.connect();
   await once(client, 'connected');
   return client;

@@ -33,18 +33,30 @@ export async function startZooKeeper(): Promise<Contender> {
       await writeFile(join(folder, 'myid'), String(id));
       await writeFile(join(folder, 'zoo.cfg'), settings.flat().join('\n'));
       const args = ['-Xmx1g', '-cp', JAR, 'org.apache.zookeeper.server.quorum.QuorumPeerMain', join(folder, 'zoo.cfg')];
-      return { port, process: await startProcess({ command: 'java', args, logFile: join(folder, 'log') }) };
+      const command = { command: 'java', args, logFile: join(folder, 'log') };
+      const server = {
+        port,
+        endpoint: `127.0.0.1:${port}`,
+        process: await startProcess(command),
+        async restart(): Promise<void> {
+          server.process = await startProcess(command);
+        },
+      };
+      return server;
     }),
   );
-  const leader = await until('ZooKeeper to elect a leader', START_MS_MAX, async () => {
-    const modes = await Promise.all(servers.map(({ port }) => modeOf(port)));
-    return modes.includes(undefined) ? undefined : servers[modes.indexOf('leader')];
-  });
+  const untilLeader = (): Promise<(typeof servers)[number]> =>
+    until('ZooKeeper to elect a leader', START_MS_MAX, async () => {
+      const modes = await Promise.all(servers.map(({ port }) => modeOf(port)));
+      return modes.includes(undefined) ? undefined : servers[modes.indexOf('leader')];
+    });
+  const leader = await untilLeader();
   return {
     name: 'zookeeper',
     isSubject: false,
-    target: { program: 'zookeeper', endpoint: `127.0.0.1:${leader.port}` },
+    target: { program: 'zookeeper', endpoint: leader.endpoint },
     pids: [...new Set([leader, ...servers])].map((server) => server.process.pid),
+    servers: async () => [...new Set([await untilLeader(), ...servers])],
     async assertSameLeader() {
       if ((await modeOf(leader.port)) !== 'leader') throw new Error('zookeeper: invalid result: the leader changed');
     },

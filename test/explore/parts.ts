@@ -68,6 +68,7 @@ export const PARTS: readonly Part[] = [
   { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
   { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
   { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3'), benchStep('crash', '1')] },
+  { name: 'failover', share: 3, steps: () => [benchStep('failover', '3')] },
 ];
 
 const MUTANTS_PER_STEP = 6;
