@@ -215,8 +215,10 @@ export class Leases {
       await waitAtMost(clock, Math.min(BINDING_WAIT_MS_MAX, leftMs), bound.promise, options.signal);
       if (this.#isClosed) throw new QuorateError('CLOSED', { outcome: 'applied' });
     }
-    // The lease may have expired while the response was on its way.
     try {
+      if (graceMs !== undefined && options.signal?.aborted === true)
+        throw new QuorateError('CANCELED', { outcome: 'applied', cause: options.signal.reason });
+      // The lease may have expired while the response was on its way.
       lease.assertAlive();
     } catch (error) {
       // Revoke the lease here: this call throws, so the caller never receives the lease and cannot revoke it.

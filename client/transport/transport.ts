@@ -70,7 +70,7 @@ export interface Stream {
   pause(): void;
   /** Continues delivering messages after `pause`. */
   resume(): void;
-  /** Cancels the stream. Idempotent. Half-close it first: for `releaseOnDisconnect`, a bare reset is a disconnect. */
+  /** Cancels the stream. Idempotent. Implementations half-close first, because a bare reset counts as a disconnect. */
   cancel(): void;
 }
 

@@ -7,7 +7,7 @@ import type { MemberParts } from './requests.js';
 const GRACE_MS = { min: 100, max: 60_000 } as const;
 /** An epoch consists of two safe integers and a dot. */
 const EPOCH_LENGTH_MAX = 33;
-/** How often a stream drops the bindings of leases that have ended. */
+/** How often a member drops the bindings of leases that have ended. */
 const PRUNE_EVERY_MS = 10_000;
 
 export interface BoundLeases {
@@ -17,9 +17,15 @@ export interface BoundLeases {
   close(isDisconnect: boolean): void;
 }
 
+/** The bindings of all keepalive streams of a member. */
+export interface MemberBindings {
+  readonly streams: Set<NodeBoundLeases>;
+  count: number;
+  prunedAt: number;
+}
+
 export interface BoundLeasesParts extends Pick<MemberParts, 'node' | 'clock'> {
-  /** The number of bindings on all streams of the member. */
-  readonly total: { count: number };
+  readonly total: MemberBindings;
   readonly reportDisconnect: (id: bigint, binding: LeaseBinding) => void;
   /** Called when another leader takes over, which knows none of the bindings. */
   readonly onNewLeader: () => void;
@@ -29,11 +35,11 @@ export class NodeBoundLeases implements BoundLeases {
   readonly #parts: BoundLeasesParts;
   readonly #bindings = new Map<bigint, { readonly binding: LeaseBinding; readonly at: number }>();
   readonly #unsubscribe: () => void;
-  #prunedAt = -Infinity;
 
   constructor(parts: BoundLeasesParts) {
     const { node, onNewLeader } = parts;
     this.#parts = parts;
+    parts.total.streams.add(this);
     let knownTerm = node.leader === 0n ? 0 : node.core.term;
     this.#unsubscribe = node.onLeadershipChange(({ leader, term }) => {
       if (leader === 0n || term === knownTerm) return;
@@ -46,7 +52,10 @@ export class NodeBoundLeases implements BoundLeases {
     checkBinding(binding);
     const { total, clock } = this.#parts;
     const at = clock.now();
-    if (at - this.#prunedAt >= PRUNE_EVERY_MS) this.#prune(at);
+    if (at - total.prunedAt >= PRUNE_EVERY_MS) {
+      total.prunedAt = at;
+      for (const stream of total.streams) stream.#prune(at);
+    }
     if (!this.#bindings.has(id)) {
       if (total.count >= LIMITS.boundLeasesMax) return false;
       total.count += 1;
@@ -57,6 +66,7 @@ export class NodeBoundLeases implements BoundLeases {
 
   close(isDisconnect: boolean): void {
     this.#unsubscribe();
+    this.#parts.total.streams.delete(this);
     if (isDisconnect) for (const [id, { binding }] of this.#bindings) this.#parts.reportDisconnect(id, binding);
     this.#parts.total.count -= this.#bindings.size;
     this.#bindings.clear();
@@ -66,7 +76,6 @@ export class NodeBoundLeases implements BoundLeases {
   #prune(now: number): void {
     const { node, total } = this.#parts;
     if (!node.isServing) return;
-    this.#prunedAt = now;
     for (const [id, { at }] of this.#bindings) {
       if (now - at < PRUNE_EVERY_MS || node.machine.leases.get(id) !== undefined) continue;
       this.#bindings.delete(id);

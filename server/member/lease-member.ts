@@ -12,7 +12,7 @@ import { LEASE_TTL_MS_MAX } from '../state/lease-commands.js';
 import { SlicedSort } from '../state/mvcc/sliced-sort.js';
 import type { LeaseBinding, LeaseTime } from '../node/ports.js';
 import { LIMITS } from '../node/limits.js';
-import { type BoundLeases, NodeBoundLeases } from './bound-leases.js';
+import { type BoundLeases, type MemberBindings, NodeBoundLeases } from './bound-leases.js';
 import { type Header, LINEARIZABLE, type RequestOptions, SERIALIZABLE } from './member.js';
 import { type MemberParts, Requests, resultOf } from './requests.js';
 
@@ -79,7 +79,7 @@ export class NodeLeaseMember {
   readonly #parts: LeaseMemberParts;
   readonly #requests: Requests;
   readonly #ttlMin: bigint;
-  readonly #boundLeases = { count: 0 };
+  readonly #boundLeases: MemberBindings = { streams: new Set(), count: 0, prunedAt: -Infinity };
 
   constructor(parts: LeaseMemberParts) {
     this.#parts = parts;

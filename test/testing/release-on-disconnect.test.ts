@@ -1,7 +1,8 @@
 /** Tests `releaseOnDisconnect` through the public API, on the test cluster. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
-import type { Client, DisconnectOptions } from '../../client/index.js';
+import type { Client, DisconnectOptions, LeaseId } from '../../client/index.js';
 import { type TestCluster, testCluster } from '../../testing/index.js';
 
 const ON = { releaseOnDisconnect: true } as const;
@@ -115,4 +116,20 @@ it('rejects a malformed option, and one that the given lease does not have', asy
     });
   const lease = await holder.lease.grant({ ttl: 5_000 });
   await expect(holder.mutex('a').acquire({ lease, ...ON })).rejects.toThrow('pass it to client.lease.grant');
+});
+
+it('a grant that is canceled while its lease is being bound rejects and revokes the lease', async () => {
+  const { cluster, holder } = await start();
+  const aborter = new AbortController();
+  let id: LeaseId | undefined;
+  const abortAtGrant = (event: unknown) => {
+    id ??= (event as { lease: LeaseId }).lease;
+    aborter.abort();
+  };
+  subscribe('quorate:lease', abortAtGrant);
+  onTestFinished(() => void unsubscribe('quorate:lease', abortAtGrant));
+  const granting = holder.lease.grant({ ttl: 60_000, signal: aborter.signal, ...ON });
+  await expect(granting).rejects.toMatchObject({ code: 'CANCELED' });
+  await cluster.advance(100);
+  expect(await holder.lease.timeToLive(id ?? expect.unreachable())).toMatchObject({ grantedMs: 0 });
 });

@@ -6,10 +6,12 @@ import { backoffMs } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
 import { LeaseBinding } from '../../core/lease-binding.js';
 import { LeaseDeadline, type LeaseState, type Moment } from '../../core/lease-deadline.js';
+import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { CallStatus, Stream } from '../../transport/transport.js';
 import { readKeepAliveResponse, keepAliveMessage, REBIND_ID, type Renewed } from '../../wire/lease-wire.js';
 import { faultOf } from '../call-faults.js';
+import { FormerStreams } from './former-streams.js';
 import type { StreamOptions } from './member-stream.js';
 
 const METHOD = '/etcdserverpb.Lease/LeaseKeepAlive';
@@ -23,6 +25,9 @@ const CHECK_INTERVAL_MS = 1_000;
 const RETRY_MS = 50;
 /** Replaces the backoff between two members while a grace period runs. */
 const GRACE_RETRY_MS = 10;
+/** The interval between the logins of a client with bound leases. Tokens last five minutes by default. */
+const LOGIN_INTERVAL_MS = 4 * 60_000;
+const LOGIN_RETRY_MS = 10_000;
 const responseTimeoutMs = (ttlMs: number): number => Math.min(RESPONSE_MS_MAX, ttlMs / 6);
 
 /** The current state of a lease that is being kept alive. */
@@ -122,6 +127,11 @@ export class KeptLease implements HeldLease {
     return this.#binding !== undefined;
   }
 
+  /** Whether a break of the current stream may start the grace period. */
+  get mayBeBound(): boolean {
+    return this.#binding?.mayBeBound === true;
+  }
+
   get isDisconnected(): boolean {
     return this.#deadline.disconnectedAt !== undefined;
   }
@@ -185,9 +195,9 @@ export class KeptLease implements HeldLease {
     return keepAliveMessage(this.id, this.#binding?.next());
   }
 
-  /** Starts the grace period if the lease was bound to the stream that has just broken. */
+  /** Starts the grace period, because the stream to which the lease was bound has broken. */
   disconnected(): void {
-    if (this.#isOver || this.#binding?.mayBeBound !== true) return;
+    if (this.#isOver) return;
     const at = momentOf(this.#clock);
     this.#deadline.disconnectedAt = at;
     this.#lossTimer?.cancel();
@@ -244,6 +254,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   readonly #clock: Clock;
   readonly #leases = new Map<LeaseId, KeptLease>();
   #stream: Stream | undefined;
+  readonly #former = new FormerStreams<KeptLease>();
+  #nextLoginAt = -Infinity;
   #member = '';
   /** The connection's count of received bytes when the stream was opened. */
   #bytesAtOpen: number | undefined;
@@ -269,6 +281,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     const ownEvents: LeaseEvents = {
       ...events,
       onRenewed: (marginMs, sent) => {
+        this.#former.unbind(lease);
         this.#schedule(lease);
         events.onRenewed(marginMs, sent);
       },
@@ -290,8 +303,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   }
 
   close(): void {
-    for (const lease of this.#leases.values()) lease.stop();
-    this.#leases.clear();
+    for (const lease of this.leases) this.release(lease);
     this.#becomeIdle();
   }
 
@@ -301,6 +313,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   #forget(lease: KeptLease): void {
     this.#leases.delete(lease.id);
+    this.#former.unbind(lease);
     if (this.#leases.size === 0) this.#becomeIdle();
   }
 
@@ -323,8 +336,21 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   #checkClocks(): void {
     for (const lease of this.leases) if (lease.state === 'atRisk') this.verify(lease);
+    this.#refreshToken();
     if (this.#leases.size > 0)
       this.#clockCheckTimer = this.#clock.setTimer(() => this.#checkClocks(), CHECK_INTERVAL_MS);
+  }
+
+  /** Keeps the token valid at every member, because a grace period is too short for the logins of many clients. */
+  #refreshToken(): void {
+    const { tokens } = this.#options;
+    const now = this.#clock.now();
+    if (now < this.#nextLoginAt || tokens.metadata()['token'] === undefined) return;
+    if (!this.leases.some((lease) => lease.hasBinding)) return;
+    this.#nextLoginAt = now + LOGIN_INTERVAL_MS;
+    tokens.refresh().catch((error: QuorateError) => {
+      if (error.retryable) this.#nextLoginAt = this.#clock.now() + LOGIN_RETRY_MS;
+    });
   }
 
   #openSoon(pauseMs: number): void {
@@ -338,13 +364,11 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (this.#leases.size === 0 || this.#stream !== undefined) return;
     const { rotation, connectionTo, tokens } = this.#options;
     this.#member = rotation.current;
-    const stream = connectionTo(this.#member).stream(METHOD, tokens.metadata(), {
+    const stream: Stream = connectionTo(this.#member).stream(METHOD, tokens.metadata(), {
       onMessage: (bytes) => {
         if (this.#stream === stream) this.#onResponse(bytes);
       },
-      onEnd: (status) => {
-        if (this.#stream === stream) this.#onEnd(status);
-      },
+      onEnd: (status) => this.#onEnd(stream, status),
     });
     this.#stream = stream;
     this.#bytesAtOpen = connectionTo(this.#member).bytesReceived;
@@ -370,9 +394,13 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#leases.get(response.id)?.answered(response);
   }
 
-  #onEnd(status: CallStatus): void {
+  #onEnd(stream: Stream, status: CallStatus): void {
+    const isCurrent = stream === this.#stream;
+    const bound = isCurrent ? this.#boundLeases : this.#former.ended(stream);
     // A member that ends the stream itself sends its error code, and reports no disconnect to the leader.
-    if (status.quorateCode === undefined) for (const lease of this.leases) lease.disconnected();
+    if (status.quorateCode === undefined) for (const lease of bound) lease.disconnected();
+    if (!isCurrent) return;
+    this.#stream = undefined;
     const { code } = faultOf(status);
     const [refused] = this.#pending;
     if (code === 'PERMISSION_DENIED' && refused !== undefined) return this.#goOnWithout(refused);
@@ -390,6 +418,10 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     this.#leave();
     refused.lose();
     if (this.#leases.size > 0) this.#openSoon(0);
+  }
+
+  get #boundLeases(): readonly KeptLease[] {
+    return this.leases.filter((lease) => lease.mayBeBound);
   }
 
   get #timeoutFactor(): number {
@@ -447,8 +479,8 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     const stream = this.#stream;
     this.#stream = undefined;
     this.#pending = [];
+    if (stream !== undefined) this.#former.add(stream, this.#boundLeases);
     for (const lease of this.#leases.values()) lease.streamLost();
-    stream?.cancel();
   }
 }
 

@@ -3,8 +3,8 @@
  * never change here, so a grace period cannot get into a checkpoint and outlive this leader.
  *
  * A disconnect notice names the last renewal of the closed stream, and counts only if no newer renewal exists. Sequence
- * numbers order the renewals that this leader has recorded. The epoch covers all others: a client that names the
- * record's epoch sent its renewal after the record was created, so the record has every newer renewal.
+ * numbers order the renewals that this leader has recorded. The epoch rules out newer renewals that it has not recorded:
+ * a client that names the record's epoch sent its renewal after the record was created.
  */
 import { QuorateError } from '../../lib/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
@@ -15,7 +15,7 @@ import type { ReadWaiter } from '../read/revision-waits.js';
 
 /** While a grace period runs, the leader confirms its quorum at this interval. */
 const CONFIRM_EVERY_MS = 20;
-/** The most grace that passes between two confirmations. In a longer gap, the leader could not serve renewals. */
+/** At most this much time between two confirmations counts toward a grace period. A longer gap indicates a stall. */
 const COUNTED_GAP_MS_MAX = 100;
 
 export interface DisconnectsParts {

@@ -52,7 +52,7 @@ it('a member limits its bindings, and frees those of closed streams and ended le
   first.close(false);
   expect([second.bind(-1n, BINDING), second.bind(-2n, BINDING)]).toEqual([true, false]);
   await cluster.clock.advance(10_000);
-  expect(second.bind(-2n, BINDING)).toBe(true);
+  expect(member.leases.boundLeases(NOBODY, ignore).bind(-2n, BINDING)).toBe(true);
   expect(() => second.bind(1n, { ...BINDING, graceMs: 0 })).toThrow('from 100 to 60000, not 0');
   expect(() => second.bind(1n, { ...BINDING, epoch: 'x'.repeat(34) })).toThrow('34 characters, at most 33');
 });

@@ -1,6 +1,5 @@
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
-import { noTokens } from '../../../../client/calls/authenticator.js';
 import { type KeptLease, LeaseKeeper, momentOf } from '../../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../../client/core/ids.js';
 import { StreamRotation } from '../../../../client/core/stream-rotation.js';
@@ -25,11 +24,12 @@ class Setup {
   readonly members = new ScriptedMembers();
   readonly events: string[] = [];
   refreshes = 0;
+  token: string | undefined;
   readonly keeper = new LeaseKeeper({
     rotation: new StreamRotation(['a:1', 'b:1'], { below: () => 0 }),
     connectionTo: (address) => this.members.connectionTo(address),
     tokens: {
-      ...noTokens,
+      metadata: (): Record<string, string> => (this.token === undefined ? {} : { token: this.token }),
       refresh: async () => {
         this.refreshes += 1;
       },
@@ -297,6 +297,39 @@ describe('a lease with releaseOnDisconnect', () => {
     await setup.clock.advance(400);
     setup.answer(1n, 9n, last);
     expect([lease.isDisconnected, lease.state]).toEqual([false, 'held']);
+  });
+
+  it('starts the grace period if the stream that it left after a timeout breaks', async () => {
+    const { setup, lease } = await renewed('1.1');
+    const bound = setup.members.last;
+    await setup.clock.advance(4_600);
+    expect([lease.isDisconnected, setup.members.streams.length]).toEqual([false, 2]);
+    bound.end();
+    await setup.clock.advance(450);
+    expect(lease.state).toBe('lost');
+  });
+
+  it.each(['renewal', 'release', 'close'])('cancels the stream that it left after a %s', async (event) => {
+    const { setup, lease } = await renewed('1.1');
+    const bound = setup.members.last;
+    await setup.clock.advance(4_600);
+    expect(bound.isOver).toBe(false);
+    if (event === 'renewal') setup.answer(1n);
+    else if (event === 'release') setup.keeper.release(lease);
+    else setup.keeper.close();
+    await setup.clock.advance(1);
+    expect([bound.isOver, lease.isDisconnected]).toEqual([true, false]);
+  });
+
+  it.each([
+    { graceMs: 500, token: 't', refreshes: 3 },
+    { graceMs: 500, token: undefined, refreshes: 0 },
+    { graceMs: undefined, token: 't', refreshes: 0 },
+  ])('logs in $refreshes times in ten minutes with the grace $graceMs and the token $token', async (row) => {
+    const setup = Object.assign(new Setup(), { token: row.token });
+    setup.keep(1n, 3_600_000, row.graceMs);
+    await setup.clock.advance(600_000);
+    expect(setup.refreshes).toBe(row.refreshes);
   });
 
   it('counts a suspend of the machine as grace', async () => {
