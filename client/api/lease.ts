@@ -6,7 +6,8 @@ import { CALL_OPTIONS, checkOptionsByPolicy, LEASE_REVISION, type OptionPolicy }
 import type { LeaseState } from '../core/lease-deadline.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
-import { type HeldLease, type Keeper, momentOf } from '../calls/stream/lease-keeper.js';
+import { type HeldLease, momentOf } from '../calls/stream/kept-lease.js';
+import type { Keeper } from '../calls/stream/lease-keeper.js';
 import { waitAtMost } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';

@@ -12,7 +12,7 @@ import { type Random, randomId } from '../lib/random.js';
 import { leaseGrant } from '../wire/lease-wire.js';
 import type { Request } from '../wire/request.js';
 import type { Caller, CallOptions } from './caller.js';
-import { momentOf } from './stream/lease-keeper.js';
+import { momentOf } from './stream/kept-lease.js';
 import { timeLeft, withTimeout } from './waiting.js';
 
 /** The longest `ttl` of a key: about 100 years. */

@@ -1,6 +1,6 @@
 /** The messages between the main thread and the renewer thread. */
 import type { Credentials } from '../calls/authenticator.js';
-import type { GrantedLease } from '../calls/stream/lease-keeper.js';
+import type { GrantedLease } from '../calls/stream/kept-lease.js';
 import type { TlsOptions } from '../transport/tls-credentials.js';
 
 /** The `workerData` of the renewer thread. */

@@ -4,7 +4,8 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Authenticator, noTokens } from '../calls/authenticator.js';
-import { type KeptLease, LeaseKeeper } from '../calls/stream/lease-keeper.js';
+import type { KeptLease } from '../calls/stream/kept-lease.js';
+import { LeaseKeeper } from '../calls/stream/lease-keeper.js';
 import { MemberRotation, type DiscoveredMembers } from '../core/member-rotation.js';
 import { StreamRotation } from '../core/stream-rotation.js';
 import { systemRandom } from '../lib/random.js';

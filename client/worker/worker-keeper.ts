@@ -9,13 +9,8 @@ import { LeaseDeadline, type LeaseState } from '../core/lease-deadline.js';
 import type { DiscoveredMembers } from '../core/member-rotation.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { withTimeout } from '../calls/waiting.js';
-import {
-  type GrantedLease,
-  type HeldLease,
-  type Keeper,
-  type LeaseEvents,
-  momentOf,
-} from '../calls/stream/lease-keeper.js';
+import { type GrantedLease, type HeldLease, type LeaseEvents, momentOf } from '../calls/stream/kept-lease.js';
+import type { Keeper } from '../calls/stream/lease-keeper.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';
 import type { Logger } from '../lib/logger.js';

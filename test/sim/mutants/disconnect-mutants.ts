@@ -61,7 +61,7 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
     focus: disconnectsWith('partitionSymmetric'),
     hazard: 'A disconnected client relies on a lease that has expired.',
     replacements: [
-      { file: 'client/calls/stream/lease-keeper.ts', find: 'this.#deadline.disconnectedAt = at;', replace: '' },
+      { file: 'client/calls/stream/kept-lease.ts', find: 'this.#deadline.disconnectedAt = at;', replace: '' },
     ],
   },
   {

@@ -4,6 +4,7 @@ import * as NARROW from './narrow-focus.js';
 
 const LEASE = 'client/api/lease.ts';
 const KEEPER = 'client/calls/stream/lease-keeper.ts';
+const KEPT_LEASE = 'client/calls/stream/kept-lease.ts';
 const DEADLINE = 'client/core/lease-deadline.ts';
 const ACQUIRE = 'client/grant/acquire.ts';
 const GRANT = 'client/grant/grant.ts';
@@ -42,7 +43,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'The response can be delayed arbitrarily while the TTL runs on the server.',
     replacements: [
       {
-        file: KEEPER,
+        file: KEPT_LEASE,
         find: '    this.#deadline.renewed(sent, ttlMs);',
         replace: '    this.#deadline.renewed(momentOf(this.#clock), ttlMs);',
       },
@@ -65,7 +66,7 @@ export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
     hazard: 'An unacknowledged keepalive counts as a renewal.',
     replacements: [
       {
-        file: KEEPER,
+        file: KEPT_LEASE,
         find: '    this.#unanswered.push(momentOf(this.#clock));\n',
         replace:
           '    this.#unanswered.push(momentOf(this.#clock));\n    this.#deadline.renewed(momentOf(this.#clock), this.ttlMs);\n',

@@ -1,6 +1,7 @@
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
-import { type KeptLease, LeaseKeeper, momentOf } from '../../../../client/calls/stream/lease-keeper.js';
+import { type KeptLease, momentOf } from '../../../../client/calls/stream/kept-lease.js';
+import { LeaseKeeper } from '../../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../../client/core/ids.js';
 import { StreamRotation } from '../../../../client/core/stream-rotation.js';
 import { VirtualClock } from '../../../server/node/virtual-clock.js';
