@@ -191,6 +191,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a read-write lock, which admits many readers or one writer. */
   rwLock(name: string): RwLock {
+    checkOptionsByPolicy(this.#parts, 'client.rwLock', arguments[1], {});
     return new RwLock(this.#grants, this.#nameOf('rwLock', name));
   }
 
@@ -212,6 +213,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a leader election, in which one candidate leads at a time. */
   election(name: string): Election {
+    checkOptionsByPolicy(this.#parts, 'client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
     return new Election(this.#grants, stored, () => new ObserveStream(stored, this.#parts.observe));
   }
@@ -290,6 +292,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns the registry of a service, in which instances register and clients find them. Each name has one object. */
   registry(service: string): Registry {
+    checkOptionsByPolicy(this.#parts, 'client.registry', arguments[1], {});
     const known = this.#registries.get(service);
     if (known !== undefined) return known;
     if (this.#registries.size >= REGISTRIES_MAX)

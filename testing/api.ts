@@ -31,7 +31,7 @@ export interface TestMember {
   readonly name: string;
   /** False after a crash or stop, until the member has restarted. A paused member counts as running. */
   readonly isRunning: boolean;
-  /** Cuts the member's power. Its disk keeps all synced writes, and a random part of the others. */
+  /** Ends the member's process, which closes its connections. Its disk loses a random part of the unsynced writes. */
   crash(): Promise<void>;
   /** Shuts the member down as SIGTERM does: a leader first transfers its leadership. Advances time as needed. */
   stop(): Promise<void>;

@@ -12,7 +12,13 @@ export type LeaseEvent =
       readonly askedMs: number;
     }
   | { readonly kind: 'leaseRenewed'; readonly lease: LeaseId; readonly remainingMs: number }
-  | { readonly kind: 'leaseAtRisk'; readonly lease: LeaseId; readonly remainingMs: number }
+  /** `isDisconnected` is set if the grace period of `releaseOnDisconnect` has started. */
+  | {
+      readonly kind: 'leaseAtRisk';
+      readonly lease: LeaseId;
+      readonly remainingMs: number;
+      readonly isDisconnected?: true;
+    }
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId };
 
 /** A requested TTL below this was probably meant in seconds, since no cluster grants such a short lease. */
@@ -28,8 +34,12 @@ export function leaseWarning(event: LeaseEvent): string | undefined {
     }
     case 'leaseRenewed':
       return undefined;
-    case 'leaseAtRisk':
-      return `lease ${event.lease} is at risk: its keepalive is overdue, and it expires in ${Math.round(event.remainingMs)} ms`;
+    case 'leaseAtRisk': {
+      const cause = event.isDisconnected
+        ? 'its connection broke, and the grace period of releaseOnDisconnect ends'
+        : 'its keepalive is overdue, and it expires';
+      return `lease ${event.lease} is at risk: ${cause} in ${Math.round(event.remainingMs)} ms`;
+    }
     case 'leaseLost':
       return `lease ${event.lease} is lost: it expired, was revoked elsewhere, or the cluster was replaced. Its keys are deleted with it`;
   }

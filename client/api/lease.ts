@@ -186,7 +186,8 @@ export class Leases {
         if (!isBound) warnOnce(this.#ports.logger, UNBOUND_WARNING, UNBOUND_WARNING);
         bound.resolve();
       },
-      onDisconnected: () => this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs: kept.remainingMs }),
+      onDisconnected: () =>
+        this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs: kept.remainingMs, isDisconnected: true }),
       onRenewed: (marginMs) => this.#onRenewed(kept, marginMs),
       onRisk: (remainingMs) => this.#onEvent({ kind: 'leaseAtRisk', lease: id, remainingMs }),
       onLost: () => {

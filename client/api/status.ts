@@ -23,7 +23,12 @@ export type Status =
    */
   | HistoryChange
   /** Two thirds of the lease's TTL passed without a keepalive response. */
-  | { readonly kind: 'leaseAtRisk'; readonly lease: LeaseId; readonly remainingMs: number }
+  | {
+      readonly kind: 'leaseAtRisk';
+      readonly lease: LeaseId;
+      readonly remainingMs: number;
+      readonly isDisconnected?: true;
+    }
   /** A lease of this client expired or was revoked elsewhere. */
   | { readonly kind: 'leaseLost'; readonly lease: LeaseId }
   /** The consumer was too slow, and `count` events were dropped before the next one. */

@@ -34,6 +34,7 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
   ...['lease', 'keepLease', 'prevKv', 'physical', 'keys', 'from', 'allowFuture', 'initial'],
   ...[
     'ttl',
+    'releaseOnDisconnect',
     'priority',
     'lockDelay',
     'metadata',

@@ -18,7 +18,7 @@ export type TryRunResult<Result> =
  * For each enclosing `run` call, the keys that identify the locks it holds. Its clock identifies its process, because a
  * test cluster simulates several processes in one.
  */
-const held = new CallContext<{ readonly keys: readonly string[]; readonly clock: Clock }>();
+const held = new CallContext<{ readonly keys: readonly string[]; readonly clock: Clock; readonly grant: Grant }>();
 
 /** Calls `body` and then releases `grant`. While `body` runs, `assertNotHeld` rejects `keys`. */
 export async function runUnder<Result>(
@@ -27,7 +27,7 @@ export async function runUnder<Result>(
   keys: readonly string[],
   body: LockCallback<Result>,
 ): Promise<Result> {
-  const own = { keys, clock };
+  const own = { keys, clock, grant };
   // Stop tracking the callback as soon as it ends, because `client.close` loops until no callback is tracked.
   const work = held.run(own, () => body(grant)).finally(() => bodies.delete(own));
   bodies.set(own, work);
@@ -60,7 +60,8 @@ export async function tryRunUnder<Result>(
 
 /** Throws GRANT_OWNED if an enclosing `run` call holds one of `keys`, because waiting for it would deadlock. */
 export function assertNotHeld({ clock }: GrantPorts, keys: readonly string[]): void {
-  if (!held.active.some((run) => run.clock === clock && run.keys.some((key) => keys.includes(key)))) return;
+  const enclosing = held.active.filter((run) => run.clock === clock && run.keys.some((key) => keys.includes(key)));
+  if (enclosing.every(({ grant }) => grant.state === 'released')) return;
   throw new QuorateError('GRANT_OWNED', {
     detail: 'the code inside run() already holds this lock: use the grant that run() passes to it',
   });

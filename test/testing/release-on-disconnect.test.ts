@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { z } from 'zod';
 import type { Client, DisconnectOptions, LeaseId } from '../../client/index.js';
+import { silentLogger } from '../../client/lib/logger.js';
 import { type TestCluster, testCluster } from '../../testing/index.js';
 
 const ON = { releaseOnDisconnect: true } as const;
@@ -132,4 +133,19 @@ it('a grant that is canceled while its lease is being bound rejects and revokes 
   await expect(granting).rejects.toMatchObject({ code: 'CANCELED' });
   await cluster.advance(100);
   expect(await holder.lease.timeToLive(id ?? expect.unreachable())).toMatchObject({ grantedMs: 0 });
+});
+
+it.each(['election', 'rwLock', 'registry'] as const)('client.%s reports the option as misplaced', async (method) => {
+  const { holder } = await start();
+  expect(() => Reflect.apply(holder[method], holder, ['a', ON])).toThrow('has no option "releaseOnDisconnect"');
+});
+
+it('the warning of a disconnected holder names the grace period', async () => {
+  const { cluster } = await start();
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (text: string) => void warnings.push(text) };
+  await (await cluster.connect('logged', { logger })).mutex('a').acquire(ON);
+  for (const member of cluster.members) await member.crash();
+  await cluster.advance(20_000);
+  expect(warnings).toContainEqual(expect.stringContaining('its connection broke, and the grace period'));
 });

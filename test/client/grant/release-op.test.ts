@@ -80,6 +80,15 @@ describe.each([6, 5])('releaseOp at feature level %i', (level) => {
     });
   }
 
+  scenario('lets the callback of run acquire the released lock again', async () => {
+    const mutex = client.mutex('x');
+    const inner = await mutex.run(async (lock) => {
+      await finish(lock);
+      return mutex.tryRun(({ token }) => token - lock.token);
+    });
+    expect(inner).toEqual({ acquired: true, result: 1 });
+  });
+
   scenario('ends a term without a new campaign', async () => {
     const next = await client.election('e').lead(async (term) => {
       await finish(term);
