@@ -34,6 +34,11 @@ export function encodeMessage<T>(type: MessageType<T>, message: T): Buffer {
   return encodeWith((to) => type.encode(message, to));
 }
 
+/** Like `encodeMessage`, but cheaper for a small message that the caller copies. */
+export function encodeBytes<T>(type: MessageType<T>, message: T): Uint8Array {
+  return writer.encodeBytes((to) => type.encode(message, to));
+}
+
 /** Encodes whatever `write` writes. If `write` throws, its partial output is discarded. */
 export function encodeWith(write: (to: BinaryWriter) => unknown): Buffer {
   return writer.encode(write);

@@ -16,7 +16,7 @@ import type {
   RefusedForward,
 } from '../../node/ports.js';
 import { encodeAppendFrame, readAppendFrame } from './append-frame.js';
-import { decodeMessage, encodeMessage } from '../framing/codec.js';
+import { decodeMessage, encodeBytes, encodeMessage } from '../framing/codec.js';
 import { isErrorCode } from '../call/errors.js';
 
 /** Incremented when the meaning of a frame changes. Peers with different versions reject each other. */
@@ -133,16 +133,18 @@ export function sizeOf(message: PeerMessage): number {
 export function encodeFrames(messages: readonly PeerMessage[]): readonly (readonly Buffer[])[] {
   const frames: (readonly Buffer[])[] = [];
   let batch: wire.RaftMessages['messages'] = [];
-  const frame = (content: WireFrame): void => void frames.push([encodeMessage(wire.PeerFrame, { frame: content })]);
   const flush = (): void => {
     if (batch.length === 0) return;
-    frame({ $case: 'messages', value: { messages: batch } });
+    // These frames are small, so a copy into Node's buffer pool is cheaper than the view that `encodeMessage` returns.
+    frames.push([
+      Buffer.from(encodeBytes(wire.PeerFrame, { frame: { $case: 'messages', value: { messages: batch } } })),
+    ]);
     batch = [];
   };
   for (const message of messages) {
     if (message.kind !== 'raft') {
       flush();
-      frame(toWire(message));
+      frames.push([encodeMessage(wire.PeerFrame, { frame: toWire(message) })]);
     } else if (message.message.type === 'appendRequest') {
       flush();
       frames.push(encodeAppendFrame(message.message));

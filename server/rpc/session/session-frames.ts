@@ -6,7 +6,7 @@ import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { Open, Reply, Request, ServerFrame } from '@quorate/proto/quorate/v1/session.js';
 import { messageOf, QuorateError } from '../../lib/quorate-error.js';
 import { bytesFieldSize, varintFieldSize, varintSize, WireWriter } from '../../lib/wire-writer.js';
-import { encodeMessage, MalformedMessage } from '../framing/codec.js';
+import { encodeBytes, encodeMessage, MalformedMessage } from '../framing/codec.js';
 import { txnRequestShape } from '../kv/kv-request.js';
 import { type PlainResponse, plainReplySize, writePlainReply } from './plain-response.js';
 import { type PlainPut, readPlainPuts } from './plain-puts.js';
@@ -88,7 +88,7 @@ export type FramedReply = Reply | { readonly number: number; readonly plain: Pla
 /** Encodes replies as one frame. `wallTime` is the member's current wall-clock time in whole milliseconds. */
 export function repliesFrame(replies: readonly FramedReply[], wallTime: number): Buffer {
   // First encode the replies that have no fast-path encoder, because their sizes are needed to allocate the frame.
-  const encoded = replies.map((reply) => ('plain' in reply ? undefined : encodeMessage(Reply, reply)));
+  const encoded = replies.map((reply) => ('plain' in reply ? undefined : encodeBytes(Reply, reply)));
   const sizes = replies.map((reply, place) =>
     'plain' in reply ? plainReplySize(reply.number, reply.plain) : (encoded[place]?.length ?? 0),
   );

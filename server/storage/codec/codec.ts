@@ -63,7 +63,7 @@ const writer = new ReusedWriter(() => new BinaryWriter());
 
 export function encodeHardState({ term, vote, commit }: HardState): Uint8Array {
   const message: raftProto.HardState = { term: BigInt(term), vote, commit: BigInt(commit) };
-  return writer.encode((to) => raftProto.HardState.encode(message, to));
+  return writer.encodeBytes((to) => raftProto.HardState.encode(message, to));
 }
 
 export function decodeHardState(payload: Buffer): HardState {
@@ -82,7 +82,7 @@ export function encodeApplied(point: AppliedPoint, { sum, divergedIndex }: State
     sum: sum && stateHashMessage(sum),
     refutedIndex: BigInt(divergedIndex),
   };
-  return writer.encode((to) => storageProto.AppliedPoint.encode(message, to));
+  return writer.encodeBytes((to) => storageProto.AppliedPoint.encode(message, to));
 }
 
 export function decodeApplied(payload: Buffer): AppliedPoint {
@@ -131,7 +131,7 @@ export function encodeLease({ id, ttlMs, remainingMs, grantedIndex, owner = 0 }:
     grantedIndex: BigInt(grantedIndex),
     owner: BigInt(owner),
   };
-  return writer.encode((to) => storageProto.StoredLease.encode(message, to));
+  return writer.encodeBytes((to) => storageProto.StoredLease.encode(message, to));
 }
 
 export function decodeLease(payload: Buffer): LeaseInfo {

@@ -2,17 +2,21 @@
  * Encodes and decodes the stored records of locks, semaphores and elections, and the acquire request (GrantWish) that
  * both these records and Raft log entries contain.
  */
+import { BinaryWriter } from '@bufbuild/protobuf/wire';
 import type * as log from '@quorate/proto/quorate/internal/command.js';
 import * as wire from '@quorate/proto/quorate/internal/storage.js';
 import { bytesFrom, byteStringFrom } from '../../lib/bytes.js';
 import { safeInteger } from '../../lib/integers.js';
+import { ReusedWriter } from '../../lib/reused-writer.js';
 import type { GrantEntry, GrantMode, AcquireRequest } from '../../state/model/grant-entry.js';
 import type { GrantClock } from '../../state/model/result.js';
 import { enumValueAt } from './query-codec.js';
 
+const writer = new ReusedWriter(() => new BinaryWriter());
+
 export function encodeGrantClock({ lastPlace, lastToken, changes }: GrantClock): Uint8Array {
   const message = { lastPlace: BigInt(lastPlace), lastToken: BigInt(lastToken), changes: BigInt(changes) };
-  return wire.StoredGrantClock.encode(message).finish();
+  return writer.encodeBytes((to) => wire.StoredGrantClock.encode(message, to));
 }
 
 export function decodeGrantClock(payload: Buffer): GrantClock {
@@ -32,7 +36,7 @@ export function encodeGrant(entry: GrantEntry): Uint8Array {
     slots: [...slots],
     barsUntilMs: BigInt(barsUntilMs),
   };
-  return wire.StoredGrant.encode(message).finish();
+  return writer.encodeBytes((to) => wire.StoredGrant.encode(message, to));
 }
 
 export function decodeGrant(payload: Buffer): GrantEntry {

@@ -31,7 +31,7 @@ export function decodeSessionClock(payload: Buffer): SessionClock {
 export function encodeSession({ id, clientName, ttlMs, settled, applied, contactMs, user }: SessionInfo): Uint8Array {
   const numbers = { id: BigInt(id), ttlMs: BigInt(ttlMs), settled: BigInt(settled), applied: BigInt(applied) };
   const message: wire.StoredSession = { ...numbers, clientName, contactMs: BigInt(contactMs), user: BigInt(user) };
-  return writer.encode((to) => wire.StoredSession.encode(message, to));
+  return writer.encodeBytes((to) => wire.StoredSession.encode(message, to));
 }
 
 export function decodeSession(payload: Buffer): SessionInfo {
@@ -57,7 +57,7 @@ export function encodeReply(reply: SessionReply): Uint8Array {
     outcome: outcomeToWire(reply.outcome),
     before: BigInt(reply.before ?? 0),
   };
-  return writer.encode((to) => wire.StoredReply.encode(message, to));
+  return writer.encodeBytes((to) => wire.StoredReply.encode(message, to));
 }
 
 export function decodeReply(payload: Buffer): SessionReply {
