@@ -73,8 +73,16 @@ export function isLearner(conf: ConfState, id: NodeId): boolean {
 
 /** Returns the voters and learners sorted by ID, which is the order in which a leader sends to them. */
 export function membersOf(conf: ConfState): readonly NodeId[] {
-  return [...conf.voters, ...conf.learners].sort(compareBigints);
+  let members = sortedMembers.get(conf);
+  if (members === undefined) {
+    members = [...conf.voters, ...conf.learners].sort(compareBigints);
+    sortedMembers.set(conf, members);
+  }
+  return members;
 }
+
+/** Caches `membersOf`, which a leader calls in every iteration of its loop. */
+const sortedMembers = new WeakMap<ConfState, readonly NodeId[]>();
 
 export type ConfChange =
   | { readonly kind: 'addVoter' | 'addLearner' | 'promote' | 'remove'; readonly id: NodeId }

@@ -122,6 +122,11 @@ export class Raft {
   get appliedIndex(): LogIndex {
     return this.#core.log.appliedIndex;
   }
+  /** The extent of the log in memory. Cheaper than `status()`. */
+  get logSize(): Pick<RaftStatus, 'startIndex' | 'lastIndex' | 'logBytes'> {
+    const { startIndex, lastIndex, bytes } = this.#core.log;
+    return { startIndex, lastIndex, logBytes: bytes };
+  }
   get conf(): ConfState {
     return this.#core.conf;
   }
@@ -285,6 +290,7 @@ export class Raft {
   ready(options: ReadyOptions = { canApply: true }): Ready | undefined {
     const core = this.#core;
     if (core.role === 'leader') replicate(core, options.deferCommitUpdates);
+    if (!this.hasReady) return undefined;
     const saveId = this.#lastSaveId + 1;
     const hardState = this.#changedHardState();
     const snapshot = core.snapshot;

@@ -27,9 +27,11 @@ function bodyToWire(message: Exclude<Message, AppendRequest>): wire.RaftMessage[
     case 'voteResponse':
       return { $case: 'voteResponse', value: { pre: message.pre, granted: message.granted } };
     case 'appendResponse': {
-      const { accepted } = message;
-      const hint = { hintIndex: BigInt(message.hintIndex), hintTerm: BigInt(message.hintTerm) };
-      return { $case: 'appendResponse', value: { accepted, index: BigInt(message.index), ...hint } };
+      const { accepted, index, hintIndex, hintTerm } = message;
+      return {
+        $case: 'appendResponse',
+        value: { accepted, index: BigInt(index), hintIndex: BigInt(hintIndex), hintTerm: BigInt(hintTerm) },
+      };
     }
     case 'heartbeat': {
       const { commit, readToken } = message;
@@ -78,8 +80,17 @@ export function messageFromWire({ from, to, term, message }: wire.RaftMessage): 
     }
     case 'appendResponse': {
       const { accepted, index, hintIndex, hintTerm } = message.value;
-      const hint = { hintIndex: safeInteger(hintIndex), hintTerm: safeInteger(hintTerm) };
-      return { type: 'appendResponse', ...envelope, accepted, index: safeInteger(index), ...hint };
+      // Every write is acknowledged by each follower, and object spread would cost more than the decoding.
+      return {
+        type: 'appendResponse',
+        from,
+        to,
+        term: envelope.term,
+        accepted,
+        index: safeInteger(index),
+        hintIndex: safeInteger(hintIndex),
+        hintTerm: safeInteger(hintTerm),
+      };
     }
     case 'heartbeat': {
       const { commit, readToken } = message.value;

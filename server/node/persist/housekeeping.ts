@@ -1,7 +1,7 @@
 /** Periodic node maintenance: trims the log, and makes a leader step down when its disk stalls. */
 import type { Logger } from '../../lib/logger.js';
 import type { Raft } from '../../raft/raft.js';
-import { trimTarget, type TrimOptions } from './log-trim.js';
+import { isTrimDue, trimTarget, type TrimOptions } from './log-trim.js';
 import type { NodeOptions } from '../options.js';
 import type { SaveQueue } from './save-queue.js';
 import type { Snapshots } from './snapshots.js';
@@ -49,6 +49,8 @@ export class Housekeeping {
   #trim(options: TrimOptions): void {
     const { raft, saveQueue, snapshots } = this.#parts;
     const durableIndex = saveQueue.durablePoint.index;
+    // This runs after every disk write, so it avoids `status()`, which copies the progress of all peers.
+    if (!isTrimDue(raft.logSize, durableIndex, options)) return;
     const target = trimTarget(raft.status(), { durableIndex, neededIndex: snapshots.neededIndex }, options);
     if (target !== undefined) saveQueue.addTrim(raft.trimLog(target));
   }

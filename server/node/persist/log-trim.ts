@@ -28,13 +28,23 @@ export type TrimOptions = Pick<
   'snapshotCount' | 'snapshotCatchUpEntries' | 'logBytesMax' | 'logEntriesMax'
 >;
 
+type LogSize = Omit<LogView, 'peers'>;
+
+export function isTrimDue(log: LogSize, durableIndex: LogIndex, options: TrimOptions): boolean {
+  return durableIndex - log.startIndex > options.snapshotCount || exceedsLimits(log, options);
+}
+
+function exceedsLimits({ startIndex, lastIndex, logBytes }: LogSize, options: TrimOptions): boolean {
+  const { logBytesMax = USUAL_BUDGET.logBytesMax, logEntriesMax = USUAL_BUDGET.logEntriesMax } = options;
+  return logBytes > logBytesMax || lastIndex - startIndex > logEntriesMax;
+}
+
 /** Returns the new start index of the log, or undefined if nothing should be trimmed. */
 export function trimTarget(log: LogView, needed: NeededLog, options: TrimOptions): LogIndex | undefined {
-  const { startIndex, lastIndex, logBytes } = log;
+  const { startIndex } = log;
   const { durableIndex, neededIndex } = needed;
-  const { logBytesMax = USUAL_BUDGET.logBytesMax, logEntriesMax = USUAL_BUDGET.logEntriesMax } = options;
-  const isFull = logBytes > logBytesMax || lastIndex - startIndex > logEntriesMax;
-  if (durableIndex - startIndex <= options.snapshotCount && !isFull) return undefined;
+  if (!isTrimDue(log, durableIndex, options)) return undefined;
+  const isFull = exceedsLimits(log, options);
   const wanted = Math.min(durableIndex - options.snapshotCatchUpEntries, neededIndex);
   const kept = Math.min(wanted, ...log.peers.filter(isReplicating).map(({ match }) => match));
   // An oversized log drops its older half even if a follower needs it. Followers that lag less can still catch up from

@@ -247,15 +247,13 @@ export class SaveQueue {
       const commit = Math.min(this.#lastHardState.commit, pending.snapshot.index);
       await this.#store.installSnapshot(pending.snapshot, { ...this.#lastHardState, commit });
     }
-    const batch: SaveBatch = {
-      ...(pending.hardState === undefined ? {} : { hardState: pending.hardState }),
-      ...(pending.entries.length === 0 ? {} : { entries: pending.entries }),
-      ...(pending.applied === undefined
-        ? {}
-        : { state: { writes: pending.writes, ends: pending.ends, applied: pending.applied } }),
-      ...(pending.maintenance.length === 0 ? {} : { maintenance: pending.maintenance }),
-      ...(pending.trimTo === undefined ? {} : { trimTo: pending.trimTo }),
-    };
+    const { hardState, entries, writes, ends, applied, maintenance, trimTo } = pending;
+    const batch: { -readonly [Part in keyof SaveBatch]: SaveBatch[Part] } = {};
+    if (hardState !== undefined) batch.hardState = hardState;
+    if (entries.length > 0) batch.entries = entries;
+    if (applied !== undefined) batch.state = { writes, ends, applied };
+    if (maintenance.length > 0) batch.maintenance = maintenance;
+    if (trimTo !== undefined) batch.trimTo = trimTo;
     if (Object.keys(batch).length > 0) await this.#store.save(batch, { sync: pending.mustSync });
   }
 

@@ -98,7 +98,7 @@ export function stateKey(generation: number, subkey: Buffer): Buffer {
   const key = Buffer.allocUnsafe(GENERATION_END + subkey.length);
   key[0] = STATE_PREFIX;
   key.writeUInt32BE(generation, 1);
-  subkey.copy(key, GENERATION_END);
+  key.set(subkey, GENERATION_END);
   return key;
 }
 

@@ -211,9 +211,9 @@ export const NODE_MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'node/persist/save-queue.ts',
-        find: '      ...(pending.trimTo === undefined ? {} : { trimTo: pending.trimTo }),\n    };\n',
+        find: '    if (trimTo !== undefined) batch.trimTo = trimTo;\n',
         replace:
-          '    };\n    if (pending.trimTo !== undefined) await this.#store.save({ trimTo: pending.trimTo }, { sync: true });\n',
+          '    if (pending.trimTo !== undefined) await this.#store.save({ trimTo: pending.trimTo }, { sync: true });\n',
       },
       {
         file: 'storage/engine-member-store.ts',

@@ -28,12 +28,12 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: 'node/persist/save-queue.ts',
-        find: '    const batch: SaveBatch = {',
+        find: '    const { hardState, entries, writes,',
         replace:
           "    const isLater = (write: StateWrite): boolean => write.kind === 'putRevision' && write.revision.sub > 0;\n" +
           '    const later = pending.writes.filter(isLater);\n' +
           '    pending.writes = pending.writes.filter((write) => !isLater(write));\n' +
-          '    const batch: SaveBatch = {',
+          '    const { hardState, entries, writes,',
       },
       {
         file: 'node/persist/save-queue.ts',
