@@ -180,7 +180,7 @@ export class NodeGrantMember {
     const { names = [], token = 0 } = grants.find(attempt) ?? {};
     if (token > 0) return '';
     for (const name of names) {
-      const holder = grants.queue(name)?.granted[0];
+      const holder = grants.queue(name)?.firstHolder;
       if (holder !== undefined && this.#maySee(name, options)) return holder.attempt;
     }
     return '';

@@ -171,8 +171,8 @@ export class NodeSessionMember {
       case 'grantProclaim':
         return { kind: result.kind, header: this.#requests.header(revision) };
       case 'grantAcquire': {
-        const { kind, ...answer } = result;
-        return { kind, answer: { header: this.#requests.header(revision), ...answer } };
+        const { kind, place, token, slots, change } = result;
+        return { kind, answer: { header: this.#requests.header(revision), place, token, slots, change } };
       }
       case 'grantRelease':
         return { kind: result.kind, header: this.#requests.header(revision), released: result.released };

@@ -65,12 +65,13 @@ function loggedFromWire({ version, id, command, stamp, caller, reserve }: wire.L
   if (version !== COMMAND_VERSION || command === undefined) {
     throw new NewerReleaseError('the log holds an unknown command');
   }
-  return {
+  const logged: { -readonly [Field in keyof LoggedCommand]: LoggedCommand[Field] } = {
     id: id === undefined ? NO_PROPOSAL : { member: id.member, boot: safeInteger(id.boot), seq: safeInteger(id.seq) },
     command: withReserve(fromWire(command), reserve),
     caller: safeInteger(caller),
-    ...(stamp !== undefined && { stamp: stampFromWire(stamp) }),
   };
+  if (stamp !== undefined) logged.stamp = stampFromWire(stamp);
+  return logged;
 }
 
 function withReserve(command: Command, number: wire.ReserveUse): Command {
@@ -199,9 +200,13 @@ function fromWire(command: WireCommand): Command {
     case 'void':
       return { kind: 'void' };
     case 'grantAcquire':
-      return { kind: 'grantAcquire', ...acquireRequestFromWire(command.value.wish), mayWait: command.value.mayWait };
+      // Object spread would copy all fields of the request.
+      return Object.assign(acquireRequestFromWire(command.value.wish), {
+        kind: command.$case,
+        mayWait: command.value.mayWait,
+      });
     case 'grantRelease':
-      return { kind: 'grantRelease', ...command.value };
+      return { kind: 'grantRelease', attempt: command.value.attempt, to: command.value.to };
     case 'grantForce': {
       const { name, token } = command.value;
       return { kind: 'grantForce', name: byteStringFrom(name), token: safeInteger(token) };

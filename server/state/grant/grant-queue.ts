@@ -24,6 +24,12 @@ export class GrantQueue {
   get granted(): readonly GrantEntry[] {
     return [...this.#granted.values()].sort((a, b) => a.token - b.token);
   }
+  /** The first of `granted`. Every waiter reads it after each change of the lock, so it copies and sorts nothing. */
+  get firstHolder(): GrantEntry | undefined {
+    let first: GrantEntry | undefined;
+    for (const entry of this.#granted.values()) if (first === undefined || entry.token < first.token) first = entry;
+    return first;
+  }
   /** The waiters, in the order in which they will be granted. */
   get waiting(): readonly GrantEntry[] {
     return this.#waiting;
@@ -84,11 +90,11 @@ export class GrantQueue {
   remove(entry: GrantEntry): void {
     this.#count(entry, -1);
     if (entry.token > 0) {
-      assert(this.#granted.delete(entry.token), 'removed grant entry is not a holder', { ...entry });
+      assert(this.#granted.delete(entry.token), 'removed grant entry is not a holder', { place: entry.place });
       return;
     }
     const index = this.#indexOf(entry);
-    assert(this.#waiting[index]?.place === entry.place, 'removed grant entry is not a waiter', { ...entry });
+    assert(this.#waiting[index]?.place === entry.place, 'removed grant entry is not a waiter', { place: entry.place });
     this.#waiting.splice(index, 1);
   }
 

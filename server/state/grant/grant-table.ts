@@ -91,7 +91,9 @@ export class GrantTable {
   }
 
   /** Returns the holders and waiters of a lock, or undefined if it has none. */
-  queue(name: ByteString): Pick<GrantQueue, 'size' | 'granted' | 'waiting' | 'capacity' | 'heldSinceMs'> | undefined {
+  queue(
+    name: ByteString,
+  ): Pick<GrantQueue, 'size' | 'granted' | 'firstHolder' | 'waiting' | 'capacity' | 'heldSinceMs'> | undefined {
     return this.#queues.get(name);
   }
 
