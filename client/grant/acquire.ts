@@ -83,6 +83,7 @@ const TTL_MS = 10_000;
 /** A client's name has no limit, so it is cut to this many characters to fit into the metadata of a lock. */
 export const NAME_LENGTH_MAX = 256;
 const ATTEMPT_WORDS = 4;
+const NO_VALUE = Buffer.alloc(0);
 
 /** Acquires a lock, permits or leadership, waiting in the queue if necessary. */
 export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant> {
@@ -154,7 +155,8 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
       return null;
     }
     lease.assertAlive();
-    const { token, slots, change, hasWaited } = granted;
+    const { response, hasWaited } = granted;
+    const { token, slots, change } = response;
     const { names, keep } = spec;
     // With `keepFor`, the client keeps a released lock for reuse. Do not keep it if this acquire had to wait, as other
     // waiters are likely. Nor keep it after a write with an unknown outcome: only a release in the Raft log ensures
@@ -182,7 +184,8 @@ async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): 
   }
 }
 
-interface Granted extends Omit<AcquireResponse, 'place' | 'holder'> {
+interface Granted {
+  readonly response: Omit<AcquireResponse, 'place' | 'holder'>;
   readonly hasWaited: boolean;
 }
 
@@ -199,13 +202,13 @@ async function queued(
   const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));
   if (place.place === 0) return undefined;
   const [name] = attempt.spec.names;
-  if (place.token > 0 || name === undefined) return { ...place, hasWaited: false };
+  if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
   attempt.tracer?.waitsFor(place.holder);
-  return { ...(await awaitGrant(ports, attempt, name, place.change, signal)), hasWaited: true };
+  return { response: await awaitGrant(ports, attempt, name, place.change, signal), hasWaited: true };
 }
 
 function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, instance: string): AcquireFields {
-  const { names, mode, weight = 1, capacity = 0, value = Buffer.alloc(0) } = spec;
+  const { names, mode, weight = 1, capacity = 0, value = NO_VALUE } = spec;
   const {
     priority = 0,
     lockDelay: lockDelayMs = 0,

@@ -62,7 +62,8 @@ export class LeasePool {
     shared.idle?.cancel();
     this.#waiting += 1;
     try {
-      const lease = await withTimeout(this.#ports.clock, { timeout, signal }, shared.granted);
+      const ready = signal === undefined ? shared.lease : undefined;
+      const lease = ready ?? (await withTimeout(this.#ports.clock, { timeout, signal }, shared.granted));
       lease.assertAlive();
       return this.#use(shared, lease);
     } catch (error) {

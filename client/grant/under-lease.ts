@@ -15,7 +15,7 @@ export async function underLease<Result>(
   work: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   try {
-    return await withLinkedSignal([signal, ending], work);
+    return await (signal === undefined ? work(ending) : withLinkedSignal([signal, ending], work));
   } catch (error) {
     if (ending.aborted && signal?.aborted !== true) throw ending.reason;
     throw error;

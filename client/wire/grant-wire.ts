@@ -10,10 +10,9 @@ import {
   GrantReleaseResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
 import { type LeaseId, leaseIdNumber, type Revision } from '../core/ids.js';
-import { readResponse } from './generated-message.js';
+import { encoded, readResponse } from './generated-message.js';
 import { readPut } from './kv-responses.js';
 import type { Request } from './request.js';
-import { bufferFrom } from './bytes.js';
 
 /** The fields of a GrantAcquireRequest. `names` already include the client's namespace prefix. */
 export interface AcquireFields {
@@ -63,7 +62,7 @@ export function grantAcquire(fields: AcquireFields): Request<AcquireResponse> {
   return {
     kind: 'grantAcquire',
     isWrite: true,
-    body: bufferFrom(GrantAcquireRequest.encode(message).finish()),
+    body: encoded(GrantAcquireRequest, message),
     decode(reader) {
       const { place, token, slots, change, holder } = readResponse(GrantAcquireResponse, reader);
       return { place: Number(place), token: Number(token), slots, change: Number(change), holder };
@@ -86,13 +85,18 @@ export function grantAwait(
   change: number,
   until: 'granted' | 'wanted' | 'lost',
 ): Request<AwaitResponse> {
-  const untils = { untilLost: until === 'lost', untilWanted: until === 'wanted' };
-  const message = { attempt, name, change: BigInt(change), ...untils };
+  const message = {
+    attempt,
+    name,
+    change: BigInt(change),
+    untilLost: until === 'lost',
+    untilWanted: until === 'wanted',
+  };
   return {
     kind: 'grantAwait',
     isLowPriority: until === 'lost',
     isWrite: false,
-    body: bufferFrom(GrantAwaitRequest.encode(message).finish()),
+    body: encoded(GrantAwaitRequest, message),
     decode(reader) {
       // The recorded revision lets the new holder's reads with `session` consistency see the previous holder's writes.
       const { token, slots, change: at, wanted: isWanted, holder } = readResponse(GrantAwaitResponse, reader);
@@ -106,7 +110,7 @@ export function grantRelease(attempt: string, to = ''): Request<boolean> {
   return {
     kind: 'grantRelease',
     isWrite: true,
-    body: bufferFrom(GrantReleaseRequest.encode({ attempt, to }).finish()),
+    body: encoded(GrantReleaseRequest, { attempt, to }),
     decode: (reader) => readResponse(GrantReleaseResponse, reader).released,
   };
 }
@@ -115,7 +119,7 @@ export function grantProclaim(attempt: string, token: number, value: Buffer): Re
   return {
     kind: 'grantProclaim',
     isWrite: true,
-    body: bufferFrom(GrantProclaimRequest.encode({ attempt, token: BigInt(token), value }).finish()),
+    body: encoded(GrantProclaimRequest, { attempt, token: BigInt(token), value }),
     decode: readPut,
   };
 }

@@ -55,6 +55,16 @@ describe('a shared lease', () => {
     expect(requests.map(({ timeout }) => timeout)).toEqual([5_000]);
   });
 
+  it('is taken without a timer once it is granted', async () => {
+    const { clock, pool, requests, lease } = new Rig();
+    const first = pool.take(10_000, 50, undefined);
+    requests[0]?.answer(lease(1));
+    await first;
+    const second = pool.take(10_000, 50, undefined);
+    expect(clock.pendingTimers).toBe(0);
+    expect((await second).lease).toBe((await first).lease);
+  });
+
   it('that was not granted is asked for anew, and leaves no timer behind', async () => {
     const rig = new Rig();
     const { clock, pool, requests } = rig;

@@ -1,9 +1,14 @@
 import { expect, it } from 'vitest';
 import type { LeasePool } from '../../../client/grant/lease-pool.js';
-import { underSharedLease } from '../../../client/grant/under-lease.js';
+import { underLease, underSharedLease } from '../../../client/grant/under-lease.js';
 import { isQuorateError, QuorateError } from '../../../client/index.js';
 import { seededRandom } from '../../../server/lib/random.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
+
+it('creates no AbortSignal for a call that has no signal of its own', async () => {
+  const { signal } = new AbortController();
+  expect(await underLease({ signal }, undefined, async (passed) => passed)).toBe(signal);
+});
 
 it('gives up at its deadline while the shared lease stays at risk', async () => {
   const clock = new VirtualClock();
