@@ -14,6 +14,10 @@ export class Conditions {
     this.#clock = clock;
   }
 
+  get size(): number {
+    return this.#waiting.length;
+  }
+
   /** Resolves when `holds` returns true or after `timeoutMs`. Call `holds` again to distinguish the two. */
   async until(holds: () => boolean, timeoutMs = Infinity): Promise<void> {
     if (holds()) return;

@@ -44,6 +44,10 @@ export const LIMITS = {
   iterationBudgetMs: 4,
   /** Missed ticks to replay after a stall. The cap lets a paused member process queued messages before it campaigns. */
   catchUpTicksMax: 10,
+  /** Ticks without input after which a node may sleep. They outlast a pending member removal, which counts wake-ups. */
+  ticksBeforeSleep: 25,
+  /** The longest sleep. It exceeds the heartbeat interval, so that only heartbeats wake an idle follower. */
+  sleepTicksMax: 12,
   /** Maximum interval between the leader's state hash checks. */
   stateCheckMs: 60_000,
   /** Interval at which the leader repeats unanswered state hash requests. */

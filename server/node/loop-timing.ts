@@ -3,46 +3,86 @@ import type { Clock, Timer } from '../lib/clock.js';
 import { soon } from '../lib/soon.js';
 import { LIMITS } from './limits.js';
 import type { SaveQueue } from './persist/save-queue.js';
+import type { PeerMessage } from './ports.js';
+
+export interface Ticked {
+  /** Called with the number of elapsed ticks. It may call `Ticker.stop`. */
+  due(ticks: number, now: number): void;
+  /** Returns in how many ticks the node next needs one, unless it gets input. 0 means that the node is busy. */
+  idleTicks(now: number): number;
+}
 
 /**
  * Generates Raft ticks from a timer that may fire late, by computing how many ticks are due each time. After a long
  * pause it replays only a few, so that the node processes queued messages before its election timer expires.
+ *
+ * An idle node sleeps: it gets the ticks that would have no effect together with the next tick that may have one.
  */
 export class Ticker {
   readonly #clock: Clock;
   readonly #tickMs: number;
-  readonly #due: (ticks: number, now: number) => void;
+  readonly #node: Ticked;
   #timer: Timer | undefined;
   #lastTickAt = 0;
+  #ticksSinceInput = 0;
+  /** The ticks that pass before the one for which the timer is set. */
+  #sleptTicks = 0;
 
-  /** `due` is called with the number of elapsed ticks. It may call `stop`. */
-  constructor(clock: Clock, tickMs: number, due: (ticks: number, now: number) => void) {
+  constructor(clock: Clock, tickMs: number, node: Ticked) {
     this.#clock = clock;
     this.#tickMs = tickMs;
-    this.#due = due;
+    this.#node = node;
   }
 
   start(): void {
     this.#lastTickAt = this.#clock.now();
-    this.#arm();
+    this.#arm(1);
   }
 
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
+    this.#sleptTicks = 0;
   }
 
-  #arm(): void {
-    this.#timer = this.#clock.setTimer(() => this.#fire(), this.#tickMs);
+  /** Delivers the ticks that the node has slept through, and ends the sleep. Call it before the node gets input. */
+  wake(): void {
+    this.#ticksSinceInput = 0;
+    if (this.#sleptTicks > 0) this.#fireEarly();
+  }
+
+  /** Like `wake`, but the periodic messages of an idle cluster do not end the sleep. */
+  beforeMessage(message: PeerMessage): void {
+    const type = message.kind === 'raft' ? message.message.type : message.kind;
+    if (type === 'heartbeatResponse' || type === 'heapReport') return;
+    if (type !== 'heartbeat') this.wake();
+    // A heartbeat resets the election timer, so the ticks before the heartbeat must not be delivered after it.
+    else if (this.#sleptTicks > 0 && this.#clock.now() - this.#lastTickAt >= this.#tickMs) this.#fireEarly();
+  }
+
+  #fireEarly(): void {
+    this.#timer?.cancel();
+    this.#fire();
+  }
+
+  #arm(ticks: number): void {
+    this.#sleptTicks = ticks - 1;
+    this.#timer = this.#clock.setTimer(() => {
+      this.#ticksSinceInput += ticks;
+      this.#fire();
+    }, ticks * this.#tickMs);
   }
 
   #fire(): void {
     const now = this.#clock.now();
     const due = Math.floor((now - this.#lastTickAt) / this.#tickMs);
-    if (due > LIMITS.catchUpTicksMax) this.#lastTickAt = now;
+    const dueMax = this.#sleptTicks + LIMITS.catchUpTicksMax;
+    this.#sleptTicks = 0;
+    if (due > dueMax) this.#lastTickAt = now;
     else this.#lastTickAt += due * this.#tickMs;
-    this.#due(Math.min(due, LIMITS.catchUpTicksMax), now);
-    if (this.#timer !== undefined) this.#arm();
+    this.#node.due(Math.min(due, dueMax), now);
+    if (this.#timer === undefined) return;
+    this.#arm(this.#ticksSinceInput < LIMITS.ticksBeforeSleep ? 1 : Math.max(1, this.#node.idleTicks(now)));
   }
 }
 

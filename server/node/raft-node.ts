@@ -21,6 +21,7 @@ import { ClusterLevel } from './propose/cluster-level.js';
 import { CommitNotifier } from './commit-notifier.js';
 import { Conditions } from './conditions.js';
 import { diskFailure, type Fatal, loopFailure } from './fatal.js';
+import { idleTicksOf } from './idle-ticks.js';
 import { handOver } from './leader-transfer.js';
 import { Housekeeping } from './persist/housekeeping.js';
 import type { LeaseWaiter } from './lease/lease-requests.js';
@@ -137,7 +138,8 @@ export class RaftNode implements PeerReceiver {
     this.#housekeeping = new Housekeeping({ ...parts, raft: this.#raft, saveQueue: this.#saveQueue, snapshots });
     const compared = { raft: this.#raft, state: () => this.machine, stop: (fatal: Fatal) => this.#stopFor(fatal) };
     this.#hashCheck = new HashCheck({ ...parts, ...compared });
-    this.#ticker = new Ticker(parts.clock, tickMs(options), (...tick) => this.#guard(() => this.#tick(...tick)));
+    const due = (ticks: number, now: number): void => this.#guard(() => this.#tick(ticks, now));
+    this.#ticker = new Ticker(parts.clock, tickMs(options), { due, idleTicks: (now) => this.#idleTicks(now) });
   }
 
   /** Resolves when the node stops itself because of a fatal error. Never rejects. */
@@ -207,7 +209,7 @@ export class RaftNode implements PeerReceiver {
    * TOO_MANY_REQUESTS or STOPPED if the proposal is not accepted.
    */
   propose(command: Command, deadline: number, waiter: ProposalWaiter, origin: Origin = {}): { abandon: () => void } {
-    this.#assertAccepting();
+    this.#beginRequest();
     const id = this.#proposalId(this.#proposals.nextSeq());
     const traits = { isBatchable: canShareEntry(command), level: this.#features.levelOf(command) };
     const proposal = this.#proposals.add(encodeCommand(id, command, origin), deadline, waiter, traits);
@@ -221,7 +223,7 @@ export class RaftNode implements PeerReceiver {
    * STOPPED if the read is not accepted.
    */
   read(waiter: ReadWaiter, revision?: number): void {
-    this.#assertAccepting();
+    this.#beginRequest();
     this.#reads.add(waiter, revision);
     this.#scheduler.schedule();
   }
@@ -233,7 +235,7 @@ export class RaftNode implements PeerReceiver {
 
   /** Sends a lease renewal or TTL query to the leader. Throws TOO_MANY_REQUESTS or STOPPED if it is not accepted. */
   requestLease(request: Omit<LeaseRequest, 'number'>, deadline: number, waiter: LeaseWaiter): void {
-    this.#assertAccepting();
+    this.#beginRequest();
     this.#leases.request(request, deadline, waiter);
     this.#scheduler.schedule();
   }
@@ -309,7 +311,9 @@ export class RaftNode implements PeerReceiver {
     await this.#parts.store.close();
   }
 
-  #assertAccepting(): void {
+  /** Wakes the node for a request. Throws STOPPED if it accepts no more requests. */
+  #beginRequest(): void {
+    this.#ticker.wake();
     if (this.#stopping !== undefined || this.#isStopped) throw new QuorateError('STOPPED');
   }
 
@@ -318,6 +322,7 @@ export class RaftNode implements PeerReceiver {
   }
 
   receive(from: NodeId, message: PeerMessage): void {
+    this.#ticker.beforeMessage(message);
     this.#guard(() => {
       // A state hash check does not involve the Raft core, so it needs no loop iteration.
       if (message.kind === 'stateCheck') return this.#hashCheck.receive(from, message);
@@ -339,6 +344,7 @@ export class RaftNode implements PeerReceiver {
     const { meta, writer, isLatest } = await this.#snapshots.receive(incoming);
     if (!isLatest()) throw new QuorateError('TOO_MANY_REQUESTS', 'a newer snapshot replaced this one');
     const { from, term } = incoming;
+    this.#ticker.wake();
     this.#guard(() => {
       this.#raft.step({ type: 'installSnapshot', from, to: this.#raft.id, term, meta });
       this.#iterate();
@@ -491,13 +497,22 @@ export class RaftNode implements PeerReceiver {
     return this.#leases.hasWork(now) || this.#saveQueue.isDue(now);
   }
 
+  #idleTicks(now: number): number {
+    if (!this.#saveQueue.isIdle || this.#isReloading || this.machine.hasCompactionWork) return 0;
+    const { options } = this.#parts;
+    const deadlines = { raft: this.#raft, leases: this.#leases, clusterTime: this.#clusterTime, options };
+    return idleTicksOf(deadlines, [this.#proposals, this.#reads, this.#leases, this.#conditions], now);
+  }
+
   /** Resolves when `holds` returns true, when the node stops, or after `timeoutMs`. */
   #until(holds: () => boolean, timeoutMs?: number): Promise<void> {
+    this.#ticker.wake();
     return this.#conditions.until(() => this.#isStopped || holds(), timeoutMs);
   }
 
   #callCore<T>(call: () => T, otherwise: T): T {
     let result = otherwise;
+    this.#ticker.wake();
     this.#guard(() => {
       result = call();
       this.#scheduler.schedule();

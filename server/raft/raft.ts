@@ -148,6 +148,14 @@ export class Raft {
     else tickElection(this.#core);
   }
 
+  /** In how many ticks a heartbeat, a quorum check or an election is due. 0 while leadership or the log is unsettled. */
+  get idleTicks(): number {
+    const { role, leader, transferee, log, config, electionElapsed, electionTimeout, heartbeatElapsed } = this.#core;
+    if (leader === NO_NODE || transferee !== NO_NODE || log.appliedIndex < log.lastIndex) return 0;
+    if (role !== 'leader') return electionTimeout - electionElapsed;
+    return Math.min(config.heartbeatTicks - heartbeatElapsed, config.electionTicks - electionElapsed);
+  }
+
   /** Starts an election now, as on a timeout. Has no effect on a leader or on a member that may not lead. */
   campaign(): void {
     if (this.#core.role !== 'leader') campaign(this.#core);

@@ -51,10 +51,18 @@ export class ClusterTime {
     const isTimeNeeded = sessions.size > 0 || grants.size > 0 || auth.isEnabled;
     if (!isTimeNeeded) leaderTerm.advancedTo = now;
     if (!isTimeNeeded || applied.index < leaderTerm.index) return;
-    const passed = now - leaderTerm.advancedTo;
+    if (this.isDue(now)) this.#advance(leaderTerm, sessions.timeMs, now - leaderTerm.advancedTo, now);
+  }
+
+  /** Whether this member leads and must advance cluster time by the monotonic time `at`. */
+  isDue(at: number): boolean {
+    if (this.#leaderTerm === undefined) return false;
+    const { machine } = this.#parts.state();
+    const { sessions, grants } = machine;
+    const passed = at - this.#leaderTerm.advancedTo;
     const hasClosed = sessions.closedCount > 0 && machine.level >= FREED_ON_CLOSE_LEVEL;
     const isWanted = hasClosed || sessions.hasOverdue || grants.needsClusterTime(sessions.timeMs + Math.floor(passed));
-    if (passed >= CLUSTER_TIME_PERIOD_MS || isWanted) this.#advance(leaderTerm, sessions.timeMs, passed, now);
+    return passed >= CLUSTER_TIME_PERIOD_MS || isWanted;
   }
 
   #advance(leaderTerm: LeaderTerm, timeMs: number, passed: number, now: number): void {
