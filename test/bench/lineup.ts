@@ -24,10 +24,10 @@ export interface Lineup {
 
 export const THIS_CHECKOUT = resolve(import.meta.dirname, '../..');
 /**
- * Long Raft timeouts prevent spurious elections on a busy machine. They do not affect request latency, but they raise
+ * A long election timeout prevents spurious elections on a busy machine. It does not affect request latency, but raises
  * the minimum TTL of a lease.
  */
-const LONG_RAFT_TIMEOUTS: readonly string[] = ['--heartbeat-interval=500', '--election-timeout=5000'];
+const LONG_RAFT_TIMEOUTS: readonly string[] = ['--election-timeout=5000'];
 /** The unit of CPU times in /proc/PID/stat: 1/100 s on every architecture. */
 const MICROS_PER_TICK = 10_000;
 const START_MS_MAX = 60_000;

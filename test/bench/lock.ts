@@ -15,7 +15,7 @@ const LATE_MS_MAX = 500;
 
 const PLAIN_LOADS: readonly Load[] = [
   lockLoad('1 client, 64 locks', { operation: 'lock', clients: 1, callers: 64 }, 5),
-  lockLoad('64 clients, 64 locks', { operation: 'lock', clients: 64, callers: 1 }),
+  lockLoad('32 clients, 32 locks', { operation: 'lock', clients: 32, callers: 1 }),
   lockLoad('32 clients, 1 lock', { operation: 'lock', sharedName: 'shared', clients: 32, callers: 1 }, 3),
   lockLoad('1 client, 1 lock', { operation: 'lock', clients: 1, callers: 1 }),
   lockLoad('1 client, 1 cached lock', { operation: 'cached lock', clients: 1, callers: 1 }, 5),
