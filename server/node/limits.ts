@@ -40,8 +40,6 @@ export const LIMITS = {
   lazyWriteMs: 50,
   /** How long the leader waits for an append to carry a new commit index before it sends the index separately. */
   commitNotifyMs: 1,
-  /** For this long after a release, the leader expects another, which acquires that must queue may wait for. */
-  busyLockMs: 50,
   /** Approximate time after which a loop iteration yields to the event loop. */
   iterationBudgetMs: 4,
   /** Missed ticks to replay after a stall. The cap lets a paused member process queued messages before it campaigns. */

@@ -212,9 +212,8 @@ export class RaftNode implements PeerReceiver {
     this.#beginRequest();
     const id = this.#proposalId(this.#proposals.nextSeq());
     const traits = { isBatchable: canShareEntry(command), level: this.#features.levelOf(command) };
-    const isHeld = this.#router.held.willPropose(command, this.machine.grants, this.#parts.clock.now());
     const proposal = this.#proposals.add(encodeCommand(id, command, origin), deadline, waiter, traits);
-    if (!isHeld) this.#scheduler.schedule(origin.stamp !== undefined);
+    this.#scheduler.schedule(origin.stamp !== undefined);
     return { abandon: () => this.#proposals.abandon(proposal) };
   }
 

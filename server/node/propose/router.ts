@@ -8,7 +8,6 @@ import type { LogIndex, NodeId } from '../../raft/types.js';
 import type { ClusterLevel } from './cluster-level.js';
 import { batchLengths, encodeBatch } from '../codec/entry-batch.js';
 import { SeenForwards } from './forwards.js';
-import { HeldAcquires } from './held-acquires.js';
 import { LIMITS } from '../limits.js';
 import { type Appended, ConfChanges, type ConfChangesParts, type Refusal } from './conf-changes.js';
 import type { Forward, ForwardRefusal, ForwardResult, PeerTransport, RefusedForward } from '../ports.js';
@@ -29,7 +28,6 @@ export interface ProposalRouterParts {
 }
 
 export class ProposalRouter {
-  readonly held: HeldAcquires;
   readonly #parts: ProposalRouterParts;
   readonly #seen: SeenForwards;
   readonly #changes: ConfChanges;
@@ -37,7 +35,6 @@ export class ProposalRouter {
   /** Must run at startup, when `raft.term` is the last term in which this member may have led before restarting. */
   constructor(parts: ProposalRouterParts) {
     this.#parts = parts;
-    this.held = new HeldAcquires(parts);
     this.#changes = new ConfChanges(parts);
     this.#seen = new SeenForwards(parts.raft.term);
   }
@@ -45,9 +42,16 @@ export class ProposalRouter {
   /** Appends or forwards all waiting proposals, if a leader is known. */
   placeWaiting(now: number): void {
     const { raft, proposals } = this.#parts;
-    if (!proposals.hasWaiting || raft.leader === 0n || this.held.isHolding) return;
+    if (!proposals.hasWaiting || raft.leader === 0n) return;
     const waiting = proposals.takeWaiting();
-    if (raft.role === 'leader') return this.#placeAll(waiting);
+    if (raft.role === 'leader') {
+      let start = 0;
+      for (const length of batchLengths(waiting)) {
+        this.#place(waiting.slice(start, start + length));
+        start += length;
+      }
+      return;
+    }
     this.#forward(waiting.filter((one) => this.#isKnownToLeader(one)).map((one) => this.#attempt(one, now)));
   }
 
@@ -74,7 +78,6 @@ export class ProposalRouter {
     const { raft, proposals, resendMs } = this.#parts;
     proposals.retryRefused();
     this.#changes.tick();
-    this.held.end();
     if (raft.role !== 'leader' && raft.leader !== 0n) {
       this.#forward(proposals.resend(raft.term, now - resendMs, now));
     }
@@ -86,8 +89,6 @@ export class ProposalRouter {
     const accepted: { attempt: number; index: LogIndex }[] = [];
     const refused: RefusedForward[] = [];
     const isLeader = raft.role === 'leader' && raft.term === term;
-    // The held acquires arrived first, so they must be queued first.
-    if (isLeader && this.held.isHolding) this.#placeAll(this.#parts.proposals.takeWaiting());
     for (const { attempt, data } of forward.proposals) {
       const key = { term, from, boot, attempt };
       if (!isLeader) {
@@ -126,15 +127,6 @@ export class ProposalRouter {
     for (const { attempt, reason, refusal } of refused) {
       const error = refusal === undefined ? errorsOfRefusals[reason]?.() : errorOf(refusal);
       proposals.forwardRefused(term, attempt, error);
-    }
-  }
-
-  #placeAll(waiting: readonly Proposal[]): void {
-    this.held.end();
-    let start = 0;
-    for (const length of batchLengths(waiting)) {
-      this.#place(waiting.slice(start, start + length));
-      start += length;
     }
   }
 
