@@ -196,6 +196,7 @@ const lease: Fields<LeaseEvent> = {
   requestedMs: true,
   askedMs: true,
   remainingMs: true,
+  isDisconnected: true,
 };
 const grant: Fields<GrantTrace> = {
   ...{ target: true, mode: true, names: true, traceparent: true, waitedFor: true, token: true, error: true },

@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { DRILLS } from '../drills/drills.js';
 import { FULL_STORE_SEEDS } from '../sim/plan/draw-full-store.js';
 import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
+import { REFUSAL_SEEDS } from '../sim/plan/draw-refusals.js';
+import { RELEASE_OP_SEEDS } from '../sim/plan/draw-release-ops.js';
 import { shuffled, streamOf } from '../../testing/virtual/draws.js';
 import { WATCH_PARTS_SEEDS } from '../sim/plan/draw-watch-limits.js';
 import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
@@ -25,12 +27,14 @@ interface Part {
   readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
 }
 
-/** Seeds with every kind of client, with only key-value clients and disk loss, with recipes, a full store or watch parts. */
+/** Seeds with every kind of client, with only key-value clients and disk loss, and the ranges of single features. */
 const SEED_RANGES = [
-  { from: 4_000_000_000, to: 4_250_000_000, share: 0.45 },
+  { from: 4_000_000_000, to: 4_250_000_000, share: 0.3 },
   { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.15 },
   { ...RECIPE_SEEDS, share: 0.2 },
   { ...FULL_STORE_SEEDS, share: 0.15 },
+  { ...REFUSAL_SEEDS, share: 0.1 },
+  { ...RELEASE_OP_SEEDS, share: 0.05 },
   { ...WATCH_PARTS_SEEDS, share: 0.05 },
 ] as const;
 
