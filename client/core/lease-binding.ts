@@ -7,6 +7,13 @@
 /** `unsupported`: the cluster has renewed the lease, but will ignore a disconnect. `pending`: another renewal is needed. */
 export type BindingState = 'pending' | 'bound' | 'unsupported';
 
+/** The binding in one renewal. The published types must not import the generated type. */
+export interface BindingFields {
+  readonly graceMs: number;
+  readonly sequence: bigint;
+  readonly epoch: string;
+}
+
 export class LeaseBinding {
   readonly graceMs: number;
   #sequence = 0n;
@@ -24,7 +31,7 @@ export class LeaseBinding {
   }
 
   /** Returns the fields for the next renewal. */
-  next(): { graceMs: number; sequence: bigint; epoch: string } {
+  next(): BindingFields {
     this.#sequence += 1n;
     this.#sentEpochs.push(this.#epoch);
     return { graceMs: this.graceMs, sequence: this.#sequence, epoch: this.#epoch };

@@ -1,7 +1,6 @@
 /** Encodes lease requests and decodes their responses, using the generated protobuf code. */
 import type { ResponseHeader } from '@quorate/proto/etcd/header.js';
 import {
-  type LeaseBinding,
   LeaseGrantRequest,
   LeaseGrantResponse,
   LeaseKeepAliveRequest,
@@ -12,6 +11,7 @@ import {
 } from '@quorate/proto/etcd/lease.js';
 import { type LeaseId, leaseIdFrom, leaseIdNumber, type Revision } from '../core/ids.js';
 import { bufferFrom, copyOf } from './bytes.js';
+import type { BindingFields } from '../core/lease-binding.js';
 import { readResponse } from './generated-message.js';
 import type { Namespace } from './key-range.js';
 import { readPut } from './kv-responses.js';
@@ -83,7 +83,7 @@ function keysIn(namespace: Namespace = EMPTY, keys: readonly Uint8Array[]): read
   return keys.filter((key) => namespace.equals(key.subarray(0, length))).map((key) => copyOf(key, length, key.length));
 }
 
-export function keepAliveMessage(id: LeaseId, binding?: LeaseBinding): Uint8Array {
+export function keepAliveMessage(id: LeaseId, binding?: BindingFields): Uint8Array {
   return LeaseKeepAliveRequest.encode({ ID: leaseIdNumber(id), binding }).finish();
 }
 
