@@ -71,12 +71,17 @@ const VALUES: Readonly<Record<string, JsonValue>> = {
   'DowngradeRequest.action': 'CANCEL',
 };
 
+const NEEDS_SOCKET = 'Only a keepalive stream on a socket binds a lease. Other responses have no `binding_epoch`.';
+
 /** Fields whose effect this test cannot see, and the reason. */
 const NOT_VISIBLE: Readonly<Record<string, string>> = {
   'LeaderKey.name': 'Clients send back the key that Campaign returned. Its `key` contains the name.',
   'Resign: LeaderKey.lease': 'Its `key` and `rev` identify the leadership. Only Proclaim needs the lease.',
   'Request.traceparent': 'It is only logged.',
   'GrantForceRequest.reason': 'It is only logged.',
+  'LeaseBinding.grace_ms': NEEDS_SOCKET,
+  'LeaseBinding.sequence': NEEDS_SOCKET,
+  'LeaseBinding.epoch': NEEDS_SOCKET,
   'Cancel.number': 'It needs a request in flight: see test/server/rpc/session.',
 };
 
