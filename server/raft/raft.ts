@@ -298,7 +298,6 @@ export class Raft {
   ready(options: ReadyOptions = { canApply: true }): Ready | undefined {
     const core = this.#core;
     if (core.role === 'leader') replicate(core, options.deferCommitUpdates);
-    if (!this.hasReady) return undefined;
     const saveId = this.#lastSaveId + 1;
     const hardState = this.#changedHardState();
     const snapshot = core.snapshot;
