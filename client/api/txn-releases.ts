@@ -18,7 +18,7 @@ export const SPLIT_FOR_MS = 10_000;
  */
 const REJECTIONS: readonly ErrorCode[] = ['UNIMPLEMENTED', 'KEY_NOT_FOUND', 'SEQUENCE_SETTLED'];
 
-/** What a transaction did to a lock. `split`: the branch with the release ran, and the release is still to be sent. */
+/** The effect of a transaction on a lock. `split`: the writes succeeded, and a separate release request must follow. */
 export type ReleaseOutcome = 'released' | 'split' | 'notReleased' | 'unknown';
 
 /** A lock that a transaction can release. */
