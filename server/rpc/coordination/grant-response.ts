@@ -25,12 +25,12 @@ import type { GrantEntry } from '../../state/model/grant-entry.js';
 import { headerToWire } from '../kv/kv-response.js';
 import { encodeWith } from '../framing/codec.js';
 
-export function acquireToWire({ place, ...result }: AcquireReply): GrantAcquireResponse {
-  return { ...grantToWire(result), place: BigInt(place) };
+export function acquireToWire(reply: AcquireReply): GrantAcquireResponse {
+  return { place: BigInt(reply.place), ...grantToWire(reply) };
 }
 
-export function awaitToWire({ isWanted, ...result }: AwaitReply): GrantAwaitResponse {
-  return { ...grantToWire(result), wanted: isWanted };
+export function awaitToWire(reply: AwaitReply): GrantAwaitResponse {
+  return { wanted: reply.isWanted, ...grantToWire(reply) };
 }
 
 function grantToWire({ header, token, slots, change, holder = '' }: GrantReply) {

@@ -265,10 +265,10 @@ export function messagesFrom(bytes: Buffer): readonly PeerMessage[] {
     case 'hello':
       return [];
     case 'messages':
-      return frame.value.messages.flatMap((raw) => {
-        const message = messageFromWire(raw);
-        return message === undefined ? [] : [{ kind: 'raft', message }];
-      });
+      return frame.value.messages
+        .map(messageFromWire)
+        .filter((message) => message !== undefined)
+        .map((message) => ({ kind: 'raft', message }));
     case 'forward':
       return [forwardFromWire(frame.value, 0)];
     case 'leveledForward': {

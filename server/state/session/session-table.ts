@@ -123,14 +123,14 @@ export class SessionTable {
       return refused(refuse('SEQUENCE_SETTLED', `session ${id} is closed`), this.#delete(session));
     if (settled === SETTLED_WHEN_CLOSED && !session.isClosed) this.#closedCount += 1;
     const bytesBefore = session.bytes;
-    const writes: StateWrite[] = [];
     const isNew = session.claim(user);
-    if (session.contact(this.#timeMs, settled) || isNew) writes.push({ kind: 'putSession', session: session.info });
+    const hasChanged = session.contact(this.#timeMs, settled) || isNew;
+    const writes = (): StateWrite[] => (hasChanged ? [{ kind: 'putSession', session: session.info }] : []);
     this.#bytes += session.bytes - bytesBefore;
     const reply = session.replies.get(sequence);
-    if (reply !== undefined) return { kind: 'known', reply, writes };
+    if (reply !== undefined) return { kind: 'known', reply, writes: writes() };
     const refusal = this.#checkSequence(session, sequence) ?? this.#checkWindow(session);
-    return refusal === undefined ? { kind: 'apply' } : refused(refusal, writes);
+    return refusal === undefined ? { kind: 'apply' } : refused(refusal, writes());
   }
 
   /** Stores the outcome of the new write that `admit` just accepted, for retries. Returns the record to persist. */

@@ -186,8 +186,8 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: TABLE,
-        find: 'if (session.contact(this.#timeMs, settled) || isNew) writes.push(',
-        replace: 'if ((session.contact(this.#timeMs, settled) && settled < 0) || isNew) writes.push(',
+        find: 'session.contact(this.#timeMs, settled) || isNew;',
+        replace: '(session.contact(this.#timeMs, settled) && settled < 0) || isNew;',
       },
     ],
   },
