@@ -3,7 +3,7 @@
  * close deadlines share a lease, but only if that lease is certain to outlast the TTL of each key.
  */
 import { type LeaseId, leaseIdFrom } from '../core/ids.js';
-import { elapsedAtMost, type Moment } from '../core/lease-deadline.js';
+import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.js';
 import { type ErrorCode, errorCodes } from '../core/error-code.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { BoundedMap } from '../lib/bounded-map.js';
@@ -12,7 +12,6 @@ import { type Random, randomId } from '../lib/random.js';
 import { leaseGrant } from '../wire/lease-wire.js';
 import type { Request } from '../wire/request.js';
 import type { Caller, CallOptions } from './caller.js';
-import { momentOf } from './stream/kept-lease.js';
 import { timeLeft, withTimeout } from './waiting.js';
 
 /** The longest `ttl` of a key: about 100 years. */

@@ -5,6 +5,7 @@
  *
  * client: sent + ttl x (1 - CLOCK_DRIFT); server: received + ttl
  */
+import type { Clock } from '../lib/clock.js';
 
 /** How much faster the server's clock may run than the client's: 1 %, far more than real hardware drifts. */
 export const CLOCK_DRIFT = 0.01;
@@ -16,6 +17,10 @@ const GRACE_SHARE = 0.9;
 export interface Moment {
   readonly now: number;
   readonly wall: number;
+}
+
+export function momentOf(clock: Clock): Moment {
+  return { now: clock.now(), wall: clock.wallTime() };
 }
 
 /** Returns the most time that can have passed on a member's clock between two moments of the client. */

@@ -4,9 +4,8 @@
  * hands out a permit only while it is certain that the members' clock is inside that permit's window.
  */
 import type { CallOptions } from '../calls/caller.js';
-import { momentOf } from '../calls/stream/kept-lease.js';
 import { pause, timeLeft, type TimeLeft } from '../calls/waiting.js';
-import { elapsedAtMost, type Moment } from '../core/lease-deadline.js';
+import { elapsedAtMost, type Moment, momentOf } from '../core/lease-deadline.js';
 import { checkInteger } from '../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
 import { QuorateError } from '../core/quorate-error.js';

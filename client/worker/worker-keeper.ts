@@ -5,11 +5,11 @@
 import { join } from 'node:path';
 import { Worker, type WorkerOptions } from 'node:worker_threads';
 import type { LeaseId } from '../core/ids.js';
-import { LeaseDeadline, type LeaseState } from '../core/lease-deadline.js';
+import { LeaseDeadline, type LeaseState, momentOf } from '../core/lease-deadline.js';
 import type { DiscoveredMembers } from '../core/member-rotation.js';
 import { invalidArgument, QuorateError } from '../core/quorate-error.js';
 import { withTimeout } from '../calls/waiting.js';
-import { type GrantedLease, type HeldLease, type LeaseEvents, momentOf } from '../calls/stream/kept-lease.js';
+import type { GrantedLease, HeldLease, LeaseEvents } from '../calls/stream/kept-lease.js';
 import type { Keeper } from '../calls/stream/lease-keeper.js';
 import type { Clock, Timer } from '../lib/clock.js';
 import { createDeferred } from '../lib/deferred.js';

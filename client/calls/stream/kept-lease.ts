@@ -1,7 +1,7 @@
 /** The client's state of one lease that a LeaseKeeper renews. */
 import type { LeaseId } from '../../core/ids.js';
 import { LeaseBinding } from '../../core/lease-binding.js';
-import { LeaseDeadline, type LeaseState, type Moment } from '../../core/lease-deadline.js';
+import { LeaseDeadline, type LeaseState, type Moment, momentOf } from '../../core/lease-deadline.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { keepAliveMessage, type Renewed } from '../../wire/lease-wire.js';
 
@@ -210,8 +210,4 @@ export class KeptLease implements HeldLease {
     this.#lossTimer?.cancel();
     this.#riskTimer?.cancel();
   }
-}
-
-export function momentOf(clock: Clock): Moment {
-  return { now: clock.now(), wall: clock.wallTime() };
 }

@@ -2,7 +2,7 @@
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
 import { noTokens } from '../../../client/calls/authenticator.js';
-import { momentOf } from '../../../client/calls/stream/kept-lease.js';
+import { momentOf } from '../../../client/core/lease-deadline.js';
 import { LeaseKeeper } from '../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../client/core/ids.js';
 import { StreamRotation } from '../../../client/core/stream-rotation.js';

@@ -1,6 +1,7 @@
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
-import { type KeptLease, momentOf } from '../../../../client/calls/stream/kept-lease.js';
+import type { KeptLease } from '../../../../client/calls/stream/kept-lease.js';
+import { momentOf } from '../../../../client/core/lease-deadline.js';
 import { LeaseKeeper } from '../../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../../client/core/ids.js';
 import { StreamRotation } from '../../../../client/core/stream-rotation.js';
