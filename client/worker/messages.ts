@@ -23,6 +23,7 @@ export type ToRenewer =
 export type FromRenewer =
   /** The thread is ready. */
   | { readonly kind: 'started' }
+  | { readonly kind: 'warning'; readonly text: string }
   | { readonly kind: 'renewed'; readonly slot: number; readonly marginMs: number }
   | { readonly kind: 'binding'; readonly slot: number; readonly isBound: boolean }
   | { readonly kind: 'disconnected'; readonly slot: number }

@@ -26,6 +26,7 @@ const keeper = new LeaseKeeper({
   rotation: new StreamRotation(addresses, systemRandom, discovered),
   connectionTo,
   tokens: auth === undefined ? noTokens : new Authenticator(auth, loginRotation, connectionTo),
+  logger: { warn: (text) => post({ kind: 'warning', text }) },
   clock: sharedClock,
   random: systemRandom,
   mayRenew: ({ ttlMs }) => !isPaused && sharedClock.now() - table.tickedAt < ttlMs / 2,

@@ -232,6 +232,7 @@ export class WorkerKeeper implements Keeper<WorkerLease> {
       if (this.#leases.size === 0) this.#worker?.unref();
       return;
     }
+    if (message.kind === 'warning') return this.#logger.warn(message.text);
     if (message.kind === 'released') {
       this.#freeSlots.push(message.slot);
       return;

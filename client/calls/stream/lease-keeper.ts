@@ -6,6 +6,7 @@ import { backoffMs } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
 import type { CallStatus, Stream } from '../../transport/transport.js';
 import { readKeepAliveResponse, REBIND_ID, type Renewed } from '../../wire/lease-wire.js';
 import { faultOf } from '../call-faults.js';
@@ -38,6 +39,7 @@ export interface Keeper<Held extends HeldLease = HeldLease> {
 
 /** `connectionTo` must return connections that are reserved for renewals, so that other traffic cannot delay them. */
 export interface LeaseKeeperOptions extends StreamOptions {
+  readonly logger?: Pick<Logger, 'warn'>;
   /** Returns whether a due renewal may be sent now. If not, it is called again shortly. Default: always true. */
   readonly mayRenew?: (lease: HeldLease) => boolean;
 }
@@ -136,12 +138,13 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   /** Keeps the token valid at every member, because a grace period is too short for the logins of many clients. */
   #refreshToken(): void {
-    const { tokens } = this.#options;
+    const { tokens, logger } = this.#options;
     const now = this.#clock.now();
     if (now < this.#nextLoginAt || tokens.metadata()['token'] === undefined) return;
     if (!this.leases.some((lease) => lease.hasBinding)) return;
     this.#nextLoginAt = now + LOGIN_INTERVAL_MS;
     tokens.refresh().catch((error: QuorateError) => {
+      logger?.warn(`login failed, so a reconnect may exceed the grace of releaseOnDisconnect: ${error.message}`);
       if (error.retryable) this.#nextLoginAt = this.#clock.now() + LOGIN_RETRY_MS;
     });
   }

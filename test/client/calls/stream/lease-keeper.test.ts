@@ -1,6 +1,7 @@
 import { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
 import { describe, expect, it } from 'vitest';
 import type { KeptLease } from '../../../../client/calls/stream/kept-lease.js';
+import { QuorateError } from '../../../../client/core/quorate-error.js';
 import { momentOf } from '../../../../client/core/lease-deadline.js';
 import { LeaseKeeper } from '../../../../client/calls/stream/lease-keeper.js';
 import { leaseIdFrom } from '../../../../client/core/ids.js';
@@ -26,6 +27,7 @@ class Setup {
   readonly members = new ScriptedMembers();
   readonly events: string[] = [];
   refreshes = 0;
+  loginError: QuorateError | undefined;
   token: string | undefined;
   readonly keeper = new LeaseKeeper({
     rotation: new StreamRotation(['a:1', 'b:1'], { below: () => 0 }),
@@ -34,8 +36,10 @@ class Setup {
       metadata: (): Record<string, string> => (this.token === undefined ? {} : { token: this.token }),
       refresh: async () => {
         this.refreshes += 1;
+        if (this.loginError !== undefined) throw this.loginError;
       },
     },
+    logger: { warn: (message) => this.events.push(message) },
     clock: this.clock,
     random: { below: (bound) => bound - 1 },
   });
@@ -332,6 +336,13 @@ describe('a lease with releaseOnDisconnect', () => {
     setup.keep(1n, 3_600_000, row.graceMs);
     await setup.clock.advance(600_000);
     expect(setup.refreshes).toBe(row.refreshes);
+  });
+
+  it('logs a warning if the periodic login fails', async () => {
+    const setup = Object.assign(new Setup(), { token: 't', loginError: new QuorateError('AUTHENTICATION_FAILED') });
+    setup.keep(1n, 3_600_000, 500);
+    await setup.clock.advance(60_000);
+    expect(setup.events).toEqual([expect.stringContaining(setup.loginError.message)]);
   });
 
   it('counts a suspend of the machine as grace', async () => {
