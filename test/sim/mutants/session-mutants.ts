@@ -163,7 +163,7 @@ export const SESSION_MUTANTS: readonly Mutant[] = [
     replacements: [
       {
         file: TABLE,
-        find: "if (reply !== undefined) return { kind: 'known', reply, writes };",
+        find: "if (reply !== undefined) return { kind: 'known', reply, writes: writes() };",
         replace: "if (reply !== undefined) return { kind: 'apply' };",
       },
       ...WITHOUT_SESSION_ASSERTIONS,
