@@ -16,14 +16,14 @@ const longTests = 'test/**/*.long.test.ts';
 /** The long tests that the gate runs. QUORATE_GATE=1 limits the project `long` to them. */
 const gateTests = [
   'client/exactly-once',
-  'client/frameworks/packed',
-  'conformance/differential',
+  'client/integrations/frameworks/packed',
+  'compatibility/conformance/differential',
   'console/smoke',
   'deploy/image',
-  'released/released-data',
-  'released/surface',
+  'compatibility/released/released-data',
+  'compatibility/released/surface',
   'repo/commands',
-  'sim/smoke',
+  'verification/sim/smoke',
 ].map((name) => `test/${name}.long.test.ts`);
 // Vitest ignores a pattern that matches nothing, so a renamed file would leave the gate unnoticed.
 for (const file of gateTests) accessSync(new URL(file, import.meta.url));
@@ -39,6 +39,7 @@ const unitFolders = [
 const slowFiles = [
   /\.long\./,
   /\.(property|fuzz)\./,
+  /^client\/calls\/renewer\//,
   /^server\/node\/(power-cut|persist\/snapshots)\./,
   /^server\/state\/heap-bytes\./,
   /^server\/storage\/(corruption\/|engine\/files\/|on-disk\.)/,
@@ -100,7 +101,7 @@ export default defineConfig({
         test: {
           ...longOptions,
           name: 'grpc-js',
-          include: ['test/conformance/**/*.long.test.ts'],
+          include: ['test/compatibility/conformance/**/*.long.test.ts'],
           env: { QUORATE_GRPC_SERVER: 'grpc-js' },
         },
       },

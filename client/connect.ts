@@ -54,7 +54,7 @@ import { type InProcessMember, MemoryTransport } from './transport/memory-transp
 import { TlsMaterial, TlsMaterialError, type TlsOptions } from './transport/tls-credentials.js';
 import type { Connection } from './transport/transport.js';
 import { namespaceFrom } from './wire/key-range.js';
-import { WorkerKeeper } from './worker/worker-keeper.js';
+import { WorkerKeeper } from './calls/renewer/worker-keeper.js';
 
 const TIMEOUT_MS = 5_000;
 /** The limit of the `name` option. Members accept 128 bytes, and the client appends a space and a random suffix. */

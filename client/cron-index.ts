@@ -1,11 +1,11 @@
 /** The entry point of `@quorate/client/cron`. */
 import type { Client } from './client.js';
-import type { ClusterCron as Coordinated } from './cron/cluster-cron.js';
-import { loadParser } from './cron/rule-parser.js';
-import { type CronOptions, specFrom } from './cron/spec.js';
+import type { ClusterCron as Coordinated } from './recipes/cron/cluster-cron.js';
+import { loadParser } from './recipes/cron/rule-parser.js';
+import { type CronOptions, specFrom } from './recipes/cron/spec.js';
 
-export type { RunCoordinator } from './cron/cluster-cron.js';
-export type { CronRun } from './cron/run.js';
+export type { RunCoordinator } from './recipes/cron/cluster-cron.js';
+export type { CronRun } from './recipes/cron/run.js';
 
 /** Options of {@link clusterCron}. They mean the same as for `client.cron`, but the rule is passed to `node-cron`. */
 export interface ClusterCronOptions extends Pick<CronOptions, 'timezone' | 'overlap' | 'startWithin' | 'keep'> {

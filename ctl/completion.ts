@@ -1,7 +1,7 @@
 /** `quoratectl __complete WORDS`, which shells run when Tab is pressed. It ignores errors and has a short timeout. */
 import { nextWords } from './arguments/complete.js';
 import { parsedOptions, readCommandLine } from './arguments/command-line.js';
-import type { Candidate } from './cluster/names.js';
+import type { Candidate } from './inspect/names.js';
 import type { Host } from './core/host.js';
 import { oneLine } from './output/text.js';
 import { contextsFile, maskSecrets, readContexts } from './settings/contexts.js';
@@ -44,7 +44,7 @@ async function liveNames(
   const opts = parsedOptions(line);
   const settings = settingsFrom({ opts, environment, contexts });
   const ending = new AbortController();
-  const [{ Cluster }, { namesOf }] = await Promise.all([import('./cluster/cluster.js'), import('./cluster/names.js')]);
+  const [{ Cluster }, { namesOf }] = await Promise.all([import('./inspect/cluster.js'), import('./inspect/names.js')]);
   const namespace = line.command?.isNamespaced === true ? opts.text('namespace') : undefined;
   // Completion must never prompt for a password.
   const cluster = await Cluster.open(settings, { ...host, isInputTerminal: false }, ending.signal, namespace);

@@ -11,7 +11,7 @@ import {
 import { commandHelp, groupHelp, overview } from './arguments/help.js';
 import type { Call, Command } from './commands/command.js';
 import { complete } from './completion.js';
-import type { Cluster } from './cluster/cluster.js';
+import type { Cluster } from './inspect/cluster.js';
 import { type Exit, exitCodes } from './core/exit.js';
 import { Failure, failureOf, usageError } from './core/failure.js';
 import type { Host } from './core/host.js';
@@ -81,7 +81,7 @@ async function execute(host: Host, line: CommandLine, spec: CommandSpec): Promis
   const namespace = spec.isNamespaced === true ? opts.text('namespace') : undefined;
   let opened: Promise<Cluster> | undefined;
   const cluster = (): Promise<Cluster> => {
-    opened ??= import('./cluster/cluster.js').then((module) =>
+    opened ??= import('./inspect/cluster.js').then((module) =>
       module.Cluster.open(settings, host, ending.signal, namespace),
     );
     return opened;

@@ -3,7 +3,7 @@ import { loadServices } from '../client/admin/services.js';
 import { checkInteger, invalid } from '../client/core/numbers.js';
 import { checkOptionsStrictly, type NamesOf } from '../client/core/option-names.js';
 import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
-import { loadParser } from '../client/cron/rule-parser.js';
+import { loadParser } from '../client/recipes/cron/rule-parser.js';
 import type { Client } from '../client/index.js';
 import type { Random } from '../server/lib/random.js';
 import type {

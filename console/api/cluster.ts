@@ -1,11 +1,11 @@
 /** The screens Overview, Members and Events. They show what `quoratectl doctor` and `status` show. */
-import { findMember } from '../../ctl/cluster/members.js';
-import { appliedOf, isReachable, leaderOf, type MemberView, roleOf } from '../../ctl/doctor/cluster-view.js';
-import { clusterFindings } from '../../ctl/doctor/clusters.js';
-import { collectClusterView } from '../../ctl/doctor/collect.js';
-import { conclusionOf, findingsOf } from '../../ctl/doctor/conclusion.js';
-import type { Finding } from '../../ctl/doctor/finding.js';
-import { collectedMembers, SILENCE_MS } from '../../ctl/doctor/relay.js';
+import { findMember } from '../../ctl/inspect/members.js';
+import { appliedOf, isReachable, leaderOf, type MemberView, roleOf } from '../../ctl/inspect/doctor/cluster-view.js';
+import { clusterFindings } from '../../ctl/inspect/doctor/clusters.js';
+import { collectClusterView } from '../../ctl/inspect/doctor/collect.js';
+import { conclusionOf, findingsOf } from '../../ctl/inspect/doctor/conclusion.js';
+import type { Finding } from '../../ctl/inspect/doctor/finding.js';
+import { collectedMembers, SILENCE_MS } from '../../ctl/inspect/doctor/relay.js';
 import { formatSize, pluralize } from '../../ctl/output/text.js';
 import type { Action, Diagram, Notice, Sample, Tone } from '../protocol.js';
 import { buttons, code, duration, facts, notice, paged, state, table } from './blocks.js';

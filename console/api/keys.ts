@@ -1,9 +1,9 @@
 /** The screens of keys: the tree, a value, and its history. Every change checks the revision that the user has seen. */
 import { cmp, del, type Op, put, revision as revisionOf } from '../../client/index.js';
-import { type Change, readHistory } from '../../ctl/cluster/key-history.js';
-import { listDir } from '../../ctl/cluster/key-tree.js';
-import { type Entry, readRange } from '../../ctl/cluster/keys.js';
-import { singleKey } from '../../ctl/cluster/ranges.js';
+import { type Change, readHistory } from '../../ctl/inspect/key-history.js';
+import { listDir } from '../../ctl/inspect/key-tree.js';
+import { type Entry, readRange } from '../../ctl/inspect/keys.js';
+import { singleKey } from '../../ctl/inspect/ranges.js';
 import { Failure, usageError } from '../../ctl/core/failure.js';
 import { escapeMultiline, formatBytes, formatSize, textOf } from '../../ctl/output/text.js';
 import type { Action, Block, Screen, Text } from '../protocol.js';

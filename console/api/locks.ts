@@ -1,6 +1,6 @@
 /** The screens of locks and elections. */
 import { CoordinationDefinition, GrantOrder } from '@quorate/proto/quorate/v1/coordination.js';
-import { type Deadlock, deadlockText, findDeadlocks } from '../../ctl/cluster/deadlocks.js';
+import { type Deadlock, deadlockText, findDeadlocks } from '../../ctl/inspect/deadlocks.js';
 import {
   ageText,
   describeClient,
@@ -9,8 +9,8 @@ import {
   type QueueEntry,
   readContendedQueues,
   readGrantPage,
-} from '../../ctl/cluster/grants.js';
-import { prefixRange } from '../../ctl/cluster/ranges.js';
+} from '../../ctl/inspect/grants.js';
+import { prefixRange } from '../../ctl/inspect/ranges.js';
 import { ignore, usageError } from '../../ctl/core/failure.js';
 import { formatBytes } from '../../ctl/output/text.js';
 import type { FormerHolder } from '../../server/http/console/console-port.js';

@@ -4,7 +4,7 @@ import { CoordinationDefinition, GrantDescribeRequest } from '@quorate/proto/quo
 import { createSessionlessClient } from '../../client/connect.js';
 import type { Client, InProcessMember } from '../../client/index.js';
 import { silentLogger } from '../../client/lib/logger.js';
-import type { ClusterAccess } from '../../ctl/cluster/cluster.js';
+import type { ClusterAccess } from '../../ctl/inspect/cluster.js';
 import { Failure, usageError } from '../../ctl/core/failure.js';
 import { wholeNumber } from '../../ctl/core/options.js';
 import { textOf } from '../../ctl/output/text.js';

@@ -1,14 +1,14 @@
 /** The screens of services, partitions, queues and feeds: a list of each, and the details of one object. */
-import { feeds as feedRecipe, type FeedInfo } from '../../ctl/cluster/feeds.js';
-import { partitionSets, rangesText } from '../../ctl/cluster/partitions.js';
+import { feeds as feedRecipe, type FeedInfo } from '../../ctl/inspect/feeds.js';
+import { partitionSets, rangesText } from '../../ctl/inspect/partitions.js';
 import {
   queues as queueRecipe,
   readDeadLetters,
   readQueueDetails,
   repairDeadLetters,
-} from '../../ctl/cluster/queues.js';
-import { listRecipe, type Recipe, type Scope, withRecipe } from '../../ctl/cluster/recipes.js';
-import { type ServiceInfo, services as serviceRecipe } from '../../ctl/cluster/services.js';
+} from '../../ctl/inspect/queues.js';
+import { listRecipe, type Recipe, type Scope, withRecipe } from '../../ctl/inspect/recipes.js';
+import { type ServiceInfo, services as serviceRecipe } from '../../ctl/inspect/services.js';
 import { Failure } from '../../ctl/core/failure.js';
 import type { Action, Block, Cell } from '../protocol.js';
 import {

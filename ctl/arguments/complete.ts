@@ -1,5 +1,5 @@
 /** Computes shell completion candidates from the command table. */
-import type { Candidate } from '../cluster/names.js';
+import type { Candidate } from '../inspect/names.js';
 import type { CommandSpec, OptionSpec } from '../spec/spec.js';
 import { optionsFor, readCommandLine } from './command-line.js';
 

@@ -2,7 +2,7 @@
 import type { Access, Permission } from '@quorate/client';
 import { splitLogin } from '@quorate/client/internal/connection-settings';
 import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
-import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../cluster/ranges.js';
+import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../inspect/ranges.js';
 import { failureOf, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { doneView, listView, type View } from '../output/view.js';

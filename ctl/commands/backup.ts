@@ -1,6 +1,6 @@
 /** The `backup` commands. */
 import { spawn } from 'node:child_process';
-import { checkBackup, isStandardStream, saveBackup } from '../cluster/backup-file.js';
+import { checkBackup, isStandardStream, saveBackup } from '../inspect/backup-file.js';
 import { Failure } from '../core/failure.js';
 import { oneLine, formatSize } from '../output/text.js';
 import { doneView } from '../output/view.js';

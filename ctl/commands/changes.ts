@@ -1,7 +1,7 @@
 /** The `watch` and `history` commands. */
 import type { Revision, WatchBatch, WatchEvent } from '@quorate/client';
-import { type Change, readHistory } from '../cluster/key-history.js';
-import { clientRange, rangeFrom } from '../cluster/ranges.js';
+import { type Change, readHistory } from '../inspect/key-history.js';
+import { clientRange, rangeFrom } from '../inspect/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, type View } from '../output/view.js';

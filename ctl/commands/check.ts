@@ -2,9 +2,9 @@
 import { randomUUID } from 'node:crypto';
 import { formatDuration } from '../core/duration.js';
 import { Failure, messageOf } from '../core/failure.js';
-import type { Finding } from '../doctor/finding.js';
-import { loadFindings, SYNC_MS } from '../doctor/load.js';
-import { collectClusterView } from '../doctor/collect.js';
+import type { Finding } from '../inspect/doctor/finding.js';
+import { loadFindings, SYNC_MS } from '../inspect/doctor/load.js';
+import { collectClusterView } from '../inspect/doctor/collect.js';
 import type { Output } from '../output/output.js';
 import { pluralize, oneLine } from '../output/text.js';
 import type { View } from '../output/view.js';

@@ -1,5 +1,5 @@
 /** The interface between run.ts and the individual commands. */
-import type { Cluster } from '../cluster/cluster.js';
+import type { Cluster } from '../inspect/cluster.js';
 import type { Exit } from '../core/exit.js';
 import type { ParsedOptions } from '../core/options.js';
 import type { Host } from '../core/host.js';

@@ -7,12 +7,12 @@ import {
   type MemberView,
   roleOf,
   termOf,
-} from '../doctor/cluster-view.js';
-import { conclusionOf, findingsOf } from '../doctor/conclusion.js';
-import type { Finding, Level } from '../doctor/finding.js';
-import { collectClusterView } from '../doctor/collect.js';
-import { UNDIALABLE } from '../doctor/quorum.js';
-import { retentionText } from '../doctor/space.js';
+} from '../inspect/doctor/cluster-view.js';
+import { conclusionOf, findingsOf } from '../inspect/doctor/conclusion.js';
+import type { Finding, Level } from '../inspect/doctor/finding.js';
+import { collectClusterView } from '../inspect/doctor/collect.js';
+import { UNDIALABLE } from '../inspect/doctor/quorum.js';
+import { retentionText } from '../inspect/doctor/space.js';
 import { formatDuration } from '../core/duration.js';
 import { type Column, grid } from '../output/grid.js';
 import type { Output } from '../output/output.js';

@@ -1,9 +1,9 @@
 /** The `elections` commands. */
 import type { Observation } from '@quorate/client';
-import type { Cluster } from '../cluster/cluster.js';
-import { ageText, findQueues, queueJson, splitFullName, describeClient } from '../cluster/grants.js';
-import { localReadNote } from '../cluster/members.js';
-import { readRenewals } from '../cluster/leases.js';
+import type { Cluster } from '../inspect/cluster.js';
+import { ageText, findQueues, queueJson, splitFullName, describeClient } from '../inspect/grants.js';
+import { localReadNote } from '../inspect/members.js';
+import { readRenewals } from '../inspect/leases.js';
 import { Failure, ignore, ignoreUnimplemented } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines, type View } from '../output/view.js';

@@ -1,5 +1,5 @@
 /** `feeds list`, `feeds show` and `feeds reset`. */
-import { feeds, resetFeed } from '../cluster/feeds.js';
+import { feeds, resetFeed } from '../inspect/feeds.js';
 import { pairs } from '../output/grid.js';
 import { oneLine, pluralize } from '../output/text.js';
 import { doneView } from '../output/view.js';

@@ -1,8 +1,8 @@
 /** The `ls` and `tree` commands, which show keys as directories separated by `/`. */
-import { type Child, childrenOf, listDir } from '../cluster/key-tree.js';
-import { readRange } from '../cluster/keys.js';
-import { localReadNote } from '../cluster/members.js';
-import { prefixRange } from '../cluster/ranges.js';
+import { type Child, childrenOf, listDir } from '../inspect/key-tree.js';
+import { readRange } from '../inspect/keys.js';
+import { localReadNote } from '../inspect/members.js';
+import { prefixRange } from '../inspect/ranges.js';
 import { pluralize, jsonBytes, oneLine, formatBytes } from '../output/text.js';
 import { listView, rawLines } from '../output/view.js';
 import type { Command } from './command.js';

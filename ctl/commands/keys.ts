@@ -14,10 +14,10 @@ import {
   type Revision,
 } from '@quorate/client';
 import { RangeRequest_SortOrder, RangeRequest_SortTarget } from '@quorate/proto/etcd/kv.js';
-import { type Entry, type Found, type ReadOptions, readRange } from '../cluster/keys.js';
-import { localReadNote } from '../cluster/members.js';
-import { formatLeaseId, parseLeaseId } from '../cluster/leases.js';
-import { clientRange, isSingle, rangeFrom } from '../cluster/ranges.js';
+import { type Entry, type Found, type ReadOptions, readRange } from '../inspect/keys.js';
+import { localReadNote } from '../inspect/members.js';
+import { formatLeaseId, parseLeaseId } from '../inspect/leases.js';
+import { clientRange, isSingle, rangeFrom } from '../inspect/ranges.js';
 import { Failure, usageError } from '../core/failure.js';
 import { type ParsedOptions, wholeNumber } from '../core/options.js';
 import { escapeMultiline, formatBytes, jsonText, oneLine, pluralize } from '../output/text.js';

@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Admin, Stream } from '@quorate/client';
 import { LeaseDefinition, LeaseKeepAliveRequest, type LeaseKeepAliveResponse } from '@quorate/proto/etcd/lease.js';
-import { readGrants, describeClient } from '../cluster/grants.js';
-import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../cluster/leases.js';
+import { readGrants, describeClient } from '../inspect/grants.js';
+import { formatLeaseId, parseLeaseId, readRenewals, renewalText } from '../inspect/leases.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure, failureOf, ignoreUnimplemented } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';

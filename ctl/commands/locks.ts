@@ -1,8 +1,8 @@
 /** `locks ls`, `locks show` and `locks force`. */
 import { hostname, userInfo } from 'node:os';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { findDeadlocks, deadlockText } from '../cluster/deadlocks.js';
-import type { Cluster } from '../cluster/cluster.js';
+import { findDeadlocks, deadlockText } from '../inspect/deadlocks.js';
+import type { Cluster } from '../inspect/cluster.js';
 import {
   ageText,
   attemptJson,
@@ -16,10 +16,10 @@ import {
   queueJson,
   readEtcdQueue,
   readGrants,
-} from '../cluster/grants.js';
-import { localReadNote } from '../cluster/members.js';
-import { readRenewals, type Renewal, renewalText } from '../cluster/leases.js';
-import { singleKey } from '../cluster/ranges.js';
+} from '../inspect/grants.js';
+import { localReadNote } from '../inspect/members.js';
+import { readRenewals, type Renewal, renewalText } from '../inspect/leases.js';
+import { singleKey } from '../inspect/ranges.js';
 import { Failure, ignoreUnimplemented, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { pluralize, oneLine, shellWord, formatBytes } from '../output/text.js';

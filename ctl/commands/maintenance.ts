@@ -1,7 +1,7 @@
 /** The `health`, `alarms`, `compact` and `hashes` commands. */
 import type { Alarm } from '@quorate/client';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
-import { allAddresses } from '../cluster/members.js';
+import { allAddresses } from '../inspect/members.js';
 import { wholeNumber } from '../core/options.js';
 import { failureOf } from '../core/failure.js';
 import { formatDuration } from '../core/duration.js';

@@ -1,6 +1,6 @@
 /** The `members` commands. */
 import { isQuorateError, type Member } from '@quorate/client';
-import { addressesOf, findMember, memberLabel, nonVoterIds } from '../cluster/members.js';
+import { addressesOf, findMember, memberLabel, nonVoterIds } from '../inspect/members.js';
 import { Failure, failureOf, usageError } from '../core/failure.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';

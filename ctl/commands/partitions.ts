@@ -5,7 +5,7 @@ import {
   type PartitionWorker,
   rangesText,
   releasePartition,
-} from '../cluster/partitions.js';
+} from '../inspect/partitions.js';
 import { Failure } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { type Column, grid, pairs } from '../output/grid.js';

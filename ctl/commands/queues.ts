@@ -9,7 +9,7 @@ import {
   readQueueDetails,
   removeQueue,
   repairDeadLetters,
-} from '../cluster/queues.js';
+} from '../inspect/queues.js';
 import { Failure, usageError } from '../core/failure.js';
 import { type Column, grid, pairs } from '../output/grid.js';
 import { jsonBytes, oneLine, pluralize } from '../output/text.js';

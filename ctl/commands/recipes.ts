@@ -1,5 +1,5 @@
 /** The parts that the `services`, `partitions`, `queues` and `feeds` commands share. */
-import { listRecipe, type Recipe, type Scope, withRecipe } from '../cluster/recipes.js';
+import { listRecipe, type Recipe, type Scope, withRecipe } from '../inspect/recipes.js';
 import type { Column } from '../output/grid.js';
 import { listView, type View } from '../output/view.js';
 import type { Call, Command } from './command.js';

@@ -6,7 +6,7 @@ import { usageError } from '../core/failure.js';
 import { onForwardedSignal } from '../supervisor/hangup.js';
 import type { Command } from './command.js';
 
-/** A cron run's lease TTL, used to time SIGTERM and SIGKILL if renewals fail. Must match client/cron/perform.ts. */
+/** A cron run's lease TTL, used to time SIGTERM and SIGKILL if renewals fail. Must match client/recipes/cron/perform.ts. */
 const TTL_MS = 10_000;
 
 /** Runs the schedule until a signal arrives, surviving outages. The signal is forwarded to a running command. */

@@ -1,6 +1,6 @@
 /** `cron ls`, `cron history`, `cron trigger` and `cron rm`. */
 import type { PastRun, ScheduleInfo } from '@quorate/client';
-import { listSchedules, openSchedule } from '../cluster/schedules.js';
+import { listSchedules, openSchedule } from '../inspect/schedules.js';
 import { formatDuration } from '../core/duration.js';
 import { Failure } from '../core/failure.js';
 import type { Column } from '../output/grid.js';

@@ -1,5 +1,5 @@
 /** `services list`, `services show` and `services drain`. */
-import { drainInstance, type ServiceInfo, services } from '../cluster/services.js';
+import { drainInstance, type ServiceInfo, services } from '../inspect/services.js';
 import { oneLine } from '../output/text.js';
 import { doneView, listView } from '../output/view.js';
 import type { Command } from './command.js';

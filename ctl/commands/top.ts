@@ -1,12 +1,18 @@
 /** The `top` command, which shows request rates and latencies per member. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberReport } from '@quorate/client';
-import type { Cluster } from '../cluster/cluster.js';
+import type { Cluster } from '../inspect/cluster.js';
 import { formatDuration } from '../core/duration.js';
 import { messageOf } from '../core/failure.js';
-import { queryMembers } from '../doctor/query-members.js';
-import { isReachable, memberJson, type MemberView, roleOf } from '../doctor/cluster-view.js';
-import { averageMs, type Requests, requestsBetween, type SharedRequests, sharedRequests } from '../doctor/requests.js';
+import { queryMembers } from '../inspect/doctor/query-members.js';
+import { isReachable, memberJson, type MemberView, roleOf } from '../inspect/doctor/cluster-view.js';
+import {
+  averageMs,
+  type Requests,
+  requestsBetween,
+  type SharedRequests,
+  sharedRequests,
+} from '../inspect/doctor/requests.js';
 import { type Column, grid } from '../output/grid.js';
 import { formatBytes } from '../output/text.js';
 import type { View } from '../output/view.js';

@@ -1,7 +1,7 @@
 /** Parses one request of a transaction script: `put`, `get` or `del` with the flags of etcdctl. */
 import { del, get, type KeyRange, type LeaseId, leaseId, type Op, put, type Revision } from '@quorate/client';
-import { formatLeaseId, parseLeaseId } from '../cluster/leases.js';
-import { BOUNDLESS, keyAfter } from '../cluster/ranges.js';
+import { formatLeaseId, parseLeaseId } from '../inspect/leases.js';
+import { BOUNDLESS, keyAfter } from '../inspect/ranges.js';
 import { usageError } from '../core/failure.js';
 import { booleanFrom, ParsedOptions } from '../core/options.js';
 import { splitWords, unquote } from './txn-strings.js';

@@ -5,7 +5,7 @@ import { buildSync } from 'esbuild';
 import { checkoutCache } from '../harness/cached-folder.js';
 
 /** The client locates the script of its renewal thread relative to this module. */
-const keeperUrl = new URL('../../client/dist/worker/worker-keeper.js', import.meta.url).href;
+const keeperUrl = new URL('../../client/dist/calls/renewer/worker-keeper.js', import.meta.url).href;
 const compiled = new Set<string>();
 
 /** Bundles a TypeScript program with the built client, and returns the path of the bundle. */

@@ -14,7 +14,7 @@ import { createConfig, startServer } from '../../server/index.js';
 import { type Cluster, withCluster } from '../harness/cluster.js';
 import { quorateMain, requirePeer } from '../harness/etcd.js';
 import { isExploring, runs } from '../harness/seed.js';
-import { buildRelease, needsHistory } from '../released/old-release.js';
+import { buildRelease, needsHistory } from '../compatibility/released/old-release.js';
 
 const TTL_MS = 3_600_000;
 /** Acquires a lock, waits for the two renewals that bind its lease, and exits with code 3 when it loses the lock. */

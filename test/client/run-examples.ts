@@ -20,7 +20,7 @@ const builtModules: Readonly<Record<string, string>> = {
   '@quorate/server': server,
   'quorate/testing': join(root, 'dist/testing/index.js'),
   'quorate/cron': join(root, 'client/dist/cron-index.js'),
-  'quorate/otel': join(root, 'client/dist/otel/index.js'),
+  'quorate/otel': join(root, 'client/dist/integrations/otel/index.js'),
   '@grpc/grpc-js': fileURLToPath(import.meta.resolve('@grpc/grpc-js')),
   zod: fileURLToPath(import.meta.resolve('zod')),
   'node-cron': fileURLToPath(import.meta.resolve('node-cron')),

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { leaseIdFrom } from '../../client/core/ids.js';
 import { type Client, connect } from '../../client/index.js';
-import type { Grant } from '../../client/grant/grant.js';
+import type { Grant } from '../../client/recipes/locks/grant.js';
 import { type RunningServer, startServer } from '../../server/index.js';
 
 let server: RunningServer;

@@ -8,7 +8,7 @@
 import { describe, expect, it } from 'vitest';
 import { connect } from '../../client/index.js';
 import { seededRandom } from '../../server/lib/random.js';
-import { seed } from '../e2e/subject.js';
+import { seed } from '../integration/e2e/subject.js';
 import { type Cluster, withCluster } from '../harness/cluster.js';
 import { DelayedLinks } from '../harness/delayed-links.js';
 import { requirePeer } from '../harness/etcd.js';

@@ -4,7 +4,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { stripVTControlCharacters } from 'node:util';
 import { MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
 import { afterEach, describe, expect, it } from 'vitest';
-import type { Finding } from '../../ctl/doctor/finding.js';
+import type { Finding } from '../../ctl/inspect/doctor/finding.js';
 import { cases, MINUTE_MS, slow, three } from './fake-clusters.js';
 import { type FakeMember, FakeMembers } from './fake-members.js';
 import { runCtl } from './fake-host.js';

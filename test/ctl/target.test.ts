@@ -1,6 +1,6 @@
 /** The cluster and TLS mode that quoratectl selects from mixed sources. These tests open no connection. */
 import { expect, it } from 'vitest';
-import { targetOf } from '../../ctl/cluster/target.js';
+import { targetOf } from '../../ctl/inspect/target.js';
 import type { Environment, Host } from '../../ctl/core/host.js';
 import { ParsedOptions } from '../../ctl/core/options.js';
 import { flagOf, settingsFrom } from '../../ctl/settings/settings.js';

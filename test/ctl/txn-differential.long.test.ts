@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { createConfig } from '../../server/config/config.js';
 import type { RunningServer } from '../../server/host/running-server.js';
 import { startServer } from '../../server/server.js';
-import { etcdctl } from '../conformance/etcdctl.js';
+import { etcdctl } from '../compatibility/conformance/etcdctl.js';
 import { newerEtcdFolder, requirePeer } from '../harness/etcd.js';
 import { freePort } from '../harness/ports.js';
 import { firstSeed, runs } from '../harness/seed.js';

@@ -6,7 +6,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import { Authority } from '../harness/certificates.js';
 import { requirePeer } from '../harness/etcd.js';
-import { runRuleTest } from '../monitoring/rule-test.js';
+import { runRuleTest } from './monitoring/rule-test.js';
 import { configOf, startedAs } from './config-of.js';
 import { installKubernetesTools } from './kubernetes-tools.js';
 import { brokenRules, type StatefulSet } from './manifest-rules.js';

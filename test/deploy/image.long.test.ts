@@ -1,7 +1,7 @@
 /**
  * Executes the Dockerfile without a container engine. Each stage is a folder, the build context holds exactly the files that the
  * ignore file lets through, and the entry point runs on the image's Node.js release. The base images are not tested.
- * The build uses ENGINE=classic-level, because compiling RocksDB takes minutes. test/kubernetes builds the full image.
+ * The build uses ENGINE=classic-level, because compiling RocksDB takes minutes. test/verification/kubernetes builds the full image.
  */
 import { execFile } from 'node:child_process';
 import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';

@@ -13,7 +13,7 @@ import {
   TxnResponse,
 } from '@quorate/proto/etcd/kv.js';
 import { HashKVRequest, HashKVResponse, StatusRequest, StatusResponse } from '@quorate/proto/etcd/maintenance.js';
-import type { OpAnswer, RangeAnswer as RangeContents, Txn } from '../checkers/operation.js';
+import type { OpAnswer, RangeAnswer as RangeContents, Txn } from '../verification/checkers/operation.js';
 import { CallError, outcomeOf } from './cluster-outcome.js';
 import { opAnswerFrom, rangeAnswerFrom, rangeRequestFrom, txnRequestFrom } from './kv-codec.js';
 

@@ -7,7 +7,7 @@ import {
   type ResponseOp,
   TxnRequest,
 } from '@quorate/proto/etcd/kv.js';
-import type { Compare, OpAnswer, Range, RangeAnswer, Txn, TxnOp } from '../checkers/operation.js';
+import type { Compare, OpAnswer, Range, RangeAnswer, Txn, TxnOp } from '../verification/checkers/operation.js';
 
 export function rangeRequestFrom(range: Omit<Range, 'kind'>, isSerializable: boolean): RangeRequest {
   return RangeRequest.fromPartial({

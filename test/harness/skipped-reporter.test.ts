@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
 it('SkippedReporter lists each skipped file with its own reason', async () => {
-  const files = ['test/e2e/leaks.long.test.ts', 'test/monitoring/certificates.long.test.ts'];
+  const files = ['test/integration/e2e/leaks.long.test.ts', 'test/deploy/monitoring/certificates.long.test.ts'];
   const args = ['run', '--maxWorkers=1', '--reporter=./test/harness/skipped-reporter.ts', ...files];
   const options = { cwd: resolve(import.meta.dirname, '../..'), env: { PATH: '/nowhere' } };
   const { stdout } = await promisify(execFile)(process.execPath, ['node_modules/vitest/vitest.mjs', ...args], options);

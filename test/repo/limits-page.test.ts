@@ -135,16 +135,18 @@ const expected: Record<string, () => number[]> = {
   'Lock metadata or election value': () => [grants.GRANT_METADATA_BYTES_MAX],
   Priority: () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
   'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
-  'Name, instance ID or job ID': () => [constant('work/worker', 'NAME_BYTES_MAX', 'client')],
+  'Name, instance ID or job ID': () => [constant('recipes/runtime/worker', 'NAME_BYTES_MAX', 'client')],
   'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],
-  'Address and metadata of an instance': () => [constant('work/registration', 'RECORD_BYTES_MAX', 'client')],
-  'Partitions per name': () => [constant('work/partitions', 'COUNT_MAX', 'client')],
-  'Size of a job': () => [constant('work/queue-store', 'PAYLOAD_BYTES_MAX', 'client')],
-  'Jobs per queue': () => [constant('work/queue', 'DEPTH_MAX', 'client')],
-  'Concurrency of a queue consumer': () => [constant('work/queue', 'CONCURRENCY_MAX', 'client')],
-  'Lost consumers per job': () => [constant('work/queue-upkeep', 'LOSSES_MAX', 'client')],
+  'Address and metadata of an instance': () => [
+    constant('recipes/registry/registration', 'RECORD_BYTES_MAX', 'client'),
+  ],
+  'Partitions per name': () => [constant('recipes/partitions/partitions', 'COUNT_MAX', 'client')],
+  'Size of a job': () => [constant('recipes/queue/queue-store', 'PAYLOAD_BYTES_MAX', 'client')],
+  'Jobs per queue': () => [constant('recipes/queue/queue', 'DEPTH_MAX', 'client')],
+  'Concurrency of a queue consumer': () => [constant('recipes/queue/queue', 'CONCURRENCY_MAX', 'client')],
+  'Lost consumers per job': () => [constant('recipes/queue/queue-upkeep', 'LOSSES_MAX', 'client')],
   "History that a feed's cursor retains": () => [constant('member/maintenance/auto-compaction', 'HOLD_FACTOR')],
-  "Restarts that a feed's sink requests": () => [constant('work/feed', 'SINK_RESTARTS_MAX', 'client')],
+  "Restarts that a feed's sink requests": () => [constant('recipes/feed/feed', 'SINK_RESTARTS_MAX', 'client')],
 };
 
 it('the limits page has one row for each limit, with the values of the constants', () => {

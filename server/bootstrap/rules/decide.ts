@@ -1,6 +1,6 @@
 /**
  * Every decision about which cluster a member belongs to: bootstrap, join, restore, import, and stopping beside another
- * cluster. The function is pure, so that test/sim/bootstrap can enumerate it. Its callers poll peers and write files.
+ * cluster. The function is pure, so that test/verification/sim/bootstrap can enumerate it. Its callers poll peers and write files.
  */
 import { type BootstrapDecision, decideBootstrap, type EmptyDisk } from './bootstrap-rules.js';
 import { decideGuard, type GuardDecision, type GuardedMember } from './guard-rules.js';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { add, append, cmp, put } from '../../../client/index.js';
 import { plain } from '../plain-members.js';
-import { DataCluster } from '../recipes/data-cluster.js';
+import { DataCluster } from '../recipes/data/data-cluster.js';
 
 describe.each(['Quorate', 'etcd'])('kv.add on %s', (server) => {
   const open = async () => {

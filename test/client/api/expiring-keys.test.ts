@@ -6,7 +6,7 @@ import { type Client, leaseId, put, QuorateError } from '../../../client/index.j
 import { systemRandom } from '../../../client/lib/random.js';
 import { VirtualClock } from '../../server/node/virtual-clock.js';
 import { plain } from '../plain-members.js';
-import { DataCluster } from '../recipes/data-cluster.js';
+import { DataCluster } from '../recipes/data/data-cluster.js';
 
 describe('a key with a ttl', () => {
   const writes: Record<string, (client: Client, ttl: number) => Promise<unknown>> = {

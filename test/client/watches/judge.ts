@@ -7,8 +7,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { Event, KeyValue } from '../../../server/state/model/result.js';
-import { checkWatches, isWatched } from '../../checkers/watch-checker.js';
-import type { WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
+import { checkWatches, isWatched } from '../../verification/checkers/watch-checker.js';
+import type { WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.js';
 import { applyTo, type Contents, type StoreHistory } from './store-history.js';
 import type { WatchParams, RecordedBatch, RecordedEvent, Watched } from './watched.js';
 

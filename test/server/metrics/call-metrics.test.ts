@@ -3,7 +3,7 @@ import { CallStats } from '../../../server/stats/call-stats.js';
 import { Traffic } from '../../../server/stats/traffic.js';
 import { addCallMetrics } from '../../../server/metrics/call-metrics.js';
 import { MetricSet } from '../../../server/metrics/metric-set.js';
-import { parsePage } from '../../monitoring/scrape.js';
+import { parsePage } from '../../deploy/monitoring/scrape.js';
 
 it('tells requests of sessions that clients gave up from those that were refused', async () => {
   const calls = new CallStats();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { addCertificateMetrics } from '../../../server/metrics/metrics-page.js';
 import { MetricSet } from '../../../server/metrics/metric-set.js';
-import { parsePage } from '../../monitoring/scrape.js';
+import { parsePage } from '../../deploy/monitoring/scrape.js';
 
 it('tells of each port with a certificate when that ends, as it is now', async () => {
   const metrics = new MetricSet();

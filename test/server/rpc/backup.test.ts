@@ -1,4 +1,4 @@
-/** Maintenance.Snapshot from a client's side. test/conformance/backup.long.test.ts checks the file with etcd. */
+/** Maintenance.Snapshot from a client's side. test/compatibility/conformance/backup.long.test.ts checks the file with etcd. */
 import { connect } from 'node:http2';
 import { Metadata } from '@grpc/grpc-js';
 import { SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';

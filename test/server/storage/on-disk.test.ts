@@ -13,7 +13,7 @@ import { openDataDirectory } from '../../../server/storage/data-dir/data-directo
 import type { Engine } from '../../../server/storage/engine/engine.js';
 import type { MemberStore } from '../../../server/storage/member-store.js';
 import { openMemberStore } from '../../../server/storage/open-member-store.js';
-import { drain, expectCode } from '../../contract/engine.contract.js';
+import { drain, expectCode } from '../engines/engine.contract.js';
 import {
   applied,
   CLUSTER,

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { checkWatches } from '../../checkers/watch-checker.js';
+import { checkWatches } from '../../verification/checkers/watch-checker.js';
 import { randomWatches } from './random-watches.js';
 
 describe('random programs over the hub', () => {

@@ -6,7 +6,7 @@ import { type Random, seededRandom } from '../../../server/lib/random.js';
 import { WATCH_LIMITS, type WatchLimits } from '../../../server/watch/watch-limits.js';
 import type { WatchOutput, WatchSpec } from '../../../server/watch/watch-output.js';
 import type { WatchStream } from '../../../server/watch/watch-stream.js';
-import type { WatchHistory, WatchRecord, RecordedResponse } from '../../checkers/watch-record.js';
+import type { WatchHistory, WatchRecord, RecordedResponse } from '../../verification/checkers/watch-record.js';
 import { KvGenerator } from '../state/kv-generator.js';
 import { HubKit } from './hub-kit.js';
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Event } from '../../../../server/state/model/result.js';
 import { createDeferred } from '../../../../server/lib/deferred.js';
 import { seededRandom } from '../../../../server/lib/random.js';
-import { checkWatches } from '../../../checkers/watch-checker.js';
+import { checkWatches } from '../../../verification/checkers/watch-checker.js';
 import { spec } from '../../watch/hub-kit.js';
 import { NodeCluster, type RunningMember } from '../../node/node-cluster.js';
 import { compact, del, put, txn } from '../../node/requests.js';

@@ -12,7 +12,7 @@ import { GrantTable } from '../../../../server/state/grant/grant-table.js';
 import type { Applied, StateWrite } from '../../../../server/state/model/result.js';
 import { StateMachine } from '../../../../server/state/state-machine.js';
 import { clusterTime, expire, grant, revoke } from '../commands.js';
-import { GrantModel, plain } from '../../../checkers/grant-model.js';
+import { GrantModel, plain } from '../../../verification/checkers/grant-model.js';
 import { firstSeed, runs } from '../../../harness/seed.js';
 
 const RUNS = runs({ always: 100, exploring: 1_000 });

@@ -6,7 +6,7 @@ import { createDeferred, type Deferred } from '../../../../server/lib/deferred.j
 import type { EngineBinding } from '../../../../server/storage/engine/engine-binding.js';
 import { EngineError, type KeyRange } from '../../../../server/storage/engine/engine.js';
 import { GuardedEngine } from '../../../../server/storage/engine/guarded-engine.js';
-import { expectCode, put } from '../../../contract/engine.contract.js';
+import { expectCode, put } from '../../engines/engine.contract.js';
 import { failureOf, SYNC } from '../member-kit.js';
 
 const ALL: KeyRange = { gte: Buffer.from([0]), lt: Buffer.from([0xff]) };

@@ -4,7 +4,7 @@ import { createDeferred } from '../../../../server/lib/deferred.js';
 import { EngineError } from '../../../../server/storage/engine/engine.js';
 import { MemoryDisk } from '../../../../server/storage/engine/memory-disk.js';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
-import { contents, del, expectCode, put } from '../../../contract/engine.contract.js';
+import { contents, del, expectCode, put } from '../../engines/engine.contract.js';
 import { NO_SYNC, SYNC } from '../member-kit.js';
 
 async function opened(engine: MemoryEngine): Promise<MemoryEngine> {

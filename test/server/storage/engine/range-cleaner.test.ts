@@ -4,7 +4,7 @@ import { everyKey } from '../../../../server/storage/codec/keys.js';
 import type { KeyRange } from '../../../../server/storage/engine/engine.js';
 import { MemoryEngine } from '../../../../server/storage/engine/memory-engine.js';
 import { RangeCleaner } from '../../../../server/storage/engine/range-cleaner.js';
-import { drain } from '../../../contract/engine.contract.js';
+import { drain } from '../../engines/engine.contract.js';
 import { SYNC } from '../member-kit.js';
 
 class CountingEngine extends MemoryEngine {

@@ -1,4 +1,4 @@
-/** Tests the bbolt writer. test/conformance/backup.long.test.ts restores whole backups with a real etcd. */
+/** Tests the bbolt writer. test/compatibility/conformance/backup.long.test.ts restores whole backups with a real etcd. */
 import { expect, it } from 'vitest';
 import { boltFileOf, type Slices } from '../../../../server/storage/etcd-snapshot/bolt-file.js';
 import { revisionElement, settingElement } from '../../../../server/storage/etcd-snapshot/etcd-records.js';

@@ -11,7 +11,7 @@ import { storedCrcOf } from '../../../../../server/storage/engine/files/crc32c.j
 import { readFailure } from '../../../../../server/storage/engine/files/corruption.js';
 import { WalSequence } from '../../../../../server/storage/engine/files/wal-sequence.js';
 import { readSyncMark } from '../../../../../server/storage/engine/files/sync-mark.js';
-import { drain } from '../../../../contract/engine.contract.js';
+import { drain } from '../../../engines/engine.contract.js';
 import { pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, SYNC } from '../../member-kit.js';
 import { needsLinux } from '../../../../harness/requirements.js';

@@ -9,7 +9,7 @@ import type { Engine, EngineOp, KeyRange } from '../../../../../server/storage/e
 import { FileWindow } from '../../../../../server/storage/engine/files/file-window.js';
 import { readIndex } from '../../../../../server/storage/engine/files/table-block.js';
 import { readFooter } from '../../../../../server/storage/engine/files/table-footer.js';
-import { drain } from '../../../../contract/engine.contract.js';
+import { drain } from '../../../engines/engine.contract.js';
 import { chance, pick, streamOf } from '../../../../../testing/virtual/draws.js';
 import { ENGINES, failureOf, NO_SYNC } from '../../member-kit.js';
 import type { Random } from '../../../../../server/lib/random.js';

@@ -1,0 +1,279 @@
+/**
+ * The main thread's side of the lease renewer thread. It reads each lease's deadline from shared memory rather than
+ * from messages, so the deadline is current even right after the event loop was blocked.
+ */
+import { join } from 'node:path';
+import { Worker, type WorkerOptions } from 'node:worker_threads';
+import type { LeaseId } from '../../core/ids.js';
+import { LeaseDeadline, type LeaseState, momentOf } from '../../core/lease-deadline.js';
+import type { DiscoveredMembers } from '../../core/member-rotation.js';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { withTimeout } from '../waiting.js';
+import type { GrantedLease, HeldLease, LeaseEvents } from '../stream/kept-lease.js';
+import type { Keeper } from '../stream/lease-keeper.js';
+import type { Clock, Timer } from '../../lib/clock.js';
+import { createDeferred } from '../../lib/deferred.js';
+import type { Logger } from '../../lib/logger.js';
+import { LEASES_MAX, LeaseTable, sharedClock } from './lease-table.js';
+import type { FromRenewer, RenewerData, ToRenewer } from './messages.js';
+
+/** How often the main event loop writes a heartbeat to the LeaseTable shared with the lease renewal thread. */
+const TICK_MS = 50;
+
+/** The startup timeout of the renewer thread, generous enough for a busy machine. */
+const START_MS = 30_000;
+
+export class WorkerLease implements HeldLease {
+  readonly id: LeaseId;
+  readonly slot: number;
+  readonly events: LeaseEvents;
+  readonly hasBinding: boolean;
+  readonly #table: LeaseTable;
+  readonly #deadline: LeaseDeadline;
+  #timer: Timer | undefined;
+  #isAtRisk = false;
+  #isOver = false;
+
+  constructor({ id, sent, ttlMs, graceMs }: GrantedLease, slot: number, table: LeaseTable, events: LeaseEvents) {
+    this.id = id;
+    this.slot = slot;
+    this.events = events;
+    this.#table = table;
+    this.#deadline = new LeaseDeadline(sent, ttlMs, graceMs);
+    this.hasBinding = graceMs !== undefined;
+    // Defer the first check, so that `onLost` cannot fire before the caller has received the lease.
+    this.#timer = sharedClock.setTimer(() => this.#check(), 0);
+  }
+
+  /** Reports a lease that is lost or whose renewal is overdue, and schedules a check for its next possible change. */
+  #check(): void {
+    if (this.state === 'lost') return;
+    const now = sharedClock.now();
+    const riskAt = this.#deadline.renewAt + this.#deadline.ttlMs / 3;
+    const isAtRisk = now >= riskAt;
+    if (isAtRisk && !this.#isAtRisk) this.events.onRisk(this.remainingMs);
+    this.#isAtRisk = isAtRisk;
+    const nextAt = isAtRisk ? this.#deadline.lostAt : riskAt;
+    this.#timer = sharedClock.setTimer(() => this.#check(), Math.max(1, nextAt - now));
+  }
+
+  get state(): LeaseState {
+    this.#pull();
+    const state = this.#deadline.state(momentOf(sharedClock));
+    if (state === 'lost') this.lose();
+    return state;
+  }
+
+  get remainingMs(): number {
+    this.#pull();
+    return this.#deadline.remainingMs(momentOf(sharedClock));
+  }
+
+  get ttlMs(): number {
+    return this.#deadline.ttlMs;
+  }
+
+  get isDisconnected(): boolean {
+    this.#pull();
+    return this.#deadline.disconnectedAt !== undefined;
+  }
+
+  lose(): void {
+    this.#deadline.end();
+    if (this.#isOver) return;
+    this.stop();
+    this.events.onLost();
+  }
+
+  stop(): void {
+    this.#isOver = true;
+    this.#timer?.cancel();
+  }
+
+  #pull(): void {
+    const renewal = this.#table.read(this.slot);
+    if (renewal === undefined || this.#isOver) return;
+    this.#deadline.renewed(renewal.sent, renewal.ttlMs);
+    this.#deadline.disconnectedAt = renewal.disconnectedAt;
+  }
+}
+
+export class WorkerKeeper implements Keeper<WorkerLease> {
+  readonly #data: Omit<RenewerData, 'memory'>;
+  readonly #discovered: Pick<DiscoveredMembers, 'fallbackMember'>;
+  /** The advertised member in use while no configured endpoint is reachable, as last sent to the renewer thread. */
+  #fallbackMember: string | undefined;
+  #isPaused = false;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #table = new LeaseTable();
+  readonly #leases = new Map<number, WorkerLease>();
+  /** Reusable slots of the shared lease table. The renewer thread has confirmed that it no longer writes to them. */
+  readonly #freeSlots: number[] = [];
+  readonly #starting = createDeferred<void>();
+  #hasStarted = false;
+  #slots = 0;
+  #worker: Worker | undefined;
+  #ticking: Timer | undefined;
+
+  /** `clock` is the clock on which the `sent` times of lease grants were measured. */
+  constructor(
+    data: Omit<RenewerData, 'memory'>,
+    discovered: Pick<DiscoveredMembers, 'fallbackMember'>,
+    clock: Clock,
+    logger: Logger,
+  ) {
+    this.#data = data;
+    this.#discovered = discovered;
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#starting.promise.catch(() => undefined);
+    this.#worker = this.#start();
+  }
+
+  /** Waits for the renewer thread to start, before any lease needs it. Rejects with INVALID_ARGUMENT on failure. */
+  async started(): Promise<void> {
+    try {
+      await withTimeout(sharedClock, { timeout: START_MS }, this.#starting.promise);
+    } catch (error) {
+      throw notStarted(error);
+    }
+  }
+
+  keep({ sent, ...lasting }: GrantedLease, events: LeaseEvents): WorkerLease {
+    const slot = this.#takeSlot();
+    this.#tick();
+    const granted = { ...lasting, sent: { now: sent.now + sharedClock.now() - this.#clock.now(), wall: sent.wall } };
+    this.#table.write(slot, granted);
+    const lease: WorkerLease = new WorkerLease(granted, slot, this.#table, {
+      ...events,
+      onLost: () => {
+        this.#forget(lease);
+        events.onLost();
+      },
+    });
+    this.#leases.set(slot, lease);
+    this.#post({ kind: 'keep', slot, granted });
+    this.#worker?.ref();
+    return lease;
+  }
+
+  release(lease: WorkerLease): void {
+    lease.stop();
+    this.#forget(lease);
+  }
+
+  verify({ slot }: WorkerLease): void {
+    this.#post({ kind: 'verify', slot });
+  }
+
+  close(): void {
+    for (const lease of this.#leases.values()) lease.stop();
+    this.#leases.clear();
+    this.#ticking?.cancel();
+    const worker = this.#worker;
+    this.#worker = undefined;
+    void worker?.terminate();
+  }
+
+  #takeSlot(): number {
+    const free = this.#freeSlots.pop();
+    if (free !== undefined) return free;
+    if (this.#slots >= LEASES_MAX) {
+      const detail = `a renewer keeps at most ${LEASES_MAX} leases`;
+      throw new QuorateError('TOO_MANY_WAITING', { detail, retryable: false });
+    }
+    this.#slots += 1;
+    return this.#slots - 1;
+  }
+
+  #forget(lease: WorkerLease): void {
+    if (!this.#leases.delete(lease.slot)) return;
+    this.#post({ kind: 'release', slot: lease.slot });
+    if (this.#leases.size === 0) this.#worker?.unref();
+  }
+
+  #post(message: ToRenewer): void {
+    this.#worker ??= this.#start();
+    this.#worker.postMessage(message);
+  }
+
+  /** Stops or resumes all renewals. They stop while the endpoints belong to several clusters. */
+  setPaused(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    this.#worker?.postMessage({ kind: 'pause', isPaused } satisfies ToRenewer);
+  }
+
+  #start(): Worker {
+    this.#fallbackMember = undefined;
+    const workerData: RenewerData = { ...this.#data, memory: this.#table.memory };
+    const worker = newWorker(workerData);
+    if (this.#isPaused) worker.postMessage({ kind: 'pause', isPaused: true } satisfies ToRenewer);
+    worker.on('message', (message: FromRenewer) => this.#onMessage(message));
+    worker.on('error', (error) => {
+      this.#starting.reject(error);
+      // The thread's leases will expire and be reported as lost. The next lease starts a new thread.
+      if (this.#hasStarted) this.#logger.error(`the thread that renews leases has failed: ${error}`, { error });
+    });
+    worker.on('exit', () => {
+      this.#starting.reject(new Error('the thread exited during startup'));
+      if (this.#worker === worker) this.#worker = undefined;
+      // The thread's connections have closed with it, so the cluster ends the bound leases after their grace period.
+      for (const lease of [...this.#leases.values()]) if (lease.hasBinding) lease.lose();
+    });
+    return worker;
+  }
+
+  #onMessage(message: FromRenewer): void {
+    if (message.kind === 'started') {
+      this.#hasStarted = true;
+      this.#starting.resolve();
+      // Without leases, the thread must not keep the process alive.
+      if (this.#leases.size === 0) this.#worker?.unref();
+      return;
+    }
+    if (message.kind === 'warning') return this.#logger.warn(message.text);
+    if (message.kind === 'released') {
+      this.#freeSlots.push(message.slot);
+      return;
+    }
+    const lease = this.#leases.get(message.slot);
+    if (lease === undefined) return;
+    if (message.kind === 'lost') return lease.lose();
+    if (message.kind === 'binding') return lease.events.onBinding?.(message.isBound);
+    if (message.kind === 'disconnected') return lease.events.onDisconnected?.(momentOf(sharedClock));
+    lease.events.onRenewed(message.marginMs, momentOf(sharedClock));
+  }
+
+  #tick(): void {
+    this.#table.tick(sharedClock.now());
+    const { fallbackMember } = this.#discovered;
+    if (fallbackMember !== this.#fallbackMember) this.#post({ kind: 'fallbackMember', address: fallbackMember });
+    this.#fallbackMember = fallbackMember;
+    this.#ticking?.cancel();
+    this.#ticking = sharedClock.setTimer(() => {
+      if (this.#leases.size > 0) this.#tick();
+    }, TICK_MS);
+  }
+}
+
+function newWorker(workerData: RenewerData): Worker {
+  // Do not inherit the process's Node.js flags: some of them would prevent the thread from starting.
+  const options: WorkerOptions = { workerData, execArgv: [] };
+  const here: string | undefined = import.meta.url;
+  try {
+    // A CommonJS bundle has only `__dirname`. Keep the `new URL(...)` expression below literal, as bundlers detect it.
+    if (here === undefined) return new Worker(join(__dirname, 'renewer.js'), options);
+    return new Worker(new URL('./renewer.js', import.meta.url), options);
+  } catch (error) {
+    throw notStarted(error);
+  }
+}
+
+function notStarted(error: unknown): QuorateError {
+  const reason = error instanceof Error ? error.message.split('\n', 1)[0] : String(error);
+  const detail =
+    `the thread of leaseRenewer 'worker' failed to start (${reason}). For a bundle, build 'quorate/renewer' or ` +
+    "'@quorate/client/renewer' as renewer.js beside it, or exclude the package from it. leaseRenewer 'loop' needs no thread";
+  return invalidArgument(detail, { cause: error });
+}

@@ -1,0 +1,32 @@
+/** How the framework integrations get their client: they connect, or they use a client of the application. */
+import { CONNECT_OPTIONS, type ConnectOptions } from '../api/connect-options.js';
+import type { Client } from '../client.js';
+import { connect, type InProcessServer } from '../connect.js';
+import { invalid } from '../core/numbers.js';
+import type { NamesOf } from '../core/option-names.js';
+import { invalidArgument } from '../core/quorate-error.js';
+import type { Logger } from '../lib/logger.js';
+
+/** The options of `connect`, with its target as `endpoints`. `logger` defaults to the framework's logger. */
+export interface ClientSource extends ConnectOptions {
+  /** The endpoints or an in-process member, as for `connect`. Default: `QUORATE_ENDPOINTS` and related variables. */
+  readonly endpoints?: string | readonly string[] | InProcessServer | undefined;
+  /** An existing client to use instead of connecting, such as a test's. The application's shutdown does not close it. */
+  readonly client?: Client;
+}
+
+export const SOURCE_OPTIONS: NamesOf<ClientSource> = { endpoints: true, client: true, ...CONNECT_OPTIONS };
+
+/** Returns the given client, or connects and rejects like `connect`. `owner` names the integration in errors. */
+export async function clientFrom(owner: string, source: ClientSource, logger: Logger): Promise<Client> {
+  const { client, ...settings } = source;
+  if (client === undefined) {
+    const { endpoints, ...options } = settings;
+    return connect(endpoints, { ...options, logger: options.logger ?? logger });
+  }
+  // Not `instanceof`, because the client may come from the other module format of this package.
+  if (typeof client?.mutex !== 'function') throw invalid('client must be the awaited result of connect', client);
+  const [unused] = Object.entries(settings).find(([, value]) => value !== undefined) ?? [];
+  if (unused === undefined) return client;
+  throw invalidArgument(`${owner} cannot combine client with ${unused}, because that client is already connected`);
+}

@@ -1,0 +1,96 @@
+import type { FastifyBaseLogger, FastifyInstance, FastifyPluginAsync, RouteOptions } from 'fastify';
+import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
+import type { Client } from '../../client.js';
+import { invalid } from '../../core/numbers.js';
+import { checkOptionsStrictly } from '../../core/option-names.js';
+import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
+import type { Logger } from '../../lib/logger.js';
+import { addIdempotency, type IdempotencyOptions } from './idempotency.js';
+import { addRateLimit, type RateLimitOptions } from './rate-limit.js';
+
+/** Options of {@link fastifyQuorate}. An unknown option fails the startup with INVALID_ARGUMENT. */
+export interface FastifyQuorateOptions extends ClientSource {
+  /** The path of a readiness probe, which responds with 200 while the client is `connected`, else 503. Default: none. */
+  readonly readiness?: string;
+}
+
+/** The route option `config.quorate`. An invalid option throws INVALID_ARGUMENT when the route is declared. */
+export interface QuorateRouteConfig {
+  /** Runs the handler once per `Idempotency-Key` header, and replays its response to repeated requests. */
+  readonly idempotency?: IdempotencyOptions;
+  /** Limits the requests to all instances together, and responds with 429 above the limit. */
+  readonly rateLimit?: RateLimitOptions;
+}
+
+/** Marks the config of a route to which the plugin has added its hooks. */
+const APPLIED = Symbol('quorate applied');
+
+/**
+ * A Fastify plugin that connects, provides the client as `app.quorate`, applies each route's `config.quorate`, and
+ * closes the client when the application closes. Await its registration before you declare routes. The registration
+ * rejects with UNAVAILABLE if no member responds within `connectTimeout`.
+ *
+ * @example
+ * ```ts
+ * await app.register(fastifyQuorate, { endpoints: '127.0.0.1:2379', readiness: '/ready' });
+ * app.get('/search', { config: { quorate: { rateLimit: { limit: 10, window: 1_000 } } } }, search);
+ * ```
+ */
+export const fastifyQuorate: FastifyPluginAsync<FastifyQuorateOptions> = Object.assign(register, {
+  // These are the properties that `fastify-plugin` sets. The first makes the plugin apply to its parent's routes.
+  [Symbol.for('skip-override')]: true,
+  [Symbol.for('plugin-meta')]: { name: 'quorate', fastify: '>=5' },
+});
+
+async function register(app: FastifyInstance, options: FastifyQuorateOptions): Promise<void> {
+  checkOptionsStrictly('fastifyQuorate', options, { ...SOURCE_OPTIONS, readiness: true });
+  const { readiness, ...source } = options;
+  if (readiness !== undefined && !(typeof readiness === 'string' && readiness.startsWith('/'))) {
+    throw invalid("readiness must be a path such as '/ready'", readiness);
+  }
+  if (app.hasDecorator('quorate')) throw invalidArgument('fastifyQuorate is already registered');
+  const { pluginTimeout = 0 } = app.initialConfig;
+  if (pluginTimeout > 0 && (source.connectTimeout ?? 0) >= pluginTimeout) {
+    throw invalid(`connectTimeout must be below Fastify's pluginTimeout of ${pluginTimeout} ms`, source.connectTimeout);
+  }
+  const client = await clientFrom('fastifyQuorate', source, loggerOf(app.log));
+  if (client !== source.client) app.addHook('onClose', () => client.close());
+  app.decorate('quorate', client);
+  app.addHook('onRoute', (route) => applyConfig(client, route));
+  // Fastify calls `onRoute` only for later routes. An earlier route must not run without the protection it declares.
+  app.addHook('onRequest', ({ routeOptions: { config } }, _reply, done) => {
+    if (propertyOf(config, 'quorate') === undefined || APPLIED in config) return done();
+    done(invalidArgument('this route was declared too early: await app.register(fastifyQuorate) first'));
+  });
+  if (readiness === undefined) return;
+  app.get(readiness, { logLevel: 'warn' }, (_request, reply) => {
+    const { state } = client;
+    void reply.code(state === 'connected' ? 200 : 503).send({ state });
+  });
+}
+
+function applyConfig(client: Client, route: RouteOptions): void {
+  const config = propertyOf(route.config, 'quorate') as QuorateRouteConfig | undefined;
+  if (config === undefined) return;
+  try {
+    if (typeof config !== 'object' || config === null) throw invalid('config.quorate must be an object', config);
+    checkOptionsStrictly('config.quorate', config, { idempotency: true, rateLimit: true });
+    if (!client.isExactlyOnce)
+      throw new QuorateError('UNSUPPORTED', { detail: 'config.quorate does not work on etcd' });
+    if (config.rateLimit !== undefined) addRateLimit(client, route, config.rateLimit);
+    if (config.idempotency !== undefined) addIdempotency(client, route, config.idempotency);
+  } catch (cause) {
+    if (!isQuorateError(cause)) throw cause;
+    throw new QuorateError(cause.code, { detail: `${String(route.method)} ${route.url}: ${cause.detail}`, cause });
+  }
+  route.config = Object.assign({ [APPLIED]: true }, route.config);
+}
+
+/** Adapts pino, which takes the details of a message first, and treats later arguments as values for `%s`. */
+function loggerOf(log: FastifyBaseLogger): Logger {
+  const at =
+    (level: keyof Logger) =>
+    (message: string, details: unknown): void =>
+      log[level](details instanceof Error ? { err: details } : { quorate: details }, message);
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+}

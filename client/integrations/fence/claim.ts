@@ -1,0 +1,48 @@
+import { type ErrorFacts, invalidArgument, QuorateError } from '../../core/quorate-error.js';
+
+/** The part of a held lock that fencing uses. A `Grant`, `Term` or `CronRun` satisfies it. */
+export interface FencingGrant {
+  readonly token: number;
+  /** Throws unless the lock is certainly held now. */
+  assertHeld(): void;
+}
+
+/** A lock holder's claim to an external resource. The resource rejects it if it has already seen a higher token. */
+export interface Claim {
+  /**
+   * The name of the protected resource, 1 to 255 bytes. It may differ from the lock's name. All tokens for one name
+   * must come from one exclusive lock, election or semaphore permit number. With concurrent holders, the one with the
+   * higher token would get the others' writes rejected.
+   */
+  readonly name: string;
+  /** The held lock, election term or cron run whose fencing token the resource checks. */
+  readonly grant: FencingGrant;
+}
+
+/** The maximum length of a fence name, short enough for every supported database to index it in full. */
+const NAME_BYTES_MAX = 255;
+
+/** Throws INVALID_ARGUMENT unless the name and token can be stored without loss, so that two names never collide. */
+export function assertClaim({ name, grant }: Claim): void {
+  const bytes = Buffer.from(name);
+  if (bytes.length === 0 || bytes.length > NAME_BYTES_MAX) {
+    throw invalidArgument(`the name of a fence must have 1 to ${NAME_BYTES_MAX} bytes`);
+  }
+  if (name.includes('\0') || bytes.toString() !== name) {
+    throw invalidArgument('the name of a fence must be valid Unicode without NUL');
+  }
+  if (!Number.isSafeInteger(grant.token) || grant.token <= 0) {
+    throw invalidArgument('a fencing token must be a positive integer');
+  }
+}
+
+export function fencedOff({ name, grant }: Claim): QuorateError {
+  return new QuorateError('FENCED', {
+    detail: `${name}: token ${grant.token} is stale: the resource has seen a higher token`,
+  });
+}
+
+/** Returns the error for a write to the external resource that may or may not have happened. */
+export function outcomeUnknown(detail: string, facts?: ErrorFacts): QuorateError {
+  return new QuorateError('OUTCOME_UNKNOWN', { ...facts, detail, retryable: false });
+}

@@ -1,0 +1,62 @@
+/** Keeps a `@LeaderOnly` method in its election for as long as the application runs. */
+import { pause } from '../../calls/waiting.js';
+import type { Client } from '../../client.js';
+import { messageOf } from '../../core/quorate-error.js';
+import type { Logger } from '../../lib/logger.js';
+import type { Term } from '../../recipes/locks/election.js';
+import type { Job } from './find-jobs.js';
+
+const BACKOFF_MS_MIN = 1_000;
+const BACKOFF_MS_MAX = 30_000;
+/** How often an idle leader checks whether the application has called `term.resign`, which aborts no signal. */
+const RESIGNED_CHECK_MS = 1_000;
+
+/** Campaigns and calls the method once per term, until `signal` aborts or the client closes. Never rejects. */
+export async function campaign(
+  client: Client,
+  job: Job & { readonly decorator: '@LeaderOnly' },
+  logger: Logger,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock } = client;
+  const sleep = (ms: number, until: AbortSignal): Promise<void> => pause(clock, ms, until).catch(() => undefined);
+  const isOver = (): boolean => signal.aborted || client.state === 'closed';
+  const serve = async (term: Term): Promise<void> => {
+    try {
+      if (!term.stopSignal.aborted) await job.call(term);
+      // The method may have started work that runs in the background, so the term continues.
+      while (!term.stopSignal.aborted && term.state !== 'released') await sleep(RESIGNED_CHECK_MS, term.stopSignal);
+    } catch (error) {
+      if (!(term.stopSignal.aborted && isAbort(error, term.stopSignal))) {
+        logger.error(`@LeaderOnly ${job.method} failed: ${messageOf(error)}`, error);
+      }
+    }
+    // Background work must stop before another instance can lead.
+    term.requestStop(undefined);
+  };
+  let serving = Promise.resolve();
+  let backoffMs = BACKOFF_MS_MIN;
+  const onElected = (term: Term): Promise<void> => {
+    const electedAt = clock.now();
+    serving = serve(term).then(() => {
+      if (clock.now() - electedAt > BACKOFF_MS_MAX) backoffMs = BACKOFF_MS_MIN;
+    });
+    return serving;
+  };
+  while (!isOver()) {
+    try {
+      await client.election(job.name).lead(onElected, { ...job.options, signal });
+    } catch (error) {
+      if (!isOver()) logger.error(`@LeaderOnly ${job.method} will campaign again: ${messageOf(error)}`, error);
+    }
+    // After TERM_OVERRUN the method is still running, and must not be called a second time meanwhile.
+    await serving;
+    if (!isOver()) await sleep(backoffMs, signal);
+    backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX);
+  }
+}
+
+/** Returns whether `error` is how an API such as `fetch`, a timer or the client reports that `signal` aborted. */
+function isAbort(error: unknown, { reason }: AbortSignal): boolean {
+  return error === reason || (error instanceof Error && error.cause === reason);
+}

@@ -1,0 +1,28 @@
+import type { ClientState } from '../../calls/caller.js';
+import type { Client } from '../../client.js';
+
+/** The result of {@link QuorateHealthIndicator.check}, in the format of a `@nestjs/terminus` health indicator. */
+export type QuorateHealth = Record<string, { readonly status: 'up' | 'down'; readonly state: ClientState }>;
+
+/**
+ * Reports whether the client is connected to a cluster that has a leader. `QuorateModule` provides it.
+ *
+ * @example
+ * ```ts
+ * return this.health.check([() => this.quorate.check()]); // `health` is the HealthCheckService of @nestjs/terminus
+ * ```
+ */
+export class QuorateHealthIndicator {
+  readonly #client: Client;
+
+  /** @internal */
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  /** Returns the status under `key` (default: `quorate`). It sends no request and never throws. */
+  check(key = 'quorate'): QuorateHealth {
+    const { state } = this.#client;
+    return { [key]: { status: state === 'connected' ? 'up' : 'down', state } };
+  }
+}

@@ -1,0 +1,88 @@
+/** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
+import { graceOf } from '../../core/disconnect-options.js';
+import { checkMs, invalid } from '../../core/numbers.js';
+import { checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { invalidArgument } from '../../core/quorate-error.js';
+import type { CronRun } from '../../recipes/cron/run.js';
+import { CRON_OPTIONS, type CronOptions } from '../../recipes/cron/spec.js';
+import type { LeadOptions, Term } from '../../recipes/locks/election.js';
+import { checkMethod } from './check-method.js';
+
+/** Options of {@link LeaderOnly}. They mean the same as for `election.lead`. */
+export type LeaderOnlyOptions = Omit<LeadOptions, 'signal' | 'lease'>;
+
+/** A decorator of a method that takes `Argument` or nothing. */
+export type JobDecorator<Argument> = <Method extends (argument: Argument) => unknown>(
+  target: object,
+  key: string,
+  descriptor: TypedPropertyDescriptor<Method>,
+) => void;
+
+export type JobSpec =
+  | { readonly decorator: '@ClusterCron'; readonly name: string; readonly options: CronOptions }
+  | { readonly decorator: '@LeaderOnly'; readonly name: string; readonly options: LeaderOnlyOptions };
+
+/** The metadata is stored by class and method name, so that it survives decorators that replace the function. */
+const JOB = 'quorate:job';
+
+const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
+  ttl: true,
+  releaseOnDisconnect: true,
+  value: true,
+  stopTimeout: true,
+  priority: true,
+  lockDelay: true,
+  metadata: true,
+};
+
+/**
+ * Runs the method on a cron schedule, each time on one instance of the application. The method receives the `CronRun`.
+ * The options are those of `client.cron`, and an invalid one fails the application's startup.
+ *
+ * @example
+ * ```ts
+ * @ClusterCron('report', { rule: '0 3 * * *', timezone: 'UTC' })
+ * async report(run: CronRun): Promise<void> {}
+ * ```
+ */
+export function ClusterCron(name: string, options: CronOptions): JobDecorator<CronRun> {
+  if (typeof options !== 'object' || options === null) throw invalid('@ClusterCron needs { rule, timezone }', options);
+  checkOptionsStrictly('@ClusterCron', options, CRON_OPTIONS);
+  return marker({ decorator: '@ClusterCron', name, options });
+}
+
+/**
+ * Calls the method each time this instance becomes the leader of the election `name`. The method receives the `Term`,
+ * and must stop its work when `term.stopSignal` aborts. If the method returns, the instance remains the leader. If it
+ * throws, the instance logs the error, resigns, and campaigns again after a backoff of 1 to 30 s.
+ *
+ * @example
+ * ```ts
+ * @LeaderOnly('indexer')
+ * async index(term: Term): Promise<void> {
+ *   while (!term.stopSignal.aborted) await this.indexNextBatch(term.token);
+ * }
+ * ```
+ */
+export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<Term> {
+  checkOptionsStrictly('@LeaderOnly', options, LEADER_ONLY_OPTIONS);
+  if (options.ttl !== undefined) checkMs('ttl', options.ttl);
+  graceOf(options);
+  return marker({ decorator: '@LeaderOnly', name, options });
+}
+
+/** Returns the job that a method of `instance` declares or inherits. */
+export function jobOf(instance: object, key: string): JobSpec | undefined {
+  return Reflect.getMetadata(JOB, instance, key);
+}
+
+function marker<Argument>(job: JobSpec): JobDecorator<Argument> {
+  if (typeof job.name !== 'string' || job.name === '') throw invalid(`${job.decorator} needs a name`, job.name);
+  return (target, key, descriptor) => {
+    const method = checkMethod(job.decorator, target, key, descriptor);
+    if (Reflect.hasOwnMetadata(JOB, target, key)) {
+      throw invalidArgument(`${method} can have only one @ClusterCron or @LeaderOnly: use a method for each`);
+    }
+    Reflect.defineMetadata(JOB, job, target, key);
+  };
+}

@@ -1,0 +1,66 @@
+import type { OnApplicationBootstrap, OnModuleDestroy } from '@nestjs/common';
+import type { ModulesContainer } from '@nestjs/core';
+import { waitAtMost } from '../../calls/waiting.js';
+import type { Client } from '../../client.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { Logger } from '../../lib/logger.js';
+import { campaign } from './campaign.js';
+import { findJobs, type Job } from './find-jobs.js';
+
+export interface JobsParts {
+  readonly client: Client;
+  readonly modules: ModulesContainer;
+  readonly logger: Logger;
+  readonly shutdownTimeoutMs: number;
+}
+
+/** Starts and stops the `@ClusterCron` and `@LeaderOnly` methods of one application. */
+export class Jobs implements OnApplicationBootstrap, OnModuleDestroy {
+  readonly #parts: JobsParts;
+  readonly #stopping = new AbortController();
+  /** For each started job, a function that resolves when the job has stopped. */
+  readonly #started = new Map<Job, () => Promise<void>>();
+
+  constructor(parts: JobsParts) {
+    this.#parts = parts;
+  }
+
+  async onApplicationBootstrap(): Promise<void> {
+    try {
+      for (const job of findJobs(this.#parts.modules)) await this.#start(job);
+    } catch (error) {
+      await this.onModuleDestroy();
+      throw error;
+    }
+  }
+
+  async onModuleDestroy(): Promise<void> {
+    const { client, logger, shutdownTimeoutMs } = this.#parts;
+    this.#stopping.abort(new QuorateError('CLOSED', { detail: 'the application is shutting down' }));
+    const stops = [...this.#started].map(([job, stop]) => stop().then(() => this.#started.delete(job)));
+    await waitAtMost(client.clock, shutdownTimeoutMs, Promise.all(stops));
+    for (const { decorator, method } of this.#started.keys()) {
+      logger.warn(`${decorator} ${method} has not stopped within the shutdownTimeout of ${shutdownTimeoutMs} ms`);
+    }
+    this.#started.clear();
+  }
+
+  async #start(job: Job): Promise<void> {
+    const { client, logger } = this.#parts;
+    const subject = `${job.decorator} on ${job.method}`;
+    if (!client.isExactlyOnce) {
+      throw new QuorateError('UNSUPPORTED', { detail: `${subject} needs a Quorate cluster, not etcd` });
+    }
+    if (job.decorator === '@LeaderOnly') {
+      const ended = campaign(client, job, logger, this.#stopping.signal);
+      this.#started.set(job, () => ended);
+      return;
+    }
+    const schedule = await client.cron(job.name, job.options, job.call).catch((cause: unknown) => {
+      throw isQuorateError(cause)
+        ? new QuorateError(cause.code, { detail: `${subject}: ${cause.detail}`, cause })
+        : cause;
+    });
+    this.#started.set(job, () => schedule.close());
+  }
+}

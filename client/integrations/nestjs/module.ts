@@ -1,0 +1,140 @@
+import * as nest from '@nestjs/common';
+import type { DynamicModule, FactoryProvider, ModuleMetadata, OnApplicationShutdown, Type } from '@nestjs/common';
+import { ModulesContainer } from '@nestjs/core';
+import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
+import { Client } from '../../client.js';
+import { checkMs, invalid } from '../../core/numbers.js';
+import { checkOptionsStrictly } from '../../core/option-names.js';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import type { Logger } from '../../lib/logger.js';
+import { QuorateHealthIndicator } from './health.js';
+import { Jobs } from './jobs.js';
+import { nestLogger } from './logger.js';
+
+/** Options of {@link QuorateModule.forRoot}. An unknown option fails the startup with INVALID_ARGUMENT. */
+export interface QuorateModuleOptions extends ClientSource {
+  /** How many ms the shutdown waits for running jobs, and later for the client's pending calls. Default: 5,000. */
+  readonly shutdownTimeout?: number;
+}
+
+/** Options of {@link QuorateModule.forRootAsync}. */
+export interface QuorateModuleAsyncOptions {
+  /** The modules that export the providers in `inject`. */
+  readonly imports?: ModuleMetadata['imports'];
+  /** The providers that `useFactory` receives as arguments. */
+  readonly inject?: FactoryProvider['inject'];
+  /** Returns the options of the module. */
+  readonly useFactory: (...providers: never[]) => QuorateModuleOptions | Promise<QuorateModuleOptions>;
+}
+
+const SHUTDOWN_MS = 5_000;
+const OPTIONS = Symbol('QuorateModuleOptions');
+
+/**
+ * A global module that provides the `Client` and the {@link QuorateHealthIndicator}, and runs the application's
+ * `@ClusterCron` and `@LeaderOnly` methods. Import it once, in the root module.
+ *
+ * Jobs start after all other `onApplicationBootstrap` hooks, and stop before the first `onModuleDestroy` hook. The
+ * client closes after the last `onApplicationShutdown` hook.
+ */
+export class QuorateModule {
+  /** Configures the module. The startup fails with UNAVAILABLE if no member responds within `connectTimeout`. */
+  static forRoot(options: QuorateModuleOptions = {}): DynamicModule {
+    return QuorateModule.forRootAsync({ useFactory: () => options });
+  }
+
+  /**
+   * Like {@link QuorateModule.forRoot}, with options that come from other providers.
+   *
+   * @example
+   * ```ts
+   * QuorateModule.forRootAsync({
+   *   inject: [ConfigService],
+   *   useFactory: (config: ConfigService) => ({ endpoints: config.getOrThrow<string>('COORDINATION_URL') }),
+   * });
+   * ```
+   */
+  static forRootAsync(options: QuorateModuleAsyncOptions): DynamicModule {
+    // NestJS 11 added this class, and reversed the order of the shutdown hooks.
+    if (!('IntrinsicException' in nest)) {
+      throw new QuorateError('UNSUPPORTED', { detail: 'QuorateModule needs NestJS 11 or later' });
+    }
+    checkOptionsStrictly('QuorateModule.forRootAsync', options, { imports: true, inject: true, useFactory: true });
+    if (typeof options?.useFactory !== 'function') throw invalid('useFactory must be a function', options?.useFactory);
+    const { imports = [], inject = [], useFactory } = options;
+    return {
+      module: QuorateModule,
+      global: true,
+      imports: [...imports, { module: QuorateJobsModule, providers: [jobsProvider] }],
+      providers: [
+        { provide: OPTIONS, inject, useFactory },
+        {
+          provide: Connection,
+          inject: [OPTIONS, ModulesContainer],
+          useFactory(given: QuorateModuleOptions, modules: ModulesContainer): Connection {
+            setDistance(modules, QuorateModule, Infinity);
+            setDistance(modules, QuorateJobsModule, -Infinity);
+            return new Connection(given);
+          },
+        },
+        // A test that overrides this provider opens no connection.
+        { provide: Client, inject: [Connection], useFactory: (connection: Connection) => connection.open() },
+        {
+          provide: QuorateHealthIndicator,
+          inject: [Client],
+          useFactory: (client: Client) => new QuorateHealthIndicator(client),
+        },
+      ],
+      exports: [Client, QuorateHealthIndicator, Connection],
+    };
+  }
+}
+
+/** Holds the jobs. It is a separate module because its hooks run at the other end of the order than the client's. */
+class QuorateJobsModule {}
+
+/** Opens the client, and closes it on shutdown unless the application provided it. */
+class Connection implements OnApplicationShutdown {
+  readonly logger: Logger;
+  readonly shutdownTimeoutMs: number;
+  readonly #source: ClientSource;
+  #own: Client | undefined;
+
+  constructor(options: QuorateModuleOptions) {
+    if (typeof options !== 'object' || options === null)
+      throw invalid('QuorateModule needs an options object', options);
+    checkOptionsStrictly('QuorateModule', options, { ...SOURCE_OPTIONS, shutdownTimeout: true });
+    const { shutdownTimeout = SHUTDOWN_MS, ...source } = options;
+    checkMs('shutdownTimeout', shutdownTimeout);
+    this.shutdownTimeoutMs = shutdownTimeout;
+    this.logger = source.logger ?? nestLogger();
+    this.#source = source;
+  }
+
+  async open(): Promise<Client> {
+    const client = await clientFrom('QuorateModule', this.#source, this.logger);
+    if (client !== this.#source.client) this.#own = client;
+    return client;
+  }
+
+  async onApplicationShutdown(): Promise<void> {
+    await this.#own?.close({ timeout: this.shutdownTimeoutMs });
+  }
+}
+
+const jobsProvider: FactoryProvider<Jobs> = {
+  provide: Jobs,
+  inject: [Client, Connection, ModulesContainer],
+  useFactory: (client: Client, { logger, shutdownTimeoutMs }: Connection, modules: ModulesContainer) =>
+    new Jobs({ client, modules, logger, shutdownTimeoutMs }),
+};
+
+/**
+ * Sets a module's position in the order of lifecycle hooks. Nest starts modules by descending distance from the root
+ * module, and stops them in reverse. Otherwise the order would depend on how the application arranges its imports.
+ */
+function setDistance(modules: ModulesContainer, type: Type, distance: number): void {
+  const found = [...modules.values()].filter(({ metatype }) => metatype === type);
+  if (found.length > 1) throw invalidArgument('QuorateModule is global: call forRoot or forRootAsync only once');
+  for (const module of found) module.distance = distance;
+}

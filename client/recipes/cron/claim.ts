@@ -1,0 +1,152 @@
+/**
+ * A claim assigns slots (scheduled times) of a schedule to one instance. One transaction advances the schedule's `last`
+ * key to the newest of them, so later claims for the same or older slots fail. A resent transaction recognizes its
+ * claim ID in `last`, so a lost response does not lose the slots.
+ */
+import { cmp, type Condition, del, get, type LeaseLike, type Op, put } from '../../api/txn.js';
+import { commitWithRetries } from '../runtime/retry.js';
+import { type Random, randomId } from '../../lib/random.js';
+import type { KeyRange } from '../../wire/key-range.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import type { Attempt } from './schedule-state.js';
+import type { CronPorts } from './cron-ports.js';
+import { DELETES_MAX, spansOf } from './ownership.js';
+import { lastFrom, lastText, type RunRecord } from './records.js';
+import { type ScheduleKeys, slotOfKey, slotText } from './schedule-keys.js';
+
+export interface ClaimParts {
+  readonly ports: CronPorts;
+  readonly keys: ScheduleKeys;
+  /** The runs to claim for this instance, in ascending order of their scheduled times. */
+  readonly attempts: readonly [Attempt, ...Attempt[]];
+  /** The slot to store in the `last` key. Afterwards, instances can claim slots up to this one only to retry them. */
+  readonly slot: number;
+  /** Additional conditions of the claim transaction. */
+  readonly conditions: readonly Condition[];
+  /** For a retry, the value that the `last` key must still have. If undefined, `last` may hold any earlier slot. */
+  readonly after: string | undefined;
+  /** The next scheduled time, stored only for display. */
+  readonly next: number | undefined;
+}
+
+export type RunEnd = Pick<RunRecord, 'state' | 'startedAt' | 'endedAt' | 'token' | 'error'>;
+
+const ID_WORDS = 4;
+
+export class Claim {
+  readonly id: string;
+  readonly #parts: ClaimParts;
+  readonly #last: string;
+
+  constructor(parts: ClaimParts) {
+    const { ports, slot, next } = parts;
+    this.id = randomId(ports.random, ID_WORDS);
+    this.#parts = parts;
+    this.#last = lastText({ slot, claim: this.id, next });
+  }
+
+  /**
+   * Records that this instance executes these cron runs, retrying through outages. Each `pending` run also gets a key
+   * on `lease`, which shows that the instance is alive. Returns false if another instance claimed the runs first. After
+   * losing the lease, call it again with a new one.
+   */
+  async take(pending: readonly Attempt[], lease: LeaseLike, signal: AbortSignal): Promise<boolean> {
+    const { keys, after, conditions, attempts } = this.#parts;
+    const lives = pending.map(({ slot }) => put(keys.liveAt(slot), this.id, { lease }));
+    const records = attempts.map((attempt) => put(keys.runAt(attempt.slot), this.#record(attempt)));
+    const last = cmp(keys.last);
+    // `last` must be older than the first slot to claim, because another instance may have claimed some of the slots.
+    const [{ slot: oldest }] = attempts;
+    let lastCondition = after === undefined ? last.value.lessThan(slotText(oldest)) : last.value.equals(after);
+    for (let isRepaired = false; ; ) {
+      const ops = [put(keys.last, this.#last), ...records, ...lives];
+      const { ok, found } = await this.#commit([lastCondition, ...conditions], ops, signal);
+      if (ok) return true;
+      const current = lastFrom(found?.text() ?? '');
+      if (found !== null && current?.claim === this.id) {
+        if ((await this.#commit([last.modRevision.equals(found.modRevision)], lives, signal)).ok) return true;
+        // `last` changed since it was read: an instance registered the schedule or took over these runs. Try again.
+      } else if (isRepaired || current !== undefined) {
+        return false;
+      } else {
+        // The schedule's `last` key (its newest claimed time) is missing or malformed, so comparing its value could
+        // fail forever. Retry once with a condition on its revision or absence, and overwrite the key.
+        lastCondition = found === null ? last.absent() : last.modRevision.equals(found.modRevision);
+        isRepaired = true;
+      }
+    }
+  }
+
+  /** Records the runs as missed and advances the schedule's `last` key past them, so that no instance starts them. */
+  async miss(signal: AbortSignal): Promise<void> {
+    const { keys, conditions, attempts, slot } = this.#parts;
+    const records = attempts.map((attempt) =>
+      put(keys.runAt(attempt.slot), this.#record(attempt, { state: 'missed' })),
+    );
+    const isNewer = cmp(keys.last).value.lessThan(slotText(slot));
+    await this.#commit([isNewer, ...conditions], [put(keys.last, this.#last), ...records], signal);
+  }
+
+  /** Records the result of a run and deletes expired run records, unless another instance has taken over the run. */
+  async settle(attempt: Attempt, end: RunEnd, keep: number, signal: AbortSignal): Promise<void> {
+    const { ports, keys } = this.#parts;
+    const run = keys.runAt(attempt.slot);
+    const old = (await this.#expiredRuns(run, keep, signal)).map((range) => del(range));
+    const txn = ports
+      .txn()
+      .if(cmp(run).value.equals(this.#record(attempt)))
+      .then(put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old);
+    await commitWithRetries(ports, { signal, retriesWhenBusy: true }, txn);
+  }
+
+  /** Returns the ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
+  async #expiredRuns(settled: string, keep: number, signal: AbortSignal): Promise<readonly KeyRange[]> {
+    const { ports, keys } = this.#parts;
+    const read = ports
+      .txn()
+      .then(get({ prefix: keys.runs }, { keysOnly: true }), get({ prefix: keys.live }, { keysOnly: true }));
+    const { results } = await commitWithRetries(ports, { signal }, read);
+    const [runs, lives] = results;
+    const isRun = ({ key }: KeyValue): boolean => slotOfKey(keys.runs, key) !== undefined;
+    const kept = runs?.entries.filter(isRun).at(-keep)?.key;
+    if (runs === undefined || kept === undefined) return [];
+    // Keep the records from the oldest unfinished run on: that run still checks for newer runs and updates its record.
+    const live = lives?.entries.find(({ key }) => slotOfKey(keys.live, key) !== undefined);
+    const living = live?.key.replace(keys.live, keys.runs);
+    const keptFrom = living !== undefined && living < kept ? living : kept;
+    // Delete nothing if the ending run's record has expired too: one transaction cannot both write and delete it.
+    if (keptFrom > settled) return [];
+    return spansOf(runs.entries, (kv) => isRun(kv) && kv.key < keptFrom).slice(0, DELETES_MAX);
+  }
+
+  #record({ attempt }: Attempt, end: RunEnd = { state: 'running' }): string {
+    return JSON.stringify({ claim: this.id, attempt, by: this.#parts.ports.instance, ...end } satisfies RunRecord);
+  }
+
+  async #commit(
+    conditions: readonly Condition[],
+    ops: readonly Op<unknown>[],
+    signal: AbortSignal,
+  ): Promise<{ readonly ok: boolean; readonly found: KeyValue | null }> {
+    const { ports, keys } = this.#parts;
+    const txn = ports
+      .txn()
+      .if(...conditions)
+      .then(...ops)
+      .else(get(keys.last));
+    const { ok, results } = await commitWithRetries(ports, { signal, retriesWhenBusy: true }, txn);
+    return { ok, found: ok ? null : (results[0] ?? null) };
+  }
+}
+
+const OTHERS_AFTER_MS = 300;
+const OTHERS_WITHIN_MS = 500;
+
+/**
+ * Returns the random delay before an instance tries to claim a scheduled run. The instance that did the previous run
+ * skips the delay and normally wins, so hundreds of instances need not compete each time. If that instance is gone, the
+ * run starts late by the delay.
+ */
+export function claimDelayMs(random: Random): number {
+  return OTHERS_AFTER_MS + random.below(OTHERS_WITHIN_MS);
+}

@@ -1,0 +1,234 @@
+/**
+ * Coordinates `node-cron` tasks across instances: `node-cron` keeps the timers, and each run first claims its slot
+ * (scheduled time) in the cluster. `client.cron` uses the same keys, so a schedule can move between the two APIs.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { get } from '../../api/txn.js';
+import { orAborted, pause, waitAtMost, withLinkedSignal } from '../../calls/waiting.js';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import { commitWithRetries } from '../runtime/retry.js';
+import { createDeferred } from '../../lib/deferred.js';
+import type { Logger } from '../../lib/logger.js';
+import { LATE_MS } from './calendar.js';
+import type { CronPorts } from './cron-ports.js';
+import { checkUnoccupied } from './ownership.js';
+import { perform } from './perform.js';
+import { lastFrom } from './records.js';
+import type { CronRun } from './run.js';
+import { ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
+import type { Spec } from './spec.js';
+import { StartedJobs, type TaskContext } from './started-jobs.js';
+import { SKEW_MS_MAX, TrustedTime } from './trusted-time.js';
+import { claimDelayMs } from './claim.js';
+
+/** The hooks that `node-cron` calls before and after each run. */
+export interface RunCoordinator {
+  readonly shouldRun: (key: string, leaseMs: number) => Promise<boolean>;
+  readonly onComplete: (key: string) => void;
+}
+
+export type ClusterPolicy = Pick<Spec, 'timezone' | 'overlap' | 'startWithin' | 'keep'>;
+
+/** Identifies the cron run that the calling code belongs to, so that `close` can detect a call from inside a job. */
+const jobContext = new AsyncLocalStorage<{ readonly of: ClusterCron; readonly slot: number }>();
+
+const TWO_TASKS = 'two tasks claim the same slot: give each its own name and its own clusterCron';
+
+/**
+ * Task options for `schedule` of `node-cron`, which can be extended: `{ ...cluster, maxExecutions: 3 }`. The job must
+ * be a function. Do not set `maxRandomDelay`: a task stopped during that delay never completes and blocks all
+ * instances.
+ */
+export class ClusterCron implements AsyncDisposable {
+  readonly name: string;
+  readonly timezone: string;
+  /** Makes `node-cron` call `runCoordinator`. */
+  readonly distributed = true;
+  /** Off because the cluster handles overlap. If on, `node-cron` would skip runs without calling `runCoordinator`. */
+  readonly noOverlap = false;
+  /**
+   * A `node-cron` option: runs have no time limit. `node-cron` passes the value to `shouldRun`, which uses it to reject
+   * a job given as a file path: such a job runs in a child process, and Infinity is lost in serialization.
+   */
+  readonly distributedLease = Infinity;
+  readonly runCoordinator: RunCoordinator = {
+    shouldRun: (key, leaseMs) => {
+      const slot = slotOf(key);
+      jobContext.enterWith({ of: this, slot });
+      return this.#shouldRun(slot, leaseMs);
+    },
+    onComplete: (key) => this.#jobs.complete(slotOf(key)),
+  };
+  /** The logger through which `node-cron` reports failed jobs. */
+  readonly logger: Logger;
+  readonly #ports: CronPorts;
+  readonly #policy: ClusterPolicy;
+  readonly #onClosed: () => void;
+  readonly #keys: ScheduleKeys;
+  readonly #time: TrustedTime;
+  readonly #jobs: StartedJobs;
+  readonly #runs = new Set<Promise<void>>();
+  readonly #closing = new AbortController();
+  /** The newest scheduled time that has come due on this instance. */
+  #slot = -Infinity;
+  /** Aborted when a newer run comes due, so that this instance stops waiting to start the previous run. */
+  #waiting = new AbortController();
+  /** Resolves once this instance knows whether it won the latest run that it competed for. */
+  #decided: Promise<void> = Promise.resolve();
+  /** True if this instance won the latest run that it tried to claim. It then skips the random delay before a claim. */
+  #isFirst = false;
+
+  /** @internal Use `clusterCron`. */
+  constructor(ports: CronPorts, name: string, policy: ClusterPolicy, onClosed: () => void) {
+    this.name = name;
+    this.timezone = policy.timezone;
+    this.#ports = ports;
+    this.#policy = policy;
+    this.#onClosed = onClosed;
+    this.#keys = new ScheduleKeys(name);
+    this.#time = new TrustedTime(ports);
+    const { logger } = ports;
+    // Put all arguments into the message, because some loggers drop the extra ones.
+    const logError = (...parts: readonly unknown[]): void =>
+      logger.error([`schedule ${JSON.stringify(name)}`, ...parts].join(': '), ...parts.slice(1));
+    this.#jobs = new StartedJobs(logError);
+    this.logger = {
+      debug: (message, ...more) => logger.debug(message, ...more),
+      info: (message, ...more) => logger.info(message, ...more),
+      warn: (message, ...more) => logger.warn(message, ...more),
+      error: (message: unknown, ...more) => {
+        // `node-cron` logs a job's error as a single argument. Skip it: it is logged later with the scheduled time.
+        if (more.length > 0 || !this.#jobs.hasThrown(message)) logError(message, ...more);
+      },
+    };
+  }
+
+  /**
+   * Returns the {@link CronRun} for the context that `node-cron` passes to a job. Throws INVALID_ARGUMENT if the
+   * cluster did not assign that run to this instance.
+   */
+  runOf(context: TaskContext): CronRun {
+    const run = this.#jobs.runOf(context);
+    if (run !== undefined) return run;
+    const detail = `${slotText(context.date.getTime())} is not a run that the cluster assigned to this instance`;
+    throw invalidArgument(detail);
+  }
+
+  /**
+   * Stops starting runs on this instance, and waits up to `timeout` ms (default: Infinity) for its running jobs.
+   * Resolves immediately if called from one of those jobs. Idempotent; never rejects.
+   */
+  async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
+    this.#closing.abort(new QuorateError('CLOSED', { detail: 'the schedule is closing' }));
+    this.#onClosed();
+    const context = jobContext.getStore();
+    if (context?.of === this && this.#jobs.isRunning(context.slot)) return;
+    await waitAtMost(this.#ports.clock, timeout, Promise.allSettled(this.#runs));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #shouldRun(slot: number, leaseMs: number): Promise<boolean> {
+    if (leaseMs !== this.distributedLease) {
+      // Reject a job that is given as a file. `node-cron` runs it in a child process, which can stop waiting for this
+      // method without notice. A run claimed for that job would then never end, and would block later runs forever.
+      this.logger.error('cannot run: the job must be a function, not a file, and distributedLease must not be set');
+      return false;
+    }
+    const { signal: closing } = this.#closing;
+    const waiting = new AbortController();
+    try {
+      if (!(await this.#isDue(slot, closing)) || slot < this.#slot) return false;
+      if (slot === this.#slot) throw invalidArgument(TWO_TASKS);
+      this.#slot = slot;
+      this.#waiting.abort();
+      this.#waiting = waiting;
+      return (
+        (await withLinkedSignal([closing, waiting.signal], (signal) => this.#shouldClaim(slot, signal))) &&
+        (await this.#take(slot))
+      );
+    } catch (error) {
+      if (closing.aborted || waiting.signal.aborted) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * Waits until both the local clock and a member's clock reach the scheduled time `slot`. Returns false if it is over
+   * five minutes away. If `signal` is aborted, returns false or rejects with CANCELED.
+   */
+  async #isDue(slot: number, signal: AbortSignal): Promise<boolean> {
+    for (let left = slot - this.#time.now(); left > 0; left = slot - this.#time.now()) {
+      if (left > SKEW_MS_MAX) return false;
+      await pause(this.#ports.clock, left, signal);
+    }
+    return !signal.aborted;
+  }
+
+  /**
+   * Returns whether this instance should compete for the run scheduled at `slot`. The instance that won the previous
+   * run competes at once. Others wait a random delay, and compete only if no instance has taken the run meanwhile.
+   */
+  async #shouldClaim(slot: number, signal: AbortSignal): Promise<boolean> {
+    const { txn, clock, random } = this.#ports;
+    // Let the previous claim finish. If canceled, it could still succeed, and no instance would start that run.
+    await orAborted(this.#decided, signal);
+    if (this.#isFirst) return true;
+    await pause(clock, claimDelayMs(random), signal);
+    const read = txn().then(get(this.#keys.spec), get(this.#keys.last));
+    const { results } = await commitWithRetries(this.#ports, { signal }, read);
+    const [spec, entry] = results;
+    checkUnoccupied(spec, entry, undefined);
+    const last = lastFrom(entry?.text() ?? '');
+    return last === undefined || last.slot < slot;
+  }
+
+  /** Claims the run at `slot`. Resolves with true once the job may start, or false if it must not run here. */
+  #take(slot: number): Promise<boolean> {
+    const { startWithin } = this.#policy;
+    const decided = createDeferred<void>();
+    this.#decided = decided.promise;
+    return new Promise((resolve, reject) => {
+      const run = perform({
+        ports: this.#ports,
+        keys: this.#keys,
+        name: this.name,
+        policy: this.#policy,
+        attempts: [{ slot, attempt: 1 }],
+        slot,
+        conditions: [],
+        after: undefined,
+        next: undefined,
+        now: () => this.#time.now(),
+        isInTime: () => {
+          const lateMs = this.#time.now() - slot;
+          return lateMs <= startWithin && (lateMs <= LATE_MS || slot === this.#slot);
+        },
+        signal: this.#closing.signal,
+        onDecided: (claim) => {
+          this.#isFirst = claim !== undefined;
+          decided.resolve();
+        },
+        job: (started) => {
+          resolve(true);
+          return this.#jobs.start(started);
+        },
+      })
+        .then(() => resolve(false), reject)
+        .finally(() => {
+          decided.resolve();
+          this.#runs.delete(run);
+        });
+      this.#runs.add(run);
+    });
+  }
+}
+
+/** Parses the scheduled time that ends a `node-cron` key. It cuts by length: the time and the name contain colons. */
+function slotOf(key: string): number {
+  const slot = slotIn(key.slice(-slotText(0).length));
+  if (slot === undefined) throw invalidArgument(`${key} does not end with a scheduled time`);
+  return slot;
+}

@@ -1,0 +1,149 @@
+/** Claims scheduled runs for this instance, calls the job for each of them, and records the results. */
+import { canceled, withLinkedSignal } from '../../calls/waiting.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { Grant } from '../locks/grant.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
+import { underLease, underSharedLease } from '../runtime/under-lease.js';
+import type { Timer } from '../../lib/clock.js';
+import { onAbort } from '../../lib/on-abort.js';
+import type { CronPorts } from './cron-ports.js';
+import type { Attempt } from './schedule-state.js';
+import { Claim, type ClaimParts, type RunEnd } from './claim.js';
+import { acquireRunLock } from './run-lock.js';
+import { type CronJob, CronRun } from './run.js';
+import { slotText } from './schedule-keys.js';
+import type { Spec } from './spec.js';
+
+export interface RunParts extends ClaimParts {
+  readonly name: string;
+  readonly policy: Pick<Spec, 'overlap' | 'keep'>;
+  /** Returns the current time as used for scheduling, in epoch milliseconds. */
+  readonly now: () => number;
+  /** Returns whether the run may still start, or is too late. */
+  readonly isInTime: (attempt: Attempt) => boolean;
+  readonly job: CronJob;
+  /**
+   * Called with the claim ID if this instance won the runs, or with undefined if another instance claimed them first.
+   */
+  readonly onDecided: (claim: string | undefined) => void;
+  /** Stops this instance from claiming runs. Runs that it has claimed get a grace period to finish and be recorded. */
+  readonly signal: AbortSignal;
+}
+
+const TTL_MS = 10_000;
+const ERROR_LENGTH_MAX = 500;
+
+/** Claims and executes the runs, and resolves when they have ended. Rejects with CANCELED or a permanent error. */
+export async function perform(parts: RunParts): Promise<void> {
+  const { ports, attempts, signal, onDecided } = parts;
+  if (signal.aborted) throw canceled(signal);
+  const claim = new Claim(parts);
+  const pending = [...attempts];
+  const work = async (use: LeaseUse, late: AbortSignal): Promise<void> => {
+    let isClean = false;
+    try {
+      const isTaken = await underLease(use.lease, late, (either) => claim.take(pending, use.lease, either));
+      onDecided(isTaken ? claim.id : undefined);
+      let isRecorded = true;
+      for (let next = pending[0]; isTaken && isRecorded && next !== undefined; next = pending[0]) {
+        isRecorded = await performOne(parts, claim, next, use, late);
+        pending.shift();
+      }
+      isClean = isRecorded;
+    } catch (error) {
+      // The lease ended in the cluster before the client noticed. LEASE_LOST causes a retry with a new lease.
+      throw isQuorateError(error, 'LEASE_NOT_FOUND') ? new QuorateError('LEASE_LOST', { cause: error }) : error;
+    } finally {
+      use.end(isClean);
+    }
+  };
+  await withGrace(ports, signal, (late) =>
+    underSharedLease(ports, { ttl: TTL_MS, signal: late }, (use) => work(use, late)),
+  );
+}
+
+/**
+ * Executes one scheduled run and records its result. Rejects only before the job starts. Returns false if the result
+ * could not be recorded. The caller must then start no further run: while this run has no recorded end, other instances
+ * assume that the next run has not started.
+ */
+async function performOne(
+  parts: RunParts,
+  claim: Claim,
+  attempt: Attempt,
+  use: LeaseUse,
+  late: AbortSignal,
+): Promise<boolean> {
+  const { ports, slot: newestSlot, policy, signal, isInTime } = parts;
+  const grant = await underLease(use.lease, late, (either) =>
+    acquireRunLock({ ...parts, overlap: policy.overlap, slot: attempt.slot, newestSlot, use, signal: either }),
+  );
+  let end: RunEnd;
+  if (typeof grant === 'string') end = { state: grant };
+  else {
+    try {
+      end = isInTime(attempt) ? await jobEnd(parts, attempt, grant) : { state: 'missed' };
+    } catch (error) {
+      await grant.leave(ports.timeoutMs).catch(() => undefined);
+      throw error;
+    }
+  }
+  let isRecorded = false;
+  try {
+    await withGrace(ports, signal, (either) => claim.settle(attempt, end, policy.keep, either));
+    isRecorded = true;
+  } catch (error) {
+    if (!isQuorateError(error, 'CLOSED')) warn(parts, attempt, 'could not record the result', error);
+  }
+  if (typeof grant !== 'string') await grant.leave(ports.timeoutMs).catch(() => undefined);
+  return isRecorded;
+}
+
+/** Runs the job and returns its result record. Rejects only before the job starts. */
+async function jobEnd(parts: RunParts, attempt: Attempt, grant: Grant): Promise<RunEnd> {
+  const { job, now } = parts;
+  const { token } = grant;
+  const startedAt = now();
+  const ended = (state: 'succeeded' | 'failed'): RunEnd => ({ state, startedAt, endedAt: now(), token });
+  // There is no await between this check and the job, so the job starts while the run's lock is held.
+  grant.assertHeld();
+  try {
+    await withLinkedSignal([grant.signal, parts.signal], async (stop) => job(new CronRun(attempt, grant, stop)));
+  } catch (error) {
+    warn(parts, attempt, 'the job failed', error);
+    return { ...ended('failed'), error: firstLine(error) };
+  }
+  if (grant.state !== 'lost') return ended('succeeded');
+  return { ...ended('failed'), error: 'GRANT_LOST: another instance may have run it meanwhile' };
+}
+
+function warn({ ports, name }: RunParts, { slot }: Attempt, what: string, error: unknown): void {
+  ports.logger.warn(`schedule ${JSON.stringify(name)}, ${slotText(slot)}: ${what}: ${firstLine(error)}`, error);
+}
+
+function firstLine(error: unknown): string {
+  const [line = ''] = String(error).split('\n', 1);
+  return line.slice(0, ERROR_LENGTH_MAX);
+}
+
+/**
+ * Runs `work` with a signal that aborts `timeoutMs` after `closing` does, or from now if `closing` already has.
+ * Aborting at once would lose runs that this instance has claimed and no other instance will start.
+ */
+async function withGrace<Result>(
+  { clock, timeoutMs }: CronPorts,
+  closing: AbortSignal,
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const over = new AbortController();
+  let timer: Timer | undefined;
+  const forget = onAbort(closing, () => {
+    timer = clock.setTimer(() => over.abort(closing.reason), timeoutMs);
+  });
+  try {
+    return await work(over.signal);
+  } finally {
+    forget();
+    timer?.cancel();
+  }
+}

@@ -1,0 +1,92 @@
+/** Stores the rule and options of a schedule in the cluster. All instances follow the stored version. */
+import { cmp, get, put } from '../../api/txn.js';
+import { revision } from '../../core/ids.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import { commitWithRetries } from '../runtime/retry.js';
+import type { CronPorts } from './cron-ports.js';
+import { ruleSlots } from './crontab.js';
+import { checkUnoccupied } from './ownership.js';
+import { lastFrom, lastText, specText, type StoredSpec, storedSpecFrom } from './records.js';
+import { commonSlots, slotsInForce } from './rule-change.js';
+import type { ParseRule } from './rule-parser.js';
+import { type ScheduleKeys, slotIn, slotText } from './schedule-keys.js';
+import type { Slots } from './slots.js';
+import { type Spec, specFrom } from './spec.js';
+
+/** The `modRevision` of a key that does not exist. */
+const NEVER = revision(0);
+
+export interface Registration {
+  readonly spec: Spec;
+  /** The claim ID to store in a new schedule's `last` key, so that this instance skips the delay for the first run. */
+  readonly claim: string;
+  /** Returns the current time. A new schedule does not catch up on runs that were due earlier. */
+  readonly now: () => number;
+  readonly parse: ParseRule;
+}
+
+/** Stores the options, unless the stored ones are equal or have a higher `version`. Retries through outages. */
+export async function register(
+  ports: CronPorts,
+  keys: ScheduleKeys,
+  { spec, claim, now, parse }: Registration,
+  signal: AbortSignal,
+): Promise<void> {
+  for (;;) {
+    const read = ports.txn().then(get(keys.spec), get(keys.last), get(keys.triggered));
+    const { results } = await commitWithRetries(ports, { signal }, read);
+    const [specEntry = null, lastEntry = null, triggerEntry = null] = results;
+    checkUnoccupied(specEntry, lastEntry, triggerEntry);
+    const stored = storedSpecFrom(specEntry?.text() ?? '');
+    const last = lastFrom(lastEntry?.text() ?? '');
+    const isKnown = stored !== undefined && (isSame(stored, spec) || stored.version > spec.version);
+    if (isKnown && last !== undefined) return;
+    // Call `now` only after the read above: it uses the member's clock, which is unknown until a response arrives.
+    const asOf = now();
+    // If the cron rule is unchanged, keep its registration time (`since`), so that its pending runs still happen.
+    const isSameRule =
+      stored?.rule === spec.rule && stored.timezone === spec.timezone && stored.dayFields === spec.dayFields;
+    const since = isSameRule ? stored.since : asOf;
+    const { slot } = last ?? { slot: asOf };
+    const rule = ruleSlots(spec, parse);
+    const carried = isSameRule ? stored.carried : pendingInBoth(stored, rule, parse, slot, asOf);
+    const next = slotsInForce(rule, { since, carried }).next(slot);
+    const newLast = lastText({ slot, claim: last?.claim ?? claim, next });
+    // Whether a manually triggered run is still unclaimed. If the rule changes, the transaction below keeps that run.
+    const isTriggered = (slotIn(triggerEntry?.text() ?? '') ?? 0) > slot;
+    const txn = ports
+      .txn()
+      .if(
+        cmp(keys.spec).modRevision.equals(specEntry?.modRevision ?? NEVER),
+        cmp(keys.last).modRevision.equals(lastEntry?.modRevision ?? NEVER),
+      )
+      .then(
+        put(keys.last, newLast),
+        ...(isKnown ? [] : [put(keys.spec, specText({ ...spec, since, carried }))]),
+        ...(isTriggered && !isKnown && !isSameRule ? [put(keys.triggered, slotText(since + 1))] : []),
+      );
+    if ((await commitWithRetries(ports, { signal }, txn)).ok) return;
+  }
+}
+
+function pendingInBoth(
+  old: StoredSpec | undefined,
+  rule: Slots,
+  parse: ParseRule,
+  decided: number,
+  now: number,
+): readonly number[] {
+  if (old === undefined) return [];
+  try {
+    return commonSlots(slotsInForce(ruleSlots(old, parse), old), rule, decided, now);
+  } catch (error) {
+    // An invalid stored rule has no pending runs, and must not block its own replacement.
+    if (isQuorateError(error, 'INVALID_ARGUMENT')) return [];
+    throw error;
+  }
+}
+
+/** Returns whether two specs have the same rule and options. */
+export function isSame(a: Spec, b: Spec): boolean {
+  return JSON.stringify(specFrom(a)) === JSON.stringify(specFrom(b));
+}

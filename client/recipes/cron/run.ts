@@ -1,0 +1,62 @@
+import type { Grant, GrantState } from '../locks/grant.js';
+import { printAsJson } from '../../lib/printing.js';
+import type { Guard } from '../../wire/txn-wire.js';
+import type { Attempt } from './schedule-state.js';
+
+/** The argument of a cron job: its scheduled time and the lock that it runs under. Pass it to {@link Txn.require}. */
+export class CronRun {
+  /** The scheduled time of this run, regardless of when it really started. */
+  readonly scheduledAt: Date;
+  /** The attempt number, starting at 1. It is higher if an earlier attempt failed or its instance died. */
+  readonly attempt: number;
+  /**
+   * Aborts whenever the job should return: together with {@link CronRun.signal}, and also with CLOSED when the schedule
+   * or the client closes. In that case the run keeps its lock until the job has returned or `client.close` times out.
+   * A job that returns counts as succeeded, so throw to leave it unfinished: `run.stopSignal.throwIfAborted()`.
+   */
+  readonly stopSignal: AbortSignal;
+  readonly #grant: Grant;
+
+  /** @internal */
+  constructor({ slot, attempt }: Attempt, grant: Grant, stopSignal: AbortSignal) {
+    this.scheduledAt = new Date(slot);
+    this.attempt = attempt;
+    this.stopSignal = stopSignal;
+    this.#grant = grant;
+  }
+
+  /** The fencing token, higher than any earlier run's. A resource can check it to reject a stale run's writes. */
+  get token(): number {
+    return this.#grant.token;
+  }
+  /** Aborts with GRANT_LOST when the run loses its lock, after which another instance may run the schedule. */
+  get signal(): AbortSignal {
+    return this.#grant.signal;
+  }
+  /** See {@link Grant.state}. */
+  get state(): GrantState {
+    return this.#grant.state;
+  }
+  /** See {@link Grant.remainingMs}. */
+  get remainingMs(): number {
+    return this.#grant.remainingMs;
+  }
+  /** Throws GRANT_LOST or LEASE_AT_RISK unless the run still holds its lock. See {@link Grant.assertHeld}. */
+  assertHeld(): void {
+    this.#grant.assertHeld();
+  }
+  toJSON(): object {
+    const { scheduledAt, attempt, token, state, remainingMs } = this;
+    return { scheduledAt, attempt, token, state, remainingMs };
+  }
+  static {
+    printAsJson(CronRun);
+  }
+  /** @internal */
+  get guards(): readonly Guard[] {
+    return this.#grant.guards;
+  }
+}
+
+/** The job of a schedule. A returned promise is awaited. The run counts as failed if the job throws or rejects. */
+export type CronJob = (run: CronRun) => unknown;

@@ -1,0 +1,251 @@
+/** The scheduler loop of one instance: watches a schedule's keys, sleeps until a run is due, and competes for it. */
+import { cmp, type Condition } from '../../api/txn.js';
+import { CallContext } from '../../api/call-context.js';
+import { pause, waitAtMost } from '../../calls/waiting.js';
+import { backoffMs } from '../../core/backoff.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { randomId } from '../../lib/random.js';
+import { RangeMirror } from '../runtime/range-mirror.js';
+import { createDeferred } from '../../lib/deferred.js';
+import { type Attempt, scheduleStateOf, type CurrentSpec } from './schedule-state.js';
+import { Calendar } from './calendar.js';
+import { Claim, claimDelayMs, type ClaimParts } from './claim.js';
+import type { CronPorts } from './cron-ports.js';
+import { ruleSlots } from './crontab.js';
+import { ChangeSignal } from '../../calls/change-signal.js';
+import { perform } from './perform.js';
+import { nextStep, type Step } from './plan.js';
+import { isSame, register } from './registration.js';
+import { slotsInForce } from './rule-change.js';
+import type { ParseRule } from './rule-parser.js';
+import type { CronJob } from './run.js';
+import { ScheduleKeys } from './schedule-keys.js';
+import type { Spec } from './spec.js';
+import { TrustedTime } from './trusted-time.js';
+
+export interface ScheduleParts {
+  readonly ports: CronPorts;
+  readonly name: string;
+  readonly spec: Spec;
+  readonly parse: ParseRule;
+  readonly job: CronJob;
+  readonly onClosed: () => void;
+}
+
+/** The state of the schedule from which this instance decided to claim a run. */
+interface ClaimBasis {
+  readonly spec: CurrentSpec;
+  readonly calendar: Calendar;
+  readonly last: string;
+  /** The newest scheduled time whose run an instance has claimed or recorded as missed. */
+  readonly decided: number;
+}
+
+/** The longest sleep between checks for due runs, because the wall clock can jump and the machine can be suspended. */
+const SLEEP_MS_MAX = 60_000;
+/** How long an instance waits for the watch event of its own write before it checks for due runs again. */
+const OWN_EVENT_MS = 1_000;
+/** The base of the exponential backoff after an error. */
+const BACKOFF_BASE_MS = 1_000;
+/** Lets `close` detect that the schedule's own job called it. It must then not wait for that job to end. */
+const running = new CallContext<Schedule>();
+
+/** This instance's participation in a schedule, returned by `client.cron`. */
+export class Schedule implements AsyncDisposable {
+  readonly name: string;
+  readonly #parts: ScheduleParts;
+  readonly #keys: ScheduleKeys;
+  readonly #time: TrustedTime;
+  #mirror = new RangeMirror();
+  readonly #changes: ChangeSignal;
+  readonly #closing = new AbortController();
+  readonly #runs = new Set<Promise<void>>();
+  readonly #work: Promise<unknown>;
+  readonly #registration = createDeferred<void>();
+  #rule: { readonly spec: CurrentSpec; readonly calendar: Calendar } | undefined;
+  #isRegistered = false;
+  /** The ID of this instance's last claim. While the `last` key holds it, this instance claims the next run at once. */
+  #claim: string;
+  #claimDelay = { what: '', at: 0 };
+
+  /** @internal */
+  constructor(parts: ScheduleParts) {
+    this.name = parts.name;
+    this.#parts = parts;
+    this.#keys = new ScheduleKeys(parts.name);
+    this.#time = new TrustedTime(parts.ports);
+    this.#changes = new ChangeSignal(parts.ports.clock);
+    this.#claim = randomId(parts.ports.random, 2);
+    this.#work = Promise.all([this.#watch(), this.#follow()]);
+  }
+
+  /** The time of the next run on any instance. Undefined if there is none, or the schedule has not been loaded yet. */
+  get next(): Date | undefined {
+    const { last } = scheduleStateOf(this.#mirror.keys, this.#keys);
+    if (last === undefined || this.#rule === undefined) return undefined;
+    const { calendar } = this.#rule;
+    const next = calendar.next(last.slot);
+    return next === undefined ? undefined : new Date(calendar.dueAt(next));
+  }
+
+  /** @internal Resolves once the schedule is registered in the cluster, or closed. */
+  get registered(): Promise<void> {
+    return this.#registration.promise;
+  }
+
+  /**
+   * Stops claiming runs on this instance, aborts the `stopSignal` of its running jobs, and waits up to `timeout` ms
+   * (default: Infinity) for them. Resolves immediately if called from one of those jobs. Idempotent; never rejects.
+   */
+  async close({ timeout = Infinity }: { readonly timeout?: number } = {}): Promise<void> {
+    this.#closing.abort(new QuorateError('CLOSED', { detail: 'the schedule is closing' }));
+    this.#parts.onClosed();
+    this.#registration.resolve();
+    if (running.active.includes(this)) return;
+    await waitAtMost(this.#parts.ports.clock, timeout, Promise.allSettled([this.#work, ...this.#runs]));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Mirrors the schedule's keys until the schedule or the client closes, restarting the watch after any error. */
+  async #watch(): Promise<void> {
+    const { watch } = this.#parts.ports;
+    const { signal } = this.#closing;
+    await this.#untilClosed(async () => {
+      this.#mirror = new RangeMirror();
+      for await (const batch of watch({ prefix: this.#keys.prefix }, { initial: true, signal })) {
+        this.#mirror.apply(batch);
+        this.#changes.notify();
+      }
+      // If closing this schedule did not end the watch, the client has closed, so close the schedule too.
+      if (!signal.aborted) void this.close();
+    });
+  }
+
+  async #follow(): Promise<void> {
+    const { signal } = this.#closing;
+    await this.#untilClosed(async () => {
+      const seen = this.#changes.count;
+      const waitMs = await this.#step(signal);
+      await this.#changes.after(seen, Math.min(Math.max(waitMs, 1), SLEEP_MS_MAX), signal);
+    });
+  }
+
+  /** Repeats `work` until the schedule or client closes. Logs and retries errors, since an operator may fix them. */
+  async #untilClosed(work: () => Promise<void>): Promise<void> {
+    const { clock, random } = this.#parts.ports;
+    const { signal } = this.#closing;
+    for (let failures = 0; !signal.aborted; ) {
+      try {
+        await work();
+        failures = 0;
+      } catch (error) {
+        if (signal.aborted || isQuorateError(error, 'CLOSED')) return;
+        failures += 1;
+        this.#warn('failed and will retry', error);
+        const pauseMs = Math.min(BACKOFF_BASE_MS * 2 ** failures, SLEEP_MS_MAX) + backoffMs(failures, random);
+        await pause(clock, pauseMs, signal).catch(() => undefined);
+      }
+    }
+  }
+
+  /** Registers the schedule or claims its due runs. Returns the milliseconds to sleep before the next step. */
+  async #step(signal: AbortSignal): Promise<number> {
+    const { ports, spec: own, parse } = this.#parts;
+    if (!this.#mirror.isKnown) return SLEEP_MS_MAX;
+    const { spec, last, triggered, retries } = scheduleStateOf(this.#mirror.keys, this.#keys);
+    if (!this.#isRegistered || spec === undefined || last === undefined) {
+      const memberNow = (): number => ports.memberTime() ?? ports.clock.wallTime();
+      await register(ports, this.#keys, { spec: own, claim: this.#claim, now: memberNow, parse }, signal);
+      this.#isRegistered = true;
+      this.#registration.resolve();
+      return spec === undefined || last === undefined ? OWN_EVENT_MS : 0;
+    }
+    const calendar = this.#calendar(spec).withTriggered(triggered);
+    const now = this.#time.now();
+    const step = nextStep({ calendar, decided: last.slot, retries, now });
+    if (step.kind === 'wait') return step.until - now;
+    const delayMs = last.claim === this.#claim ? 0 : this.#claimDelayMs(step.attempts);
+    if (delayMs > 0) return delayMs;
+    await this.#take(step, { spec, calendar, last: last.text, decided: last.slot });
+    return OWN_EVENT_MS;
+  }
+
+  /** Returns the Calendar for the schedule's stored options, cached by revision. Warns if this instance's differ. */
+  #calendar(spec: CurrentSpec): Calendar {
+    if (this.#rule?.spec.revision === spec.revision) return this.#rule.calendar;
+    const { spec: own, ports, name } = this.#parts;
+    if (!isSame(spec, own)) {
+      const rule = `${JSON.stringify(spec.rule)} in ${spec.timezone}`;
+      ports.logger.warn(`schedule ${JSON.stringify(name)} follows the registration of another instance: ${rule}`, spec);
+    }
+    const calendar = new Calendar(name, spec, slotsInForce(ruleSlots(spec, this.#parts.parse), spec));
+    this.#rule = { spec, calendar };
+    return calendar;
+  }
+
+  /** Returns how much longer to wait before competing for these runs, so that the previous run's process goes first. */
+  #claimDelayMs(attempts: readonly Attempt[]): number {
+    const { clock, random } = this.#parts.ports;
+    const what = JSON.stringify(attempts);
+    if (this.#claimDelay.what !== what) {
+      this.#claimDelay = { what, at: clock.now() + claimDelayMs(random) };
+    }
+    return this.#claimDelay.at - clock.now();
+  }
+
+  /** Resolves once this or another instance has claimed the runs in `step`. The jobs continue in the background. */
+  async #take(step: Exclude<Step, { kind: 'wait' }>, { spec, calendar, last, decided }: ClaimBasis): Promise<void> {
+    const { ports, name } = this.#parts;
+    const job: CronJob = (run) => running.run(this, () => this.#parts.job(run));
+    const [first, ...others] = step.attempts;
+    if (first === undefined) return;
+    // The `last` key holds the newest scheduled time that was handled, and must never go back. A retried run can be
+    // older than that time (`decided`), if later runs were skipped because they overlapped with it.
+    const slot = Math.max(decided, (others.at(-1) ?? first).slot);
+    const claim: ClaimParts = {
+      ports,
+      keys: this.#keys,
+      attempts: [first, ...others],
+      slot,
+      conditions: [cmp(this.#keys.spec).modRevision.equals(spec.revision), ...this.#retryConditions(step)],
+      after: step.kind === 'retry' ? last : undefined,
+      next: calendar.next(slot),
+    };
+    const { signal } = this.#closing;
+    if (step.kind === 'miss') return new Claim(claim).miss(signal);
+    const now = (): number => this.#time.now();
+    const isInTime = (one: Attempt): boolean => calendar.isInTime(one.slot, now(), one.attempt > 1 ? slot : undefined);
+    await new Promise<void>((resolve, reject) => {
+      let isDecided = false;
+      const onDecided = (id: string | undefined): void => {
+        isDecided = true;
+        this.#claim = id ?? this.#claim;
+        resolve();
+      };
+      const onFailed = (error: unknown): void => {
+        if (!isDecided) reject(error);
+        else if (!signal.aborted) this.#warn('could not run', error);
+      };
+      const run = perform({ ...claim, name, policy: spec, now, isInTime, job, signal, onDecided })
+        .catch(onFailed)
+        .finally(() => this.#runs.delete(run));
+      this.#runs.add(run);
+    });
+  }
+
+  /** Returns the conditions for retrying runs: no instance is executing them, and their records are unchanged. */
+  #retryConditions(step: Step): readonly Condition[] {
+    if (step.kind !== 'retry') return [];
+    return step.attempts.flatMap(({ slot, recordRevision }) => [
+      cmp(this.#keys.liveAt(slot)).absent(),
+      cmp(this.#keys.runAt(slot)).modRevision.equals(recordRevision),
+    ]);
+  }
+
+  #warn(what: string, error: unknown): void {
+    this.#parts.ports.logger.warn(`schedule ${JSON.stringify(this.name)} ${what}: ${String(error)}`, error);
+  }
+}

@@ -1,0 +1,236 @@
+import { cmp, del, get, put } from '../../api/txn.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { withTimeout } from '../../calls/waiting.js';
+import { deadlineAfter } from '../../core/numbers.js';
+import { checkOptionsByPolicy } from '../../core/option-names.js';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import type { RangeResult } from '../../wire/kv-responses.js';
+import { scheduleStateOf, newestRuns } from './schedule-state.js';
+import { ClusterCron } from './cluster-cron.js';
+import type { CronPorts } from './cron-ports.js';
+import { dayFieldsWarning, portableRule } from './crontab.js';
+import { DELETES_MAX, recordRanges, scheduleExists } from './ownership.js';
+import { lastFrom, type RunState } from './records.js';
+import { loadParser } from './rule-parser.js';
+import type { CronJob } from './run.js';
+import { Schedule } from './schedule.js';
+import { afterPrefixOf, checkName, END, ROOT, ScheduleKeys, scheduleOf, slotText } from './schedule-keys.js';
+import { CRON_OPTIONS, type CronOptions, type Spec, specFrom } from './spec.js';
+import { timezoneWarning } from './zone.js';
+
+/** One entry in the history of a schedule. */
+export interface PastRun {
+  /** The scheduled time of the run, or the time at which it was triggered. */
+  readonly scheduledAt: Date;
+  /** The recorded state, or `lost` if the instance died or failed to record the end of the run. */
+  readonly state: RunState | 'lost';
+  /** The number of the latest attempt, starting at 1. */
+  readonly attempt: number;
+  /** The instance that claimed the run: the `name` option of its client, or its host name and process ID. */
+  readonly by: string;
+  /** When the job started. Undefined if it was skipped or has not ended, because both times are recorded at the end. */
+  readonly startedAt: Date | undefined;
+  /** When the job ended. Undefined if it was skipped or has not ended. */
+  readonly endedAt: Date | undefined;
+  /** The delay from `scheduledAt` to `startedAt`. */
+  readonly lateMs: number | undefined;
+  /** The fencing token of the run, recorded when the job ends. */
+  readonly token: number | undefined;
+  /** The first line of the error, if the run failed. */
+  readonly error: string | undefined;
+}
+
+/** A summary of one schedule, returned by {@link Schedules.list}. */
+export interface ScheduleInfo {
+  readonly name: string;
+  /** The cron rule. Undefined for a `clusterCron` task, whose rule is known only to `node-cron`. */
+  readonly rule: string | undefined;
+  readonly timezone: string | undefined;
+  /** The next scheduled time, without `spread`. If it is long past, no instance is running the schedule. */
+  readonly next: Date | undefined;
+  /** The schedule's newest recorded run, which may still be running or may have been skipped. */
+  readonly lastRun: PastRun | undefined;
+  /** The number of failed or lost runs in the retained history. */
+  readonly failures: number;
+}
+
+interface Closable {
+  /** Resolves once the rule is stored in the cluster. Absent for `clusterCron` tasks, which store no rule. */
+  readonly registered?: Promise<void>;
+  close(options: { readonly timeout: number }): Promise<void>;
+}
+
+/** Lists, triggers and removes the schedules of the cluster, whichever instances run them. */
+export class Schedules {
+  readonly #ports: CronPorts;
+  /** The schedules that this client runs, by name. */
+  readonly #open = new Map<string, Closable>();
+  /** The schedules that `replace` has closed and whose jobs are still running. */
+  readonly #replaced = new Set<Closable>();
+  #isClosed = false;
+
+  /** @internal */
+  constructor(ports: CronPorts) {
+    this.#ports = ports;
+  }
+
+  /** Returns all schedules in the cluster, in the order of their keys. */
+  async list(options: CallOptions = {}): Promise<readonly ScheduleInfo[]> {
+    const { kv } = this.#ports;
+    const infos: ScheduleInfo[] = [];
+    // Jump from one schedule's prefix to the next, to avoid listing the long histories in between.
+    for (let start: string | Uint8Array = ROOT; ; ) {
+      const { entries }: RangeResult = await kv.list({ start, end: END }, { ...options, limit: 1, keysOnly: true });
+      const [first] = entries;
+      if (first === undefined) return infos;
+      const name = scheduleOf(first.key);
+      start = afterPrefixOf(first.keyBytes);
+      const isSchedulePrefix = name !== undefined && first.key.startsWith(new ScheduleKeys(name).prefix);
+      const info = isSchedulePrefix ? await this.#info(name, options) : undefined;
+      if (info !== undefined) infos.push(info);
+    }
+  }
+
+  /** Returns the retained runs of a schedule, newest first. The list is empty if the schedule does not exist. */
+  async history(name: string, options: CallOptions = {}): Promise<readonly PastRun[]> {
+    checkName(name);
+    const keys = new ScheduleKeys(name);
+    const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);
+    return pastRuns(new Map(entries.map((kv) => [kv.key, kv])), keys);
+  }
+
+  /**
+   * Requests one extra run now, without waiting for it, and returns its `scheduledAt`. Another call before an instance
+   * has claimed the run replaces it. Rejects with KEY_NOT_FOUND unless `client.cron` has registered the schedule.
+   */
+  async trigger(name: string, options: CallOptions = {}): Promise<Date> {
+    checkName(name);
+    const { txn, memberTime, clock, timeoutMs } = this.#ports;
+    const { signal, timeout = timeoutMs } = options;
+    const deadlineAt = deadlineAfter(clock.now(), timeout);
+    const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - clock.now()) });
+    const keys = new ScheduleKeys(name);
+    let own = this.#open.get(name)?.registered;
+    for (;;) {
+      const { results } = await txn().then(get(keys.spec), get(keys.last)).commit(left());
+      const [spec, last] = results;
+      const decided = lastFrom(last?.text() ?? '')?.slot;
+      if (!spec || !last || decided === undefined || !scheduleExists(spec, last)) {
+        if (own !== undefined) {
+          // This client's own registration may still be in flight, because `client.cron` does not wait for it.
+          await withTimeout(clock, left(), own, 'the schedule is not registered in the cluster yet');
+          own = undefined;
+          continue;
+        }
+        const detail = `no instance of client.cron has registered a schedule ${JSON.stringify(name)}`;
+        throw new QuorateError('KEY_NOT_FOUND', { detail });
+      }
+      const slot = Math.max(Math.floor(memberTime() ?? clock.wallTime()), decided + 1);
+      const trigger = txn()
+        .if(cmp(keys.last).modRevision.equals(last.modRevision))
+        .then(put(keys.triggered, slotText(slot)));
+      if ((await trigger.commit(left())).ok) return new Date(slot);
+    }
+  }
+
+  /** Deletes a schedule and its history, but no application keys. Instances that still run it register it again. */
+  async remove(name: string, options: CallOptions = {}): Promise<void> {
+    checkName(name);
+    const { kv, txn } = this.#ports;
+    const keys = new ScheduleKeys(name);
+    const { entries } = await kv.list({ prefix: keys.prefix }, options);
+    const deletes = recordRanges(entries, keys).map((range) => del(range));
+    for (let from = 0; from < deletes.length; from += DELETES_MAX) {
+      await txn()
+        .then(...deletes.slice(from, from + DELETES_MAX))
+        .commit(options);
+    }
+  }
+
+  /** @internal */
+  async start(name: string, options: CronOptions, job: CronJob): Promise<Schedule> {
+    checkName(name);
+    const given = specFrom(options);
+    if (typeof job !== 'function') throw invalidArgument('a schedule needs a job');
+    const { replace = false } = options;
+    if (typeof replace !== 'boolean') throw invalidArgument(`replace must be a boolean, not ${String(replace)}`);
+    const parse = await loadParser();
+    const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
+    this.#warn(name, timezoneWarning(spec.timezone));
+    if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
+    checkOptionsByPolicy(this.#ports, 'client.cron', options, CRON_OPTIONS);
+    const old = replace ? this.#open.get(name) : undefined;
+    if (old !== undefined) {
+      this.#replaced.add(old);
+      void old.close({ timeout: Infinity }).then(() => this.#replaced.delete(old));
+    }
+    return this.#admit(name, (onClosed) => new Schedule({ ports: this.#ports, name, spec, parse, job, onClosed }));
+  }
+
+  /** @internal */
+  coordinate(name: string, policy: Spec): ClusterCron {
+    checkName(name);
+    this.#warn(name, timezoneWarning(policy.timezone));
+    return this.#admit(name, (onClosed) => new ClusterCron(this.#ports, name, policy, onClosed));
+  }
+
+  /** @internal Closes this client's schedules and waits up to `timeout` ms for their jobs. */
+  async close(timeout: number): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([...this.#open.values(), ...this.#replaced].map((schedule) => schedule.close({ timeout })));
+  }
+
+  #warn(name: string, warning: string | undefined): void {
+    if (warning !== undefined) this.#ports.logger.warn(`schedule ${JSON.stringify(name)}: ${warning}`);
+  }
+
+  /** Creates and tracks a schedule. Rejects a duplicate name, as each would mistake the other's runs for its own. */
+  #admit<Item extends Closable>(name: string, make: (onClosed: () => void) => Item): Item {
+    if (this.#isClosed) throw new QuorateError('CLOSED');
+    if (!this.#ports.isExactlyOnce) {
+      throw new QuorateError('UNSUPPORTED', {
+        detail: 'schedules need a Quorate cluster: etcd does not support grants',
+      });
+    }
+    if (this.#open.has(name)) {
+      throw invalidArgument(`this client runs the schedule ${JSON.stringify(name)} already: close that one first`);
+    }
+    const item = make(() => {
+      if (this.#open.get(name) === item) this.#open.delete(name);
+    });
+    this.#open.set(name, item);
+    return item;
+  }
+
+  /** Returns the summary of a schedule, or undefined if the keys under its prefix are not schedule records. */
+  async #info(name: string, options: CallOptions): Promise<ScheduleInfo | undefined> {
+    const keys = new ScheduleKeys(name);
+    const { entries } = await this.#ports.kv.list({ prefix: keys.prefix }, options);
+    const byKey = new Map(entries.map((kv) => [kv.key, kv]));
+    const { spec, last } = scheduleStateOf(byKey, keys);
+    if (!scheduleExists(byKey.get(keys.spec), byKey.get(keys.last))) return undefined;
+    const runs = pastRuns(byKey, keys);
+    return {
+      name,
+      rule: spec?.rule,
+      timezone: spec?.timezone,
+      next: last?.next === undefined ? undefined : new Date(last.next),
+      lastRun: runs[0],
+      failures: runs.filter(({ state }) => state === 'failed' || state === 'lost').length,
+    };
+  }
+}
+
+function pastRuns(byKey: Parameters<typeof newestRuns>[0], keys: ScheduleKeys): readonly PastRun[] {
+  return newestRuns(byKey, keys).map(({ slot, run }) => ({
+    scheduledAt: new Date(slot),
+    state: run.state === 'running' && !byKey.has(keys.liveAt(slot)) ? 'lost' : run.state,
+    attempt: run.attempt,
+    by: run.by,
+    startedAt: run.startedAt === undefined ? undefined : new Date(run.startedAt),
+    endedAt: run.endedAt === undefined ? undefined : new Date(run.endedAt),
+    lateMs: run.startedAt === undefined ? undefined : Math.max(0, run.startedAt - slot),
+    token: run.token,
+    error: run.error,
+  }));
+}

@@ -1,0 +1,116 @@
+/** Validates the options of a schedule and fills in their defaults. */
+import { checkInteger } from '../../core/numbers.js';
+import type { NamesOf } from '../../core/option-names.js';
+import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
+import { checkTimezone } from './zone.js';
+import { DAY_MS } from './days.js';
+
+/** Options of `client.cron`. An invalid option is rejected with INVALID_ARGUMENT. */
+export interface CronOptions {
+  /** The cron expression in `node-cron` syntax: `[second] minute hour day month weekday`. */
+  readonly rule: string;
+  /** The IANA time zone in which the rule is evaluated, such as `Europe/Berlin` or `UTC`. */
+  readonly timezone: string;
+  /**
+   * How to read a rule that restricts both the day of the month and the weekday. `both`: a day must match both fields.
+   * `crontab`: either, unless one begins with `*`. Default: `both`, with a warning for such a rule.
+   */
+  readonly dayFields?: 'both' | 'crontab';
+  /**
+   * How to catch up on scheduled times that passed while no instance was running. `once` runs the newest, `skip` runs
+   * none, and `{ all: n }` runs the last n in order (n is at most 50, and at most `keep`). Default: `once`.
+   */
+  readonly missed?: 'once' | 'skip' | { readonly all: number };
+  /** How late a run may start, in ms (at least 10,000), before it counts as missed. Default: Infinity. */
+  readonly startWithin?: number;
+  /**
+   * What to do if the previous run has not ended. `forbid` skips the new run, `queue` delays it until the previous run
+   * ends or a newer one is due, and `allow` runs both concurrently. Default: `forbid`.
+   */
+  readonly overlap?: 'forbid' | 'queue' | 'allow';
+  /** The maximum number of retries after a run fails or its instance dies, up to 100. Default: 0 (at most once). */
+  readonly retries?: number;
+  /** Delays each run by a hash-based jitter of up to this many ms, so schedules do not start together. Default: 0. */
+  readonly spread?: number;
+  /** The number of runs to retain in the history, from 1 to 1,000. Default: 50. */
+  readonly keep?: number;
+  /** The version of these options. The highest version wins, and among equals the latest registration. Default: 0. */
+  readonly version?: number;
+  /**
+   * Closes this client's schedule of the same name, if it has one, instead of rejecting with INVALID_ARGUMENT. Use it
+   * where a hot reload runs the registration again. Default: false.
+   */
+  readonly replace?: boolean;
+}
+
+export const CRON_OPTIONS: NamesOf<CronOptions> = {
+  rule: true,
+  timezone: true,
+  dayFields: true,
+  missed: true,
+  startWithin: true,
+  overlap: true,
+  retries: true,
+  spread: true,
+  keep: true,
+  version: true,
+  replace: true,
+};
+
+export type Spec = Required<Omit<CronOptions, 'replace'>>;
+
+/** The minimum of `startWithin`. A lower value would lose runs to a normal leader election or a slow process start. */
+const START_WITHIN_MS_MIN = 10_000;
+export const MISSED_MAX = 50;
+const KEEP_MAX = 1_000;
+const RETRIES_MAX = 100;
+const RULE_LENGTH_MAX = 1_000;
+
+/** Returns the options with defaults, or throws INVALID_ARGUMENT. The rule's syntax is checked later, by its parser. */
+export function specFrom(options: Readonly<Record<string, unknown>> | CronOptions): Spec {
+  const { rule, timezone, dayFields = 'both', missed = 'once', overlap = 'forbid' } = options;
+  const { retries = 0, spread = 0, keep = 50, version = 0 } = options;
+  // A stored spec has null here, because JSON cannot represent Infinity.
+  const startWithin = options.startWithin ?? Infinity;
+  if (typeof rule !== 'string' || rule.length > RULE_LENGTH_MAX) {
+    throw invalid(`rule must be a string of at most ${RULE_LENGTH_MAX} characters such as '0 3 * * *'`, rule);
+  }
+  checkTimezone(timezone);
+  if (dayFields !== 'both' && dayFields !== 'crontab')
+    throw invalid("dayFields must be 'both' or 'crontab'", dayFields);
+  if (startWithin !== Infinity) checkInteger('startWithin', startWithin, START_WITHIN_MS_MIN);
+  checkInteger('retries', retries, 0, RETRIES_MAX);
+  checkInteger('spread', spread, 0, DAY_MS);
+  checkInteger('keep', keep, 1, KEEP_MAX);
+  checkInteger('version', version, 0);
+  return {
+    rule,
+    timezone,
+    dayFields,
+    missed: missedFrom(missed, keep as number),
+    startWithin: startWithin as number,
+    overlap: overlapFrom(overlap),
+    retries: retries as number,
+    spread: spread as number,
+    keep: keep as number,
+    version: version as number,
+  };
+}
+
+function missedFrom(missed: unknown, keep: number): Spec['missed'] {
+  if (missed === 'once' || missed === 'skip') return missed;
+  if (typeof missed !== 'object' || missed === null || !('all' in missed)) {
+    throw invalid("missed must be 'once', 'skip' or { all: number }", missed);
+  }
+  checkInteger('missed.all', missed.all, 1, Math.min(MISSED_MAX, keep));
+  return { all: missed.all as number };
+}
+
+function overlapFrom(overlap: unknown): Spec['overlap'] {
+  if (overlap === 'forbid' || overlap === 'queue' || overlap === 'allow') return overlap;
+  throw invalid("overlap must be 'forbid', 'queue' or 'allow'", overlap);
+}
+
+function invalid(rule: string, value: unknown): QuorateError {
+  return invalidArgument(`${rule}, not ${JSON.stringify(value) ?? String(value)}`);
+}

@@ -1,0 +1,61 @@
+import { closableIterator } from '../../api/closable-iterator.js';
+import { integerIn } from '../../api/decimal.js';
+import { READ_OPTIONS, type ReadOptions } from '../../api/kv.js';
+import type { AddOptions } from '../../api/txn.js';
+import type { Watch } from '../../api/watch.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { checkOptions } from '../../core/option-names.js';
+import type { RecipePorts } from '../runtime/range-mirror.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import type { AddResult } from '../../wire/txn-wire.js';
+
+/**
+ * An integer that all clients share. It starts at 0.
+ *
+ * @example
+ * ```ts
+ * const { value } = await client.counter('visits').add();
+ * ```
+ */
+export class Counter {
+  readonly #ports: Pick<RecipePorts, 'kv' | 'watch'>;
+  readonly #key: string;
+
+  /** @internal */
+  constructor(ports: Pick<RecipePorts, 'kv' | 'watch'>, key: string) {
+    this.#ports = ports;
+    this.#key = key;
+  }
+
+  /** Atomically adds `delta` (default: 1), and returns the new value. See {@link Kv.add}. */
+  add(delta = 1, options: AddOptions & CallOptions = {}): Promise<AddResult> {
+    return this.#ports.kv.add(this.#key, delta, options);
+  }
+
+  /** Returns the value. Rejects with NOT_AN_INTEGER if the counter's key was overwritten with something else. */
+  async get(options: ReadOptions = {}): Promise<number> {
+    checkOptions('counter.get', options, READ_OPTIONS);
+    return integerIn(await this.#ports.kv.get(this.#key, options));
+  }
+
+  /** Yields the current value, and then each change. Changes that arrive together yield only the newest value. */
+  watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<number> {
+    checkOptions('counter.watch', options, { signal: true }, ['from', 'timeout']);
+    const { signal } = options;
+    const watch = this.#ports.watch(this.#key, { initial: true, ...(signal && { signal }) });
+    return closableIterator(valuesOf(watch), () => watch.close());
+  }
+}
+
+async function* valuesOf(watch: Watch): AsyncGenerator<number, void, undefined> {
+  let initial: KeyValue | null = null;
+  for await (const batch of watch) {
+    if (batch.kind === 'resync') initial = null;
+    else if (batch.kind === 'initial') initial = batch.entries[0] ?? null;
+    else if (batch.kind === 'synced') yield integerIn(initial);
+    else {
+      const last = batch.events.at(-1);
+      yield integerIn(last?.kind === 'put' ? last.kv : null);
+    }
+  }
+}

@@ -1,0 +1,78 @@
+import type { CallOptions } from '../../calls/caller.js';
+import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
+import { checkInteger } from '../../core/numbers.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { withRetries } from '../runtime/retry.js';
+import type { Reservations, ReservingPorts } from './reservations.js';
+
+/** Options of `client.ids`. */
+export interface IdsOptions {
+  /** How many IDs one write reserves, from 1 to 1,000,000,000. A process that ends leaves a gap. Default: 1,000. */
+  readonly block?: number;
+}
+
+/** The unused IDs of a block, from `next` to `last`. */
+export interface IdBlock {
+  next: number;
+  readonly last: number;
+}
+
+const BLOCK = 1_000;
+const BLOCK_MAX = 1_000_000_000;
+
+/**
+ * Generates positive integers that are unique across all clients, and increasing within one client.
+ *
+ * @example
+ * ```ts
+ * const id = await client.ids('orders').next();
+ * ```
+ */
+export class Ids {
+  readonly #ports: ReservingPorts;
+  readonly #blocks: Reservations<IdBlock>;
+  readonly #key: string;
+  readonly #size: number;
+
+  /** @internal */
+  constructor(ports: ReservingPorts, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
+    checkOptions('client.ids', options, { block: true }, ['ttl', 'lease']);
+    const { block = BLOCK } = options;
+    checkInteger('block', block, 1, BLOCK_MAX);
+    this.#ports = ports;
+    this.#blocks = blocks;
+    this.#key = key;
+    this.#size = block;
+  }
+
+  /** Returns the next ID. It needs the cluster only when a block is used up, and then has the client's timeout. */
+  async next(options: CallOptions = {}): Promise<number> {
+    checkOptions('ids.next', options, CALL_OPTIONS);
+    const id = this.#take();
+    if (id !== undefined) return id;
+    const { clock, timeoutMs } = this.#ports;
+    const whole = { signal: options.signal, timeout: options.timeout ?? timeoutMs };
+    const left = timeLeft(clock, whole);
+    return this.#blocks.queue.run(this.#key, async () => this.#take() ?? this.#reserve(left), whole);
+  }
+
+  #take(): number | undefined {
+    const block = this.#blocks.byName.get(this.#key);
+    if (block === undefined || block.next > block.last) return undefined;
+    block.next += 1;
+    return block.next - 1;
+  }
+
+  /** Reserves a block and takes its first ID. Repeating an addition with an unknown outcome only leaves a gap. */
+  async #reserve(left: TimeLeft): Promise<number> {
+    const add = async (delta: number): Promise<number> =>
+      (await withRetries(this.#ports, left(), (attempt) => this.#ports.kv.add(this.#key, delta, attempt))).value;
+    const issued = this.#blocks.byName.get(this.#key)?.last ?? 0;
+    let last = await add(this.#size);
+    // The counter was set back, as by a restore. Skip the IDs that this client has issued.
+    if (last - this.#size < issued) last = await add(Math.max(0, issued - last) + this.#size);
+    const first = last - this.#size + 1;
+    this.#blocks.byName.set(this.#key, { next: first + 1, last });
+    return first;
+  }
+}

@@ -1,0 +1,103 @@
+/** Runs a function under a lock, and stores its result in a transaction that requires that lock. */
+import type { StandardSchema } from '../../api/standard-schema.js';
+import { cmp, get, put, ttlOf } from '../../api/txn.js';
+import { checkSchema, type Codec, json, TypedValues } from '../../api/typed-values.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { timeLeft } from '../../calls/waiting.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { Grant } from '../locks/grant.js';
+import type { RecipePorts } from '../runtime/range-mirror.js';
+import { withRetries } from '../runtime/retry.js';
+import { isLoss } from '../runtime/under-lease.js';
+import { assert } from '../../lib/assert.js';
+import { bufferFrom } from '../../wire/bytes.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import type { Mutex } from '../locks/mutex.js';
+
+/** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result, not a running function. */
+export interface OnceOptions<Result> extends CallOptions {
+  /** How long the result is kept, in milliseconds. After that, the function can run again. Default: forever. */
+  readonly ttl?: number;
+  /** How long a runner that died blocks the next caller, in milliseconds. Default: 10,000. */
+  readonly lockTtl?: number;
+  /** A schema that validates the result when it is stored and when it is read. Default: none. */
+  readonly value?: StandardSchema<Result, Result>;
+  /** Serializes the result. Default: JSON, which also stores undefined. */
+  readonly codec?: Codec;
+}
+
+/** The function of `client.once`. `run` has the fencing `token`, and a `signal` that aborts if the lock is lost. */
+export type OnceFunction<Result> = (run: Grant) => Result | Promise<Result>;
+
+const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
+  ttl: true,
+  lockTtl: true,
+  value: true,
+  codec: true,
+  ...CALL_OPTIONS,
+};
+
+/** JSON has no text for undefined, so it is stored as an empty value. */
+const jsonOrUndefined: Codec = {
+  encode: (value) => (value === undefined ? '' : json.encode(value)),
+  decode: (bytes) => (bytes.length === 0 ? undefined : json.decode(bytes)),
+};
+
+export async function runOnce<Result>(
+  ports: RecipePorts,
+  { key, mutex }: { readonly key: string; readonly mutex: Mutex },
+  run: OnceFunction<Result>,
+  options: OnceOptions<Result>,
+): Promise<Result> {
+  checkOptions('client.once', options, ONCE_OPTIONS, ['lease']);
+  if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
+  const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal } = options;
+  checkSchema('value', schema);
+  const ttl = ttlOf(options);
+  const values = new TypedValues(schema, codec);
+  const left = timeLeft(ports.clock, options);
+  const read = (): Promise<KeyValue | null> => withRetries(ports, left(), (attempt) => ports.kv.get(key, attempt));
+  let stored = (await read())?.value;
+  /** Whether an attempt to store the result has an unknown outcome. */
+  let isInDoubt = false;
+  const runLocked = async (grant: Grant): Promise<void> => {
+    stored = (await read())?.value;
+    if (stored !== undefined) return;
+    grant.assertHeld();
+    const result = bufferFrom(await values.encode(await run(grant)));
+    // A result that cannot be read back, such as a Date for a schema of dates, would fail every later caller.
+    await values.decode(result, key);
+    const guarded = ports.txn().require(grant).if(cmp(key).absent());
+    const store = guarded.then(put(key, result, { ttl })).else(get(key));
+    // This is retried for as long as the lock is held. The condition makes a retry harmless.
+    const { ok, results } = await withRetries(ports, { retriesAll: true }, (attempt, isRepeated) => {
+      isInDoubt = isRepeated;
+      return store.commit(attempt);
+    });
+    stored = ok ? result : results[0]?.value;
+  };
+  try {
+    const acquiring = {
+      // The read may have used up the timeout, and a mutex accepts only a positive one.
+      timeout: Math.max(1, left().timeout ?? Infinity),
+      ...(signal && { signal }),
+      ...(lockTtl !== undefined && { ttl: lockTtl }),
+    };
+    if (stored === undefined) await mutex.run(runLocked, acquiring);
+  } catch (error) {
+    // The result may have been stored just before the lock was lost, or by the next runner.
+    if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read().catch(() => null))?.value;
+    if (stored === undefined) throw isInDoubt && isQuorateError(error) ? inDoubt(error) : error;
+  }
+  assert(stored !== undefined, 'a run has stored its result');
+  return values.decode(stored, key);
+}
+
+function inDoubt(cause: QuorateError): QuorateError {
+  return new QuorateError(cause.code, { detail: cause.detail, outcome: 'unknown', cause });
+}
+
+function anyValue<Value>(): StandardSchema<Value, Value> {
+  return { '~standard': { version: 1, vendor: 'quorate', validate: (value) => ({ value: value as Value }) } };
+}

@@ -1,0 +1,176 @@
+/**
+ * A fixed-window rate limiter. Windows are intervals of the members' wall clock, and each has a counter key that expires
+ * later. A client reserves a chunk of permits with one addition, and owns the part of it that is below the limit. It
+ * hands out a permit only while it is certain that the members' clock is inside that permit's window.
+ */
+import type { CallOptions } from '../../calls/caller.js';
+import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.js';
+import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
+import { checkInteger } from '../../core/numbers.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import { withRetries } from '../runtime/retry.js';
+import type { Reservations, ReservingPorts } from './reservations.js';
+
+/** Options of `client.rateLimiter`. All clients of a name must use the same ones. */
+export interface RateLimiterOptions {
+  /** The number of permits per window for all clients together, from 1 to 1,000,000,000. */
+  readonly limit: number;
+  /** The length of a window in milliseconds, from 100 to 366 days. */
+  readonly window: number;
+}
+
+/** The result of {@link RateLimiter.take}. */
+export interface RateDecision {
+  /** Whether the permits were granted. */
+  readonly ok: boolean;
+  /** If not, the milliseconds until the next window starts. Otherwise 0. */
+  readonly retryAfter: number;
+}
+
+/** The permits that a client owns in one window. */
+export interface Permits {
+  /** When the window starts, on the members' clock. */
+  readonly start: number;
+  count: number;
+  /** The most permits that the cluster still has for this window. */
+  readonly left: number;
+  /** A time that the members' clock had not reached at `sent`, just before the reservation was sent. */
+  readonly memberTime: number;
+  readonly sent: Moment;
+}
+
+export interface RateLimiterPorts extends ReservingPorts {
+  readonly memberTime: () => number | undefined;
+  readonly isExactlyOnce: boolean;
+}
+
+const LIMIT_MAX = 1_000_000_000;
+const WINDOW_MS_MIN = 100;
+const WINDOW_MS_MAX = 366 * 86_400_000;
+/** A chunk is this fraction of the limit. It bounds both the writes per window and the permits that a client wastes. */
+const CHUNKS = 100;
+/** After this many reservations that arrived too late for their window, `take` refuses: the cluster is too slow. */
+const RESERVATIONS_MAX = 3;
+const GRANTED: RateDecision = { ok: true, retryAfter: 0 };
+
+/**
+ * A rate limit that all clients share. They never grant more than `limit` permits in one window together.
+ *
+ * @example
+ * ```ts
+ * const { ok, retryAfter } = await client.rateLimiter('emails', { limit: 100, window: 1_000 }).take();
+ * ```
+ */
+export class RateLimiter {
+  readonly #ports: RateLimiterPorts;
+  readonly #reserved: Reservations<Permits>;
+  readonly #limit: number;
+  readonly #windowMs: number;
+  /** The prefix of the windows' keys. */
+  readonly #prefix: string;
+
+  /** @internal */
+  constructor(ports: RateLimiterPorts, reserved: Reservations<Permits>, key: string, options: RateLimiterOptions) {
+    checkOptions('client.rateLimiter', options, { limit: true, window: true });
+    checkInteger('limit', options?.limit, 1, LIMIT_MAX);
+    checkInteger('window', options.window, WINDOW_MS_MIN, WINDOW_MS_MAX);
+    if (!ports.isExactlyOnce) {
+      throw new QuorateError('UNSUPPORTED', {
+        detail: 'a rate limiter needs the clock of a member, which etcd does not send',
+      });
+    }
+    this.#ports = ports;
+    this.#reserved = reserved;
+    this.#limit = options.limit;
+    this.#windowMs = options.window;
+    this.#prefix = `${key}/${options.window}/`;
+  }
+
+  /**
+   * Takes `permits` (default: 1) if the current window has that many left. It does not wait for the next window. Rejects
+   * with DEADLINE_EXCEEDED if it needs the cluster and cannot reach it within the timeout.
+   */
+  async take(permits = 1, options: CallOptions = {}): Promise<RateDecision> {
+    checkOptions('rateLimiter.take', options, CALL_OPTIONS, ['permits', 'weight', 'count']);
+    checkInteger('permits', permits, 1, this.#limit);
+    const local = this.#decide(permits);
+    if (local !== undefined) return local;
+    const { clock, timeoutMs } = this.#ports;
+    const whole = { signal: options.signal, timeout: options.timeout ?? timeoutMs };
+    const left = timeLeft(clock, whole);
+    const reserve = async (): Promise<RateDecision> => {
+      for (let count = 0; ; count += 1) {
+        const decision = this.#decide(permits);
+        if (decision !== undefined) return decision;
+        if (count === RESERVATIONS_MAX) return { ok: false, retryAfter: this.#windowMs };
+        // The last reservation came too late in its window, so another one in that window would too.
+        if (count > 0) await pause(clock, this.#untilNextWindow(), options.signal);
+        await this.#reserve(permits, left);
+      }
+    };
+    return this.#reserved.queue.run(this.#prefix, reserve, whole);
+  }
+
+  /** Decides from the reserved permits. Returns undefined if more must be reserved first. */
+  #decide(wanted: number): RateDecision | undefined {
+    const permits = this.#reserved.byName.get(this.#prefix);
+    if (permits === undefined) return undefined;
+    const latest = permits.memberTime + elapsedAtMost(permits.sent, momentOf(this.#ports.clock));
+    if (latest >= permits.start + this.#windowMs || (permits.count < wanted && wanted <= permits.count + permits.left))
+      return undefined;
+    if (permits.count < wanted) return { ok: false, retryAfter: Math.max(1, this.#untilNextWindow()) };
+    permits.count -= wanted;
+    return GRANTED;
+  }
+
+  /** Returns the time until the window of the reserved permits ends, or 0 if it has ended. */
+  #untilNextWindow(): number {
+    const start = this.#reserved.byName.get(this.#prefix)?.start ?? -Infinity;
+    return Math.min(this.#windowMs, Math.max(0, Math.ceil(start + this.#windowMs - this.#memberTime())));
+  }
+
+  async #reserve(wanted: number, left: TimeLeft): Promise<void> {
+    const { kv, clock, memberTime } = this.#ports;
+    // Any response carries the member's time.
+    if (memberTime() === undefined) await kv.get(this.#prefix, left());
+    // Repeating an addition with an unknown outcome only wastes permits.
+    await withRetries(this.#ports, { ...left(), retriesAll: true }, async (attempt) => {
+      const start = Math.floor(this.#memberTime() / this.#windowMs) * this.#windowMs;
+      const before = this.#reserved.byName.get(this.#prefix);
+      const kept = before?.start === start ? before : undefined;
+      const usual = Math.ceil(this.#limit / CHUNKS);
+      const chunk = Math.max(wanted - (kept?.count ?? 0), usual);
+      // A larger chunk is taken whole or not at all, so that a refused request leaves the permits to others.
+      const max = chunk > usual ? this.#limit : undefined;
+      const sent = momentOf(clock);
+      // The key outlives its window by another one, in case the members' clocks differ.
+      const { ok, value } = await kv.add(`${this.#prefix}${start}`, chunk, {
+        ...attempt,
+        max,
+        ttl: 2 * this.#windowMs,
+      });
+      const granted = ok ? Math.max(0, Math.min(chunk, this.#limit - (value - chunk))) : 0;
+      const now = this.#memberTime();
+      // The estimate ran ahead, or the members' clock was set back. The permits must not be used early.
+      if (now < start) return;
+      // Members send whole milliseconds.
+      const permits = {
+        start,
+        count: (kept?.count ?? 0) + granted,
+        left: Math.max(0, this.#limit - value),
+        memberTime: now + 1,
+        sent,
+      };
+      this.#reserved.byName.set(this.#prefix, permits);
+    });
+  }
+
+  #memberTime(): number {
+    const time = this.#ports.memberTime();
+    if (time !== undefined) return time;
+    throw new QuorateError('UNSUPPORTED', {
+      detail: 'a rate limiter needs the clock of a member: upgrade the cluster',
+    });
+  }
+}

@@ -1,0 +1,134 @@
+/** Optimistic transactions: reads come from one revision, and the commit checks that none of the read keys changed. */
+import { checkKey } from '../../api/requests.js';
+import { cmp, del, type Op, put, type PutOptions, TXN_PUT_OPTIONS } from '../../api/txn.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { pauseAfterConflict, type TimeLeft, withTimeout } from '../../calls/waiting.js';
+import { type Revision, revision } from '../../core/ids.js';
+import { deadlineAfter } from '../../core/numbers.js';
+import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES } from '../../core/option-names.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { RecipePorts } from '../runtime/range-mirror.js';
+import { type Bytes, bufferFrom } from '../../wire/bytes.js';
+import { KeyValue } from '../../wire/key-value.js';
+
+/** The most keys that one attempt may read, and write. No member accepts more, and `--max-txn-ops` is usually lower. */
+const KEYS_MAX = 65_536;
+const NO_REVISION = revision(0);
+
+type TransactPorts = Pick<RecipePorts, 'kv' | 'txn' | 'clock' | 'random'> & { readonly timeoutMs: number };
+
+/** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
+export class Transaction {
+  readonly #ports: TransactPorts;
+  readonly #left: TimeLeft;
+  /** Both maps are indexed by the key's bytes as latin1 text. */
+  readonly #reads = new Map<string, Promise<KeyValue | null>>();
+  readonly #writes = new Map<string, { readonly op: Op<unknown>; readonly entry: KeyValue | null }>();
+  /** The revision of the first read, at which all others run. */
+  #snapshot: Promise<Revision> | undefined;
+  #isOver = false;
+  /** @internal Whether a read failed because the snapshot was compacted while the function ran. */
+  isCompacted = false;
+
+  /** @internal */
+  constructor(ports: TransactPorts, left: TimeLeft) {
+    this.#ports = ports;
+    this.#left = left;
+  }
+
+  /** Returns a key's entry, or null if it is absent. An entry that this transaction wrote has revisions and version 0. */
+  async get(key: Bytes): Promise<KeyValue | null> {
+    const id = this.#idOf(key, this.#reads);
+    const written = this.#writes.get(id);
+    if (written !== undefined) return written.entry;
+    const read =
+      this.#reads.get(id) ??
+      this.#read(key).catch((error: unknown) => {
+        this.isCompacted ||= isQuorateError(error, 'COMPACTED');
+        throw error;
+      });
+    this.#reads.set(id, read);
+    return read;
+  }
+
+  /** Writes a key when the transaction commits. */
+  put(key: Bytes, value: Bytes, options: Omit<PutOptions, 'prevKv'> = {}): void {
+    const id = this.#idOf(key, this.#writes);
+    if (typeof value !== 'string' && !(value instanceof Uint8Array))
+      throw invalidArgument('value must be a string or a Uint8Array');
+    const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
+    checkOptions('put', options, TXN_PUT_OPTIONS, MISLEADING_IN_WRITES);
+    this.#writes.set(id, { op: put(key, value, options), entry });
+  }
+
+  /** Deletes a key when the transaction commits. */
+  delete(key: Bytes): void {
+    this.#writes.set(this.#idOf(key, this.#writes), { op: del(key), entry: null });
+  }
+
+  /** @internal */
+  end(): void {
+    this.#isOver = true;
+  }
+
+  /** @internal Returns false if another client changed a key that this attempt read. */
+  async commit(): Promise<boolean> {
+    const unchanged = await Promise.all(
+      [...this.#reads].map(async ([id, read]) =>
+        cmp(Buffer.from(id, 'latin1')).modRevision.equals((await read)?.modRevision ?? NO_REVISION),
+      ),
+    );
+    if (this.#writes.size === 0) return true;
+    const ops = [...this.#writes.values()].map(({ op }) => op);
+    return (
+      await this.#ports
+        .txn()
+        .if(...unchanged)
+        .then(...ops)
+        .commit(this.#left())
+    ).ok;
+  }
+
+  async #read(key: Bytes): Promise<KeyValue | null> {
+    const { kv } = this.#ports;
+    if (this.#snapshot !== undefined) return kv.get(key, { revision: await this.#snapshot, ...this.#left() });
+    const first = kv.list(key, this.#left());
+    this.#snapshot = first.then((result) => result.revision);
+    await this.#snapshot;
+    return (await first).entries[0] ?? null;
+  }
+
+  #idOf(key: Bytes, known: ReadonlyMap<string, unknown>): string {
+    if (this.#isOver) throw invalidArgument('the transaction has ended: await all its calls inside the function');
+    checkKey(key);
+    const id = bufferFrom(key).toString('latin1');
+    if (known.size < KEYS_MAX || known.has(id)) return id;
+    throw new QuorateError('TOO_MANY_OPS', {
+      detail: `a transaction can read and write at most ${KEYS_MAX} keys each`,
+    });
+  }
+}
+
+export async function transact<Result>(
+  ports: TransactPorts,
+  run: (transaction: Transaction) => Result | Promise<Result>,
+  options: CallOptions,
+): Promise<Result> {
+  checkOptions('client.transact', options, CALL_OPTIONS, ['ttl', 'lease', 'revision', 'consistency']);
+  const { signal, timeout = ports.timeoutMs } = options;
+  const deadlineAt = deadlineAfter(ports.clock.now(), timeout);
+  const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - ports.clock.now()) });
+  for (let attempts = 1; ; attempts += 1) {
+    const transaction = new Transaction(ports, left);
+    try {
+      const running = (async () => run(transaction))();
+      const result = await withTimeout(ports.clock, left(), running, 'the function did not return in time').finally(
+        () => transaction.end(),
+      );
+      if (await transaction.commit()) return result;
+    } catch (error) {
+      if (!transaction.isCompacted) throw error;
+    }
+    await pauseAfterConflict(ports, attempts, deadlineAt, signal);
+  }
+}

@@ -1,0 +1,276 @@
+/** A watch with a durable cursor. The key `feed/NAME/cursor` also holds back the members' automatic compaction. */
+import { traceWork } from '../../api/tracing.js';
+import { cmp, get, type Op, put } from '../../api/txn.js';
+import type { Watch, WatchBatch } from '../../api/watch.js';
+import { revision } from '../../core/ids.js';
+import { invalid } from '../../core/numbers.js';
+import { checkOptionsStrictly } from '../../core/option-names.js';
+import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
+import type { Grant } from '../locks/grant.js';
+import { onAbort } from '../../lib/on-abort.js';
+import type { Mutex } from '../locks/mutex.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import {
+  checkName,
+  fieldsOf,
+  lost,
+  runWorker,
+  type Worker,
+  type WorkerOptions,
+  type WorkPorts,
+} from '../runtime/worker.js';
+
+/** Options of `client.feed`. */
+export interface FeedOptions {
+  /** The feed delivers the changes of the keys with this prefix. All consumers of a name must use the same prefix. */
+  readonly prefix: string;
+}
+
+/** The lock of a feed's active consumer. Its `signal` aborts if the lock is lost. */
+export type FeedLock = Pick<Grant, 'token' | 'signal' | 'assertHeld'>;
+
+/** A feed's name in a sink, and its consumer's lock. The fencing helpers take it as their claim. */
+export interface FeedClaim {
+  readonly name: string;
+  readonly grant: FeedLock;
+}
+
+/**
+ * A batch of a feed. A snapshot is `resync` (discard your copy), any number of `initial` pages, and `synced`. After it,
+ * each `events` batch has whole revisions.
+ */
+export type FeedBatch = WatchBatch & {
+  /** The consumer's lock, with its fencing `token`. */
+  readonly grant: FeedLock;
+  /**
+   * Stores the cursor after this batch now, in one transaction with `ops`, instead of when the function returns. Rejects
+   * with FENCED or GRANT_LOST if another consumer may be active, and then nothing is written.
+   */
+  commit(...ops: readonly Op<unknown>[]): Promise<void>;
+};
+
+/** A destination that stores the cursor together with the effects of each batch, so that they happen exactly once. */
+export interface FeedSink {
+  /** Fences off the earlier consumers, then returns the stored cursor, or 0 if there is none. */
+  load(claim: FeedClaim): Promise<number>;
+  /**
+   * Stores `cursor` and applies `batch` in one fenced transaction. There is no batch while the prefix is quiet. If it
+   * rejects with GRANT_LOST, the consumer starts again at the cursor that `load` returns. After three such restarts
+   * without progress, `consume` rejects with the next error.
+   */
+  store(claim: FeedClaim, cursor: number, batch: FeedBatch | undefined): Promise<void>;
+}
+
+interface FeedParts extends FeedOptions {
+  readonly name: string;
+  /** The name of the feed in a sink. It includes the client's namespace. */
+  readonly sinkName: string;
+}
+
+type Destination = FeedSink | ((batch: FeedBatch) => unknown);
+
+/** How often the cursor of a quiet prefix advances. */
+const PROGRESS_MS = 5_000;
+/** The most restarts that a sink may request while its cursor does not advance. */
+const SINK_RESTARTS_MAX = 3;
+
+/** The restarts that the sink has requested since its cursor last advanced. */
+interface Restarts {
+  count: number;
+}
+
+/** Carries an error of a feed's function or sink past `runWorker`, which could take it for the loss of its lease. */
+class FunctionFailure extends Error {}
+
+/** Delivers every change under a prefix to one consumer at a time, and resumes where the last consumer stopped. */
+export class Feed {
+  readonly #ports: WorkPorts;
+  readonly #parts: FeedParts;
+  readonly #lock: () => Mutex;
+
+  /** @internal */
+  constructor(ports: WorkPorts, names: Omit<FeedParts, 'prefix'>, lock: () => Mutex, options: FeedOptions) {
+    checkName('the name of a feed', names.name);
+    checkOptionsStrictly('client.feed', options, { prefix: true });
+    if (typeof options?.prefix !== 'string') throw invalid('the prefix of a feed must be a string', options?.prefix);
+    this.#ports = ports;
+    this.#parts = { ...names, prefix: options.prefix };
+    this.#lock = lock;
+  }
+
+  /**
+   * Waits until this consumer is the active one, and passes it one batch at a time. A function gets each batch at least
+   * once, and a sink exactly once. Resolves when `signal` or `close` has stopped the consumer.
+   *
+   * @throws The error of the function or sink, INVALID_ARGUMENT if the cursor has another prefix, or UNSUPPORTED on etcd.
+   * @example
+   * ```ts
+   * await client.feed('search', { prefix: 'products/' }).consume(async (batch) => {
+   *   if (batch.kind === 'events') await index(batch.events);
+   * });
+   * ```
+   */
+  async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
+    if (typeof destination !== 'function' && typeof destination?.store !== 'function')
+      throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
+    checkOptionsStrictly('feed.consume', options, { ttl: true, releaseOnDisconnect: true, signal: true });
+    const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
+    const restarts = { count: 0 };
+    await runWorker(this.#ports, spec, async (worker) => {
+      // The revocation of the lease releases the lock.
+      const grant = await worker.outlastAlarms(() =>
+        this.#lock().acquire({ lease: worker.lease, signal: worker.signal, metadata: this.#ports.instance }),
+      );
+      onAbort(grant.signal, () => worker.end(grant.signal.reason));
+      await new FeedConsumer(worker, grant, this.#parts, destination, restarts).run();
+    }).catch((error: unknown) => {
+      throw error instanceof FunctionFailure ? error.cause : error;
+    });
+  }
+}
+
+class FeedConsumer {
+  readonly #worker: Worker;
+  readonly #grant: Grant;
+  readonly #parts: FeedParts;
+  readonly #destination: Destination;
+  readonly #restarts: Restarts;
+  readonly #key: string;
+  /** The modRevision of the cursor's key, or 0 if it does not exist. */
+  #storedAt = 0;
+  /** The last revision that is completely processed, or 0 during a snapshot. */
+  #cursor = 0;
+
+  constructor(worker: Worker, grant: Grant, parts: FeedParts, destination: Destination, restarts: Restarts) {
+    this.#worker = worker;
+    this.#grant = grant;
+    this.#parts = parts;
+    this.#destination = destination;
+    this.#restarts = restarts;
+    this.#key = `feed/${parts.name}/cursor`;
+  }
+
+  async run(): Promise<void> {
+    const { ports, signal } = this.#worker;
+    const range = { prefix: this.#parts.prefix };
+    this.#cursor = await this.#load();
+    if (this.#cursor > 0) await this.#read(ports.watch(range, { from: revision(this.#cursor + 1), signal }), false);
+    if (signal.aborted) return;
+    await this.#deliver({ kind: 'resync', revision: revision(this.#cursor) });
+    await this.#read(ports.watch(range, { initial: true, signal }), true);
+  }
+
+  async #load(): Promise<number> {
+    const { name, prefix, sinkName } = this.#parts;
+    const kv = await this.#worker.send((options) => this.#worker.ports.kv.get(this.#key, options));
+    // The feed is new, or an operator has reset it. A cursor in the sink does not count then.
+    if (kv === null) return 0;
+    this.#storedAt = kv.modRevision;
+    const stored = fieldsOf(kv.text());
+    if (stored['prefix'] !== prefix) {
+      throw invalidArgument(
+        `the feed ${JSON.stringify(name)} follows the prefix ${JSON.stringify(stored['prefix'])}, not ${JSON.stringify(prefix)}: reset it, or use another name`,
+      );
+    }
+    const sink = this.#destination;
+    if (typeof sink !== 'function') return this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
+    return stored['synced'] === true ? Number(stored['revision']) : 0;
+  }
+
+  /** Delivers the batches of `watch`. Unless the watch brings its own snapshots, it returns when one is needed. */
+  async #read(watch: Watch, hasSnapshots: boolean): Promise<void> {
+    const { ports, signal } = this.#worker;
+    const tick = (): void => {
+      watch.requestProgress();
+      timer = ports.clock.setTimer(tick, PROGRESS_MS);
+    };
+    let timer = ports.clock.setTimer(tick, PROGRESS_MS);
+    try {
+      for await (const batch of watch) {
+        if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;
+        if (batch.kind === 'initial')
+          await this.#deliver({ ...batch, entries: batch.entries.filter((kv) => !isCursor(kv)) });
+        else if (batch.kind !== 'events') await this.#deliver(batch);
+        else await this.#deliverEvents(batch);
+      }
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  async #deliverEvents(batch: Extract<WatchBatch, { kind: 'events' }>): Promise<void> {
+    const events = batch.events.filter((event) => event.kind !== 'put' || !isCursor(event.kv));
+    // A batch without events reports progress. One new revision is no progress: it is the last write of the cursor.
+    const isProgress = batch.events.length === 0 && batch.revision > this.#cursor + 1;
+    if (events.length > 0 || isProgress) await this.#deliver({ ...batch, events });
+  }
+
+  async #deliver(batch: WatchBatch): Promise<void> {
+    const [grant, destination, { name, sinkName }] = [this.#grant, this.#destination, this.#parts];
+    const cursor = batch.kind === 'synced' || batch.kind === 'events' ? batch.revision : 0;
+    let isCommitted = false;
+    const commit = async (...ops: readonly Op<unknown>[]): Promise<void> => {
+      if (isCommitted) throw invalidArgument('the batch is already committed');
+      isCommitted = true;
+      await this.#commit(batch, cursor, ops).catch((error: unknown) => {
+        isCommitted = false;
+        throw error;
+      });
+    };
+    const given = batch.kind === 'events' && batch.events.length === 0 ? undefined : { ...batch, grant, commit };
+    grant.assertHeld();
+    if (typeof destination !== 'function')
+      await this.#call(() => destination.store({ name: sinkName, grant }, cursor, given));
+    else if (given !== undefined) await this.#call(async () => destination(given));
+    if (cursor > 0) this.#restarts.count = 0;
+    if (!isCommitted) await commit();
+    this.#cursor = cursor;
+    if (batch.kind === 'events') traceWork('feed.events', name, batch.events.length);
+    if (batch.kind === 'synced') traceWork('feed.snapshots', name, 1);
+  }
+
+  /** Calls the function or the sink. Its errors end `consume`, except for those that restart the consumer. */
+  async #call<Result>(call: () => Promise<Result>): Promise<Result> {
+    try {
+      return await call();
+    } catch (error) {
+      // An error after the loss of the lock was most likely caused by that loss.
+      this.#grant.assertHeld();
+      // LEASE_AT_RISK may be about this lock, if a renewal has followed it.
+      if (isQuorateError(error, 'LEASE_AT_RISK')) throw error;
+      const isRestart = typeof this.#destination !== 'function' && isQuorateError(error, 'GRANT_LOST');
+      if (isRestart && ++this.#restarts.count <= SINK_RESTARTS_MAX) throw error;
+      throw new FunctionFailure('the function or sink of a feed has failed', { cause: error });
+    }
+  }
+
+  async #commit(batch: WatchBatch, cursor: number, ops: readonly Op<unknown>[]): Promise<void> {
+    const worker = this.#worker;
+    const { name, prefix } = this.#parts;
+    // Members read `revision`, which must come first. During a snapshot, it keeps the snapshot's revision readable.
+    const text = JSON.stringify({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursor > 0, prefix });
+    const guarded = worker.ports
+      .txn()
+      .require(this.#grant)
+      .if(cmp(this.#key).modRevision.equals(revision(this.#storedAt)));
+    try {
+      const result = await worker.commit(
+        guarded.then(put(this.#key, text), ...ops).else(get(this.#key)),
+        this.#grant.signal,
+      );
+      // The key may have this text from an attempt with an unknown outcome.
+      const stored = result.ok ? undefined : result.results[0];
+      if (!result.ok && stored?.text() !== text) throw lost('the feed was reset');
+      this.#storedAt = stored?.modRevision ?? result.revision;
+      if (cursor > 0) traceWork('feed.lag', name, Math.max(0, result.revision - 1 - cursor));
+    } catch (error) {
+      if (isQuorateError(error, 'FENCED') || isQuorateError(error, 'GRANT_LOST')) worker.end(lost(error.detail));
+      throw error;
+    }
+  }
+}
+
+/** Feeds do not deliver the cursors of feeds, because each delivery would write one again. */
+function isCursor(kv: KeyValue): boolean {
+  return /feed\/[^/]+\/cursor$/.test(kv.key) && /^\{"revision":\d+,"synced":/.test(kv.text());
+}

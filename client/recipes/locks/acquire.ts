@@ -1,0 +1,268 @@
+/**
+ * Acquires a grant: a lock, semaphore permits or leadership. The client picks the request's ID, so retries are
+ * idempotent. After a failed acquire, the client releases the request. If the release fails too, the client stops using
+ * that lease for new requests, so that the lease ends and the cluster removes the request.
+ */
+import type { Lease } from '../../api/lease.js';
+import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
+import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
+import { checkOptionsByPolicy, type NamesOf, type OptionPolicy } from '../../core/option-names.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { tracedAttempt } from '../../core/trace-context.js';
+import { randomId } from '../../lib/random.js';
+import { type Bytes, bufferFrom } from '../../wire/bytes.js';
+import { grantAcquire, grantAwait, type AcquireResponse, type AcquireFields } from '../../wire/grant-wire.js';
+import { type ReleasePorts, releaseAbandoned } from './release.js';
+import { Grant, type GrantParts } from './grant.js';
+import { type GrantKind, type GrantTracer, inSpanOf, traceGrant } from './grant-trace.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
+import type { ActiveTerms } from '../runtime/terms.js';
+import { type SharedLeasePorts, underLease, underSharedLease } from '../runtime/under-lease.js';
+import { withRetries } from '../runtime/retry.js';
+
+export interface GrantPorts extends ReleasePorts, SharedLeasePorts, OptionPolicy {
+  /** The client's default call timeout. */
+  readonly timeoutMs: number;
+  /** The number of locks that the client's mutexes currently cache (`keepFor`). */
+  readonly kept: { count: number };
+  /** The running callbacks of the locks' `run` methods, each under a unique key object. */
+  readonly bodies: Map<object, Promise<unknown>>;
+  readonly terms: ActiveTerms;
+  /** The client's name, or its host name and process ID. */
+  readonly instance: string;
+}
+
+/** Options for acquiring a lock or semaphore permits. */
+export interface AcquireOptions extends DisconnectOptions {
+  /** The TTL of the lock's lease in milliseconds, which is how long a dead holder blocks others. Default: 10,000. */
+  readonly ttl?: number;
+  /** Attaches the lock to this lease instead of one that the client manages. `ttl` then has no effect. */
+  readonly lease?: Lease;
+  /** How long to wait for the lock, in milliseconds, before rejecting with DEADLINE_EXCEEDED. Default: Infinity. */
+  readonly timeout?: number;
+  /** Cancels the wait with CANCELED. It does not release a lock that was already acquired. */
+  readonly signal?: AbortSignal;
+  /** Waiters with a higher priority go first, equal ones in arrival order. -1,000,000 to 1,000,000. Default: 0. */
+  readonly priority?: number;
+  /** If the lock is lost rather than released, blocks the next holder for this many ms, up to an hour. Default: 0. */
+  readonly lockDelay?: number;
+  /**
+   * A description of the holder that operators see when they inspect the lock. At most 4,096 bytes. Default: the
+   * client's `name`, or else its host name and process ID.
+   */
+  readonly metadata?: Bytes;
+}
+
+/** What to acquire. Only a semaphore sets `weight` (default: 1) and `capacity`, and only an election sets `value`. */
+export interface GrantSpec
+  extends Pick<AcquireFields, 'names' | 'mode'>,
+    Partial<Pick<AcquireFields, 'weight' | 'capacity' | 'value'>> {
+  readonly target: GrantKind;
+  /** Called on release of an exclusive lock. Returns true if it cached the lock for reuse, which keeps it held. */
+  readonly keep?: (grant: GrantParts, options: AcquireOptions) => boolean;
+}
+
+/** How many fencing tokens a cached lock (`keepFor`) reserves, one per reuse. This is the cluster's maximum. */
+export const TOKENS_KEPT = 256;
+
+/** The accepted option names. `value` and `stopTimeout` apply only to elections. */
+const ACQUIRE_OPTIONS: NamesOf<AcquireOptions & { readonly value: unknown; readonly stopTimeout: unknown }> = {
+  ttl: true,
+  releaseOnDisconnect: true,
+  lease: true,
+  timeout: true,
+  signal: true,
+  priority: true,
+  lockDelay: true,
+  metadata: true,
+  value: true,
+  stopTimeout: true,
+};
+
+const TTL_MS = 10_000;
+/** A client's name has no limit, so it is cut to this many characters to fit into the metadata of a lock. */
+export const NAME_LENGTH_MAX = 256;
+const ATTEMPT_WORDS = 4;
+const NO_VALUE = Buffer.alloc(0);
+
+/** Acquires a lock, permits or leadership, waiting in the queue if necessary. */
+export async function acquireGrant(ports: GrantPorts, spec: GrantSpec, options: AcquireOptions): Promise<Grant> {
+  const grant = await tryGrant(ports, spec, options, true);
+  if (grant === null)
+    throw new QuorateError('UNRECOGNIZED', { detail: 'the member neither granted nor queued the request' });
+  return grant;
+}
+
+/** Acquires a lock or permits. Unless `mayWait` is set, returns null if they are held or have waiters. */
+export function tryGrant(
+  ports: GrantPorts,
+  spec: GrantSpec,
+  options: AcquireOptions,
+  mayWait = false,
+): Promise<Grant | null> {
+  const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
+  checkOptionsByPolicy(ports, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
+  checkMs('timeout', timeout);
+  checkMs('ttl', ttl);
+  const grace = graceOf(options);
+  if (lease !== undefined && options.releaseOnDisconnect !== undefined && grace !== lease.graceMs)
+    throw invalidArgument('releaseOnDisconnect differs from that of the given lease: pass it to client.lease.grant');
+  // The member enforces the real limits. These checks only keep the values from overflowing their protobuf fields.
+  if (spec.weight !== undefined) checkInteger('weight', spec.weight, 1, UINT32_MAX);
+  checkInteger('lockDelay', options.lockDelay ?? 0, 0, UINT32_MAX);
+  checkInteger('priority', options.priority ?? 0, INT32_MIN, INT32_MAX);
+  const tracer = traceGrant({ target: spec.target, mode: spec.mode, names: spec.names.length });
+  const attempt = (use: LeaseUse, deadlineAt: number): Promise<Grant | null> => {
+    const id = tracedAttempt(randomId(ports.random, ATTEMPT_WORDS), tracer?.traceparent ?? '');
+    return attemptOnce(ports, { id, spec, mayWait, options, deadlineAt, tracer }, use);
+  };
+  const grant =
+    lease === undefined
+      ? underSharedLease(ports, { ttl, grace, timeout, signal }, attempt)
+      : attempt({ lease, isRetired: false, end: () => undefined }, ports.clock.now() + timeout);
+  return tracer === undefined ? grant : traceRefusal(tracer, grant);
+}
+
+async function traceRefusal(tracer: GrantTracer, pending: Promise<Grant | null>): Promise<Grant | null> {
+  try {
+    const grant = await pending;
+    if (grant === null) tracer.refused();
+    return grant;
+  } catch (error) {
+    tracer.refused(error);
+    throw error;
+  }
+}
+
+interface Attempt {
+  readonly id: string;
+  readonly spec: GrantSpec;
+  readonly mayWait: boolean;
+  readonly options: AcquireOptions;
+  readonly deadlineAt: number;
+  readonly tracer: GrantTracer | undefined;
+}
+
+async function attemptOnce(ports: GrantPorts, attempt: Attempt, use: LeaseUse): Promise<Grant | null> {
+  const { id, spec, options } = attempt;
+  const { lease } = use;
+  const { writes } = ports.caller;
+  const { unknownOutcomes } = writes;
+  try {
+    const granted = await underLease(lease, options.signal, (signal) => queued(ports, attempt, lease, signal));
+    if (granted === undefined) {
+      use.end(true);
+      return null;
+    }
+    lease.assertAlive();
+    const { response, hasWaited } = granted;
+    const { token, slots, change } = response;
+    const { names, keep } = spec;
+    // With `keepFor`, the client keeps a released lock for reuse. Do not keep it if this acquire had to wait, as other
+    // waiters are likely. Nor keep it after a write with an unknown outcome: only a release in the Raft log ensures
+    // that the write cannot be applied during the lock's next use.
+    const mayBeKept = keep !== undefined && !hasWaited;
+    return new Grant({
+      ports,
+      use,
+      names,
+      attempt: id,
+      token,
+      slots,
+      change,
+      tracer: attempt.tracer,
+      keep: mayBeKept ? (grant) => writes.unknownOutcomes === unknownOutcomes && keep(grant, options) : undefined,
+    });
+  } catch (error) {
+    if (!isQuorateError(error, 'LEASE_NOT_FOUND')) {
+      void releaseAbandoned(ports, id, use);
+      throw error;
+    }
+    // The lease ended in the cluster before the client noticed. Remove it from the pool, so no new lock uses it.
+    use.end(false);
+    throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended`, cause: error });
+  }
+}
+
+interface Granted {
+  readonly response: Omit<AcquireResponse, 'place' | 'holder'>;
+  readonly hasWaited: boolean;
+}
+
+/** Sends the acquire request and waits for the lock. Returns undefined if it is held and waiting is not allowed. */
+async function queued(
+  ports: GrantPorts,
+  attempt: Attempt,
+  lease: Lease,
+  signal: AbortSignal,
+): Promise<Granted | undefined> {
+  const { caller, clock } = ports;
+  const request = inSpanOf(attempt.tracer, grantAcquire(acquireFieldsOf(attempt, lease, ports.instance)));
+  const timeout = attempt.deadlineAt - clock.now();
+  const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));
+  if (place.place === 0) return undefined;
+  const [name] = attempt.spec.names;
+  if (place.token > 0 || name === undefined) return { response: place, hasWaited: false };
+  attempt.tracer?.waitsFor(place.holder);
+  return { response: await awaitGrant(ports, attempt, name, place.change, signal), hasWaited: true };
+}
+
+function acquireFieldsOf({ id, spec, mayWait, options }: Attempt, lease: Lease, instance: string): AcquireFields {
+  const { names, mode, weight = 1, capacity = 0, value = NO_VALUE } = spec;
+  const {
+    priority = 0,
+    lockDelay: lockDelayMs = 0,
+    metadata: description = instance.slice(0, NAME_LENGTH_MAX),
+  } = options;
+  lease.assertAlive();
+  const metadata = bufferFrom(description);
+  return {
+    attempt: id,
+    names,
+    lease: lease.id,
+    mode,
+    weight,
+    capacity,
+    priority,
+    lockDelayMs,
+    tokens: spec.keep === undefined ? 1 : TOKENS_KEPT,
+    metadata,
+    value,
+    mayWait,
+  };
+}
+
+async function awaitGrant(
+  ports: GrantPorts,
+  { id, deadlineAt, tracer }: Attempt,
+  name: Buffer,
+  change: number,
+  signal: AbortSignal,
+): Promise<Omit<AcquireResponse, 'place' | 'holder'>> {
+  const { caller, clock } = ports;
+  const poll = inSpanOf(tracer, grantAwait(id, name, change, 'granted'));
+  for (;;) {
+    const left = deadlineAt - clock.now();
+    if (left <= 0) {
+      throw new QuorateError('DEADLINE_EXCEEDED', {
+        outcome: 'notApplied',
+        detail: 'timed out waiting for the current holder to release',
+      });
+    }
+    try {
+      const options = { signal, timeout: left };
+      const answer = await withRetries(ports, options, (callOptions) => caller.call(poll, callOptions));
+      tracer?.waitsFor(answer.holder);
+      if (answer.token > 0) return answer;
+    } catch (error) {
+      if (isQuorateError(error, 'GRANT_NOT_FOUND')) {
+        throw new QuorateError('GRANT_LOST', {
+          detail: 'the acquire request was removed from the queue while waiting',
+          cause: error,
+        });
+      }
+      // An empty `detail` means that the wait ran out while the lock was held. The next iteration reports that.
+      if (!isQuorateError(error, 'DEADLINE_EXCEEDED') || error.detail !== '') throw error;
+    }
+  }
+}

@@ -1,0 +1,209 @@
+/**
+ * Each participant of a barrier has a key on its lease. Any participant that sees `count` such keys writes the `ready`
+ * key, so the others proceed even if the last one to arrive dies. Every transaction is idempotent, and so is retried.
+ */
+import { cmp, del, get, put } from '../../api/txn.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
+import type { Revision } from '../../core/ids.js';
+import { checkInteger } from '../../core/numbers.js';
+import { CALL_OPTIONS, checkOptionsByPolicy, type OptionPolicy } from '../../core/option-names.js';
+import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
+import { randomId } from '../../lib/random.js';
+import { isLoss, underLease, underSharedLease } from '../runtime/under-lease.js';
+import { commitWithRetries } from '../runtime/retry.js';
+import { type RecipePorts, untilRange } from '../runtime/range-mirror.js';
+
+/** Options of {@link Barrier.enter}. */
+export interface EnterOptions {
+  /** The number of participants to wait for. All participants must pass the same number. */
+  readonly count: number;
+  /** The TTL of the participant's lease in milliseconds: a dead participant counts for this long. Default: 10,000. */
+  readonly ttl?: number;
+  /** How long to wait for the other participants, in milliseconds. Default: Infinity. */
+  readonly timeout?: number;
+  /** Cancels the wait with CANCELED. */
+  readonly signal?: AbortSignal;
+}
+
+const TTL_MS = 10_000;
+/** The last segment of a participant's key. */
+const PARTICIPANT_ID = /^[0-9a-f]{16}$/;
+
+/** A participant's membership in a barrier that it has passed. `await using` leaves the barrier. */
+export class Presence implements AsyncDisposable {
+  readonly #leave: (options: CallOptions) => Promise<void>;
+  readonly #policy: OptionPolicy;
+  #hasLeft = false;
+
+  /** @internal */
+  constructor(policy: OptionPolicy, leave: (options: CallOptions) => Promise<void>) {
+    this.#policy = policy;
+    this.#leave = leave;
+  }
+
+  /**
+   * Leaves the barrier and waits until all other participants have left or died. There is no default timeout. After
+   * DEADLINE_EXCEEDED or CANCELED, call it again to resume waiting.
+   */
+  async leave(options: CallOptions = {}): Promise<void> {
+    checkOptionsByPolicy(this.#policy, 'presence.leave', options, CALL_OPTIONS);
+    if (this.#hasLeft) return;
+    await this.#leave(options);
+    this.#hasLeft = true;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.leave();
+  }
+}
+
+/**
+ * A double barrier: participants wait for each other on entering and again on leaving.
+ *
+ * @example
+ * ```ts
+ * const presence = await client.barrier('import').enter({ count: 3 });
+ * await importShard();
+ * await presence.leave();
+ * ```
+ */
+export class Barrier {
+  readonly #ports: RecipePorts;
+  readonly #members: string;
+  readonly #ready: string;
+
+  /** @internal */
+  constructor(ports: RecipePorts, name: string) {
+    this.#ports = ports;
+    this.#members = `barrier/${name}/member/`;
+    this.#ready = `barrier/${name}/ready`;
+  }
+
+  /**
+   * Waits until `count` participants have entered. A rejected call withdraws the participant: with BARRIER_FULL if
+   * `count` others entered first or the previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED.
+   */
+  async enter(options: EnterOptions): Promise<Presence> {
+    checkOptionsByPolicy(this.#ports, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
+    const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
+    checkInteger('count', count, 1);
+    // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.
+    const own = `${this.#members}${randomId(this.#ports.random, 2)}`;
+    return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {
+      try {
+        const readyRevision = await underLease(use.lease, signal, async (either) => {
+          const left: TimeLeft = () => ({ timeout: deadlineAt - this.#ports.clock.now(), signal: either });
+          await this.#register(own, use, left);
+          return this.#awaitGroup(own, count, left);
+        });
+        return new Presence(this.#ports, (leaving) => this.#leave(own, use, readyRevision, leaving));
+      } catch (error) {
+        if (isLoss(error)) use.end(false);
+        else void this.#withdraw(own, use);
+        throw error;
+      }
+    });
+  }
+
+  async #withdraw(own: string, use: LeaseUse): Promise<void> {
+    const isGone = await this.#ports.kv.delete(own).then(
+      () => true,
+      () => false,
+    );
+    // If the key may still exist, stop reusing its lease, so that the key is deleted when the lease ends.
+    use.end(isGone);
+  }
+
+  async #register(own: string, use: LeaseUse, left: TimeLeft): Promise<void> {
+    const present = put(own, '', { lease: use.lease });
+    const begun = this.#ports.txn().if(cmp(this.#ready).absent()).then(present).else(get(this.#ready));
+    const first = await commitWithRetries(this.#ports, left(), begun);
+    if (first.ok) return;
+    checkMarker(first.results[0]);
+    // The barrier has already opened. If this participant's key exists, the participant is in the group that passed,
+    // and is only registering again after a lost response or a lost lease. Otherwise the barrier is full.
+    const again = this.#ports.txn().if(cmp(own).exists()).then(present);
+    if (!(await commitWithRetries(this.#ports, left(), again)).ok) throw full();
+  }
+
+  /** Waits until `count` participants have arrived. Returns the revision at which the `ready` key was created. */
+  async #awaitGroup(own: string, count: number, left: TimeLeft): Promise<Revision> {
+    const range = { prefix: this.#members.slice(0, -'member/'.length) };
+    const seen = await untilRange(this.#ports, range, left(), (keys) => this.#checkGroup(keys, own, count));
+    if (seen !== 'enough') return seen;
+    // Every participant that sees that `count` have entered tries to create the `ready` key. Any of them may succeed.
+    const met = this.#ports
+      .txn()
+      .if(cmp(this.#ready).absent(), cmp(own).exists())
+      .then(put(this.#ready, ''))
+      .else(get(this.#ready));
+    const { ok, revision, results } = await commitWithRetries(this.#ports, left(), met);
+    if (ok) return revision;
+    const [ready] = results;
+    if (ready === null) throw gone();
+    checkMarker(ready);
+    return ready.createRevision;
+  }
+
+  #checkGroup(keys: ReadonlyMap<string, KeyValue>, own: string, count: number): Revision | 'enough' | undefined {
+    const mine = keys.get(own);
+    if (mine === undefined) throw gone();
+    const members = this.#participants(keys);
+    checkMarker(keys.get(this.#ready));
+    const before = members.filter((kv) => kv.createRevision < mine.createRevision).length;
+    if (before >= count) throw full();
+    return keys.get(this.#ready)?.createRevision ?? (members.length >= count ? 'enough' : undefined);
+  }
+
+  /**
+   * Deletes the participant's key and waits for all participants that passed the barrier with it to leave. Then deletes
+   * the `ready` key, which closes the barrier for the next group.
+   */
+  async #leave(own: string, use: LeaseUse, readyRevision: Revision, options: CallOptions): Promise<void> {
+    const left = timeLeft(this.#ports.clock, options);
+    try {
+      await commitWithRetries(this.#ports, left(), this.#ports.txn().then(del(own)));
+      use.end(true);
+    } catch (error) {
+      // The participant's key may still exist. Stop reusing its lease, so that the key is deleted when the lease ends.
+      use.end(false);
+      throw error;
+    }
+    // Ignore participants that entered after the barrier opened, because they belong to the next group.
+    const isOver = (keys: ReadonlyMap<string, KeyValue>): true | undefined =>
+      this.#participants(keys).every(({ createRevision }) => createRevision > readyRevision) || undefined;
+    await untilRange(this.#ports, { prefix: this.#members }, left(), isOver);
+    const over = this.#ports
+      .txn()
+      .if(cmp(this.#ready).createRevision.equals(readyRevision), cmp(this.#ready).value.equals(''))
+      .then(del(this.#ready));
+    await commitWithRetries(this.#ports, left(), over);
+  }
+
+  /** Returns the participants' keys, without application keys and those of barriers whose names extend this one. */
+  #participants(keys: ReadonlyMap<string, KeyValue>): readonly KeyValue[] {
+    return [...keys.values()].filter(
+      ({ key, lease }) =>
+        lease !== undefined && key.startsWith(this.#members) && PARTICIPANT_ID.test(key.slice(this.#members.length)),
+    );
+  }
+}
+
+/** Throws if the key that marks the barrier as open holds application data. The barrier's own marker is empty. */
+function checkMarker(ready: KeyValue | null | undefined): void {
+  if (!ready || ready.value.length === 0) return;
+  throw invalidArgument(`the key ${JSON.stringify(ready.key)} is not a barrier record: move it, or rename the barrier`);
+}
+
+function full(): QuorateError {
+  return new QuorateError('BARRIER_FULL', {
+    detail: 'the barrier has all its participants, or the last group has not left',
+  });
+}
+
+function gone(): QuorateError {
+  return new QuorateError('LEASE_LOST', { detail: 'the lease ended while waiting for the other participants' });
+}

@@ -1,0 +1,283 @@
+import { closableIterator } from '../../api/closable-iterator.js';
+import type { Op } from '../../api/txn.js';
+import { pause } from '../../calls/waiting.js';
+import type { CallOptions } from '../../calls/caller.js';
+import type { ObserveStream } from '../../calls/stream/observe-stream.js';
+import { checkMs } from '../../core/numbers.js';
+import { checkOptionsByPolicy } from '../../core/option-names.js';
+import { backoffMs } from '../../core/backoff.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { Timer } from '../../lib/clock.js';
+import { printAsJson, printedBytes, withJson } from '../../lib/printing.js';
+import { onAbort } from '../../lib/on-abort.js';
+import { type Bytes, bufferFrom } from '../../wire/bytes.js';
+import type { Guard } from '../../wire/txn-wire.js';
+import { acquireGrant, type AcquireOptions, type GrantPorts } from './acquire.js';
+import type { Grant, GrantState } from './grant.js';
+
+/** Options of {@link Election.lead}. `signal` cancels campaigning, and aborts the `stopSignal` of a current term. */
+export interface LeadOptions extends Omit<AcquireOptions, 'timeout'> {
+  /** The value that observers see while this candidate leads, at most 4,096 bytes. Default: empty. */
+  readonly value?: Bytes;
+  /** How many ms the callback may run after the term is lost, before `lead` throws TERM_OVERRUN. Default: 5,000. */
+  readonly stopTimeout?: number;
+}
+
+const STOP_MS = 5_000;
+
+type Body<Result> = (term: Term) => Promise<Result> | Result;
+type Outcome<Result> = { readonly kind: 'done'; readonly result: Result } | { readonly kind: 'lost' };
+
+/** One period of leadership, passed to the callback of {@link Election.lead}. It is unrelated to Raft terms. */
+export class Term {
+  readonly #grant: Grant;
+  readonly #ending = new AbortController();
+  readonly #stopping = new AbortController();
+  #isStopped = false;
+
+  /** @internal */
+  constructor(grant: Grant) {
+    this.#grant = grant;
+    onAbort(grant.signal, () => this.#ending.abort(grant.signal.reason));
+    onAbort(this.signal, () => this.requestStop(this.signal.reason));
+  }
+
+  /** The fencing token, which is higher than that of every earlier term. */
+  get token(): number {
+    return this.#grant.token;
+  }
+  /**
+   * Aborts with GRANT_LOST when the leadership is lost or the client starts closing. A closing client keeps the
+   * leadership until the callback of `lead` returns or the timeout of `close` passes.
+   */
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+  /**
+   * Aborts whenever the callback should return: together with {@link Term.signal}, and also when the `signal` option of
+   * `lead` aborts. In that case the term lasts until the callback has returned.
+   */
+  get stopSignal(): AbortSignal {
+    return this.#stopping.signal;
+  }
+  /** See {@link Grant.state}. */
+  get state(): GrantState {
+    return this.#grant.state;
+  }
+  /** See {@link Grant.remainingMs}. */
+  get remainingMs(): number {
+    return this.#grant.remainingMs;
+  }
+  /** The unique ID of this candidacy, in the form that {@link Term.resign} takes as `to`. */
+  get attempt(): string {
+    return this.#grant.attempt;
+  }
+  /** Throws GRANT_LOST or LEASE_AT_RISK unless this candidate still leads. See {@link Grant.assertHeld}. */
+  assertHeld(): void {
+    this.#grant.assertHeld();
+  }
+  /** Publishes a new value to observers. Rejects with GRANT_LOST or GRANT_NOT_FOUND if the term has ended. */
+  proclaim(value: Bytes, options: CallOptions = {}): Promise<void> {
+    return this.#grant.proclaim(bufferFrom(value), options);
+  }
+  /**
+   * Gives up the leadership, and resolves with false if it was already lost. `to` is the candidacy ID (`attempt`) of
+   * the candidate to lead next; if it is not waiting, the call rejects with GRANT_NOT_FOUND and the term continues.
+   */
+  resign({ to = '', ...options }: { readonly to?: string } & CallOptions = {}): Promise<boolean> {
+    return to === '' ? this.#grant.release(options) : this.#grant.handOver(to, options);
+  }
+  /** Returns an operation that resigns together with a transaction's writes. See {@link Grant.releaseOp}. */
+  releaseOp(): Op<undefined> {
+    return this.#grant.releaseOp();
+  }
+  toJSON(): object {
+    return this.#grant.toJSON();
+  }
+  static {
+    printAsJson(Term);
+  }
+  /** @internal Aborts `stopSignal`. */
+  requestStop(reason: unknown): void {
+    this.#stopping.abort(reason);
+  }
+  /** @internal Aborts `signal` because the client is closing. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#ending.abort(new QuorateError('GRANT_LOST', { detail: 'the client is closing' }));
+  }
+  /** @internal */
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+  /** @internal */
+  get guards(): readonly Guard[] {
+    return this.#grant.guards;
+  }
+}
+
+/** The leader of an election: its proclaimed value and the ID of its candidacy. */
+export interface Leader {
+  readonly value: Uint8Array;
+  readonly attempt: string;
+}
+
+/** An item of {@link Election.observe}: the leader with its fencing token as `term`, or null if there is no leader. */
+export type Observation = { readonly leader: Leader; readonly term: number } | null;
+
+/** Elects one leader at a time among the candidates that use the same name. */
+export class Election {
+  readonly #ports: GrantPorts;
+  readonly #name: Buffer;
+  readonly #openStream: () => ObserveStream;
+  /** A `lead` callback still running `stopTimeout` ms after leadership was lost. `lead` rejects until it settles. */
+  #overrun: Promise<unknown> | undefined;
+  #isLeading = false;
+
+  /** @internal */
+  constructor(ports: GrantPorts, name: Buffer, openStream: () => ObserveStream) {
+    this.#ports = ports;
+    this.#name = name;
+    this.#openStream = openStream;
+  }
+
+  /**
+   * Campaigns, runs `body` as the leader, then resigns and returns the result of `body`. If the term is lost, campaigns
+   * again and reruns `body`, once the previous run has settled.
+   *
+   * Rejects with the error that `body` throws while it leads, with TERM_OVERRUN if `body` outlives a lost term by
+   * `stopTimeout`, with GRANT_OWNED if this object is already in `lead`, or with CANCELED or CLOSED.
+   *
+   * @example
+   * ```ts
+   * await client.election('indexer').lead(async (term) => {
+   *   while (!term.stopSignal.aborted) await indexNextBatch(term.token);
+   * });
+   * ```
+   */
+  async lead<Result>(body: (term: Term) => Promise<Result> | Result, options: LeadOptions = {}): Promise<Result> {
+    if (this.#isLeading || this.#overrun !== undefined) {
+      throw new QuorateError('GRANT_OWNED', {
+        detail:
+          'this Election object is already campaigning or leading, or the callback of its last term is still running',
+      });
+    }
+    if (options.stopTimeout !== undefined && options.stopTimeout !== 0) checkMs('stopTimeout', options.stopTimeout);
+    this.#isLeading = true;
+    try {
+      for (;;) {
+        const outcome = await this.#term(body, options);
+        if (outcome.kind === 'done') return outcome.result;
+      }
+    } finally {
+      this.#isLeading = false;
+    }
+  }
+
+  async #term<Result>(body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
+    const { terms, timeoutMs } = this.#ports;
+    terms.assertOpen();
+    const grant = await this.#campaign(options);
+    const term = new Term(grant);
+    if (!terms.areOver) return terms.lead(term, () => this.#work(grant, term, body, options));
+    // The client began closing during the campaign. Resign, because `close` would not wait for a callback started now.
+    await grant.leave(timeoutMs).catch(() => undefined);
+    return { kind: 'lost' };
+  }
+
+  async #work<Result>(grant: Grant, term: Term, body: Body<Result>, options: LeadOptions): Promise<Outcome<Result>> {
+    const forget = onAbort(options.signal, () => term.requestStop(options.signal?.reason));
+    const work = (async () => body(term))();
+    try {
+      const result = await this.#settled(work, grant, options);
+      if (term.state === 'lost') return { kind: 'lost' };
+      await grant.leave(this.#ports.timeoutMs);
+      // A callback that was stopped by `close` may have returned early, so its result does not count.
+      return term.isStopped ? { kind: 'lost' } : { kind: 'done', result };
+    } catch (error) {
+      // An error after the loss of the term was most likely caused by that loss, so campaign again.
+      if (term.state === 'lost' && !isQuorateError(error, 'TERM_OVERRUN') && options.signal?.aborted !== true) {
+        return { kind: 'lost' };
+      }
+      await grant.leave(this.#ports.timeoutMs).catch(() => undefined);
+      if (term.isStopped && !isQuorateError(error, 'TERM_OVERRUN')) return { kind: 'lost' };
+      throw error;
+    } finally {
+      forget();
+    }
+  }
+
+  async #campaign({ value = '', ...options }: LeadOptions): Promise<Grant> {
+    const spec = { target: 'election', names: [this.#name], mode: 'exclusive', value: bufferFrom(value) } as const;
+    for (let failures = 1; ; failures += 1) {
+      try {
+        return await acquireGrant(this.#ports, spec, options);
+      } catch (error) {
+        // TOO_MANY_WAITING means that the client's other calls have piled up, as in an outage. Keep campaigning.
+        if (!isQuorateError(error, 'TOO_MANY_WAITING')) throw error;
+        const { clock, random } = this.#ports;
+        await pause(clock, backoffMs(failures, random), options.signal);
+      }
+    }
+  }
+
+  /**
+   * Settles like `work`, but rejects with TERM_OVERRUN if `work` still runs `stopTimeout` ms after the term is lost.
+   */
+  #settled<Result>(work: Promise<Result>, grant: Grant, { stopTimeout = STOP_MS }: LeadOptions): Promise<Result> {
+    const { clock } = this.#ports;
+    return new Promise((resolve, reject) => {
+      const overrun = (): void => {
+        const forget = (): void => {
+          this.#overrun = undefined;
+        };
+        this.#overrun = work.then(forget, forget);
+        reject(
+          new QuorateError('TERM_OVERRUN', {
+            detail: `the callback was still running ${stopTimeout} ms after the term was lost`,
+          }),
+        );
+      };
+      let timer: Timer | undefined;
+      const forgetLoss = onAbort(grant.signal, () => {
+        timer = clock.setTimer(overrun, stopTimeout);
+      });
+      work.then(resolve, reject).finally(() => {
+        timer?.cancel();
+        forgetLoss();
+      });
+    });
+  }
+
+  /** Yields the current leader, then each change of leader or value. It may skip states but never goes back in time. */
+  observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
+    checkOptionsByPolicy(this.#ports, 'election.observe', options, { signal: true });
+    const { signal } = options;
+    const stream = this.#openStream();
+    const forget = onAbort(signal, () => stream.end());
+    const end = (): void => {
+      forget();
+      stream.end();
+    };
+    return closableIterator(observations(stream, end), end);
+  }
+}
+
+async function* observations(stream: ObserveStream, end: () => void): AsyncGenerator<Observation, void, undefined> {
+  let previous: string | undefined;
+  try {
+    for (let observed = await stream.next(); observed !== undefined; observed = await stream.next()) {
+      const [holder] = observed.holders;
+      const text = holder === undefined ? '' : `${holder.token} ${Buffer.from(holder.value).toString('latin1')}`;
+      if (text === previous) continue;
+      previous = text;
+      yield holder === undefined ? null : { leader: leaderOf(holder), term: holder.token };
+    }
+  } finally {
+    end();
+  }
+}
+
+function leaderOf({ value, attempt }: Leader): Leader {
+  return withJson({ value, attempt }, () => ({ value: printedBytes(value), attempt }));
+}

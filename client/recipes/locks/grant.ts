@@ -1,0 +1,361 @@
+import type { Lease } from '../../api/lease.js';
+import { Op } from '../../api/txn.js';
+import type { ReleaseOutcome } from '../../api/txn-releases.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { waitAtMost } from '../../calls/waiting.js';
+import { CALL_OPTIONS, checkOptionsByPolicy, type OptionPolicy } from '../../core/option-names.js';
+import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
+import { grantAwait, grantProclaim } from '../../wire/grant-wire.js';
+import type { Timer } from '../../lib/clock.js';
+import { createDeferred, type Deferred } from '../../lib/deferred.js';
+import { printAsJson } from '../../lib/printing.js';
+import type { Guard } from '../../wire/txn-wire.js';
+import { type ReleasePorts, releaseAbandoned, release } from './release.js';
+import type { GrantTracer } from './grant-trace.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
+import { underLease } from '../runtime/under-lease.js';
+import { withRetries } from '../runtime/retry.js';
+
+/**
+ * The state of a {@link Grant}, a held lock or semaphore permit.
+ * - `held`: its lease is being renewed on time.
+ * - `jeopardy`: keepalives are failing, and the lock will be lost unless one succeeds soon.
+ * - `lost`: another client may hold the lock. This state is final.
+ * - `released`: the lock was released, or its release is in progress. See also {@link Grant.releaseOp}.
+ */
+export type GrantState = 'held' | 'jeopardy' | 'lost' | 'released';
+
+export interface GrantParts {
+  readonly ports: ReleasePorts & OptionPolicy;
+  readonly use: LeaseUse;
+  /** The names of the held locks as the cluster stores them, including namespace and kind. */
+  readonly names: readonly Buffer[];
+  readonly attempt: string;
+  readonly token: number;
+  readonly slots: readonly number[];
+  readonly change: number;
+  readonly tracer: GrantTracer | undefined;
+  /** Called on release. Returns true if it cached the lock (`keepFor`), and false to release it in the cluster. */
+  readonly keep: ((grant: GrantParts) => boolean) | undefined;
+}
+
+/** The delay before a holder starts polling for a forced release. Most locks are released sooner and never poll. */
+const WATCH_AFTER_MS = 100;
+/** A held lock has the state `jeopardy` when less than this fraction of its lease's TTL remains. */
+const JEOPARDY_SHARE = 1 / 3;
+
+/** One holder's ownership of a lock or of semaphore permits, with a fencing token. `await using` releases it. */
+export class Grant implements AsyncDisposable {
+  /**
+   * The fencing token, which is higher than all earlier tokens of this lock. It is also higher than the earlier tokens
+   * of all other locks, unless the mutex option `keepFor` is used, which reserves tokens in advance.
+   */
+  readonly token: number;
+  /**
+   * The indexes of the semaphore permits held, ascending; empty for a lock. Successive holders of the same permit get
+   * increasing fencing tokens.
+   */
+  readonly slots: readonly number[];
+  readonly #parts: GrantParts;
+  readonly #watchTimer: Timer;
+  readonly #onLeaseLost = (): void => this.#lose('the lease of the grant has ended');
+  #watching: AbortController | undefined;
+  /** The GRANT_LOST error, once the grant is lost. */
+  #loss: QuorateError | undefined;
+  /** Created on the first access to `signal`, because most callers never use it. */
+  #ended: AbortController | undefined;
+  #onOver: (() => void) | undefined;
+  #isReleased = false;
+  /** Counts the calls of `proclaim`, which sets an election leader's value, so that a retry can detect a newer call. */
+  #proclaimed = 0;
+  #releasing: Promise<boolean> | undefined;
+  /** Set while a transaction with `releaseOp` is pending. Resolves with whether it may have released the lock. */
+  #txn: Deferred<boolean> | undefined;
+
+  /** @internal */
+  constructor(parts: GrantParts) {
+    this.#parts = parts;
+    this.token = parts.token;
+    this.slots = parts.slots;
+    parts.tracer?.granted(parts.token);
+    this.#watchTimer = parts.ports.clock.setTimer(() => void this.#watchLoss(), WATCH_AFTER_MS);
+    const { signal } = this.#lease;
+    if (signal.aborted) this.#onLeaseLost();
+    else signal.addEventListener('abort', this.#onLeaseLost, { once: true });
+  }
+
+  /** The unique ID of the request that acquired this lock, permit or leadership. */
+  get attempt(): string {
+    return this.#parts.attempt;
+  }
+
+  /** Aborts with GRANT_LOST when the lock is lost. A blocked event loop delays it: see {@link Grant.assertHeld}. */
+  get signal(): AbortSignal {
+    if (this.#ended === undefined) {
+      this.#ended = new AbortController();
+      if (this.#loss !== undefined) this.#ended.abort(this.#loss);
+    }
+    return this.#ended.signal;
+  }
+
+  /** The current state, computed from the clock on each access. */
+  get state(): GrantState {
+    if (this.#isReleased) return 'released';
+    if (this.#loss !== undefined) return 'lost';
+    if (this.#isLeaving) return 'released';
+    return grantStateOf(this.#lease);
+  }
+
+  /** How much longer this lock's lease is guaranteed to live without another keepalive; 0 once lost or released. */
+  get remainingMs(): number {
+    return this.#isLeaving || this.#loss !== undefined ? 0 : this.#lease.remainingMs;
+  }
+
+  /**
+   * Throws GRANT_LOST if the grant was lost or released, or LEASE_AT_RISK if the machine appears to have been
+   * suspended. It reads the clock, so it is correct even after a blocked event loop. It can miss a recent forced
+   * release by an operator, which only {@link Txn.require} detects reliably.
+   */
+  assertHeld(): void {
+    if (this.#isReleased) throw new QuorateError('GRANT_LOST', { detail: 'the grant was released' });
+    if (this.#loss !== undefined) throw this.#loss;
+    if (this.#isLeaving) throw new QuorateError('GRANT_LOST', { detail: 'the grant is being released' });
+    try {
+      this.#lease.assertAlive();
+    } catch (error) {
+      if (!isQuorateError(error, 'LEASE_LOST')) throw error;
+      throw new QuorateError('GRANT_LOST', { detail: 'the lease of the grant has ended', cause: error });
+    }
+  }
+
+  /**
+   * Releases the lock, or caches it if the mutex has the `keepFor` option. Idempotent. Resolves with false if the lock
+   * was already lost, or its lease ended before the cluster responded. There is no default timeout. If the call
+   * rejects, the client keeps retrying the release in the background while the lease lives.
+   */
+  async release(options: CallOptions = {}): Promise<boolean> {
+    checkOptionsByPolicy(this.#parts.ports, 'grant.release', options, CALL_OPTIONS);
+    this.#releasing ??= this.#release('', options);
+    return this.#releasing;
+  }
+
+  /**
+   * Returns an operation that releases the lock, so that the next waiter gets it in the same log entry as the
+   * transaction's writes. If the lock is no longer held, `commit` rejects with FENCED or GRANT_LOST and writes nothing.
+   *
+   * The lock counts as released from the call of `commit`. It is held again if the operation certainly did not run: the
+   * other branch ran, or the error has the outcome `notApplied`. After any other error, `signal` aborts and the client
+   * releases the lock in the background.
+   *
+   * On older clusters, and for a lock that `keepFor` may cache, `commit` calls {@link Grant.release} after the writes.
+   *
+   * @example
+   * ```ts
+   * await client.mutex('report').run(async (lock) => {
+   *   await client.txn().require(lock).then(put('report/state', 'done'), lock.releaseOp()).commit();
+   * });
+   * ```
+   */
+  releaseOp(): Op<undefined> {
+    const { names, attempt } = this.#parts;
+    const op = new Op<undefined>({ kind: 'release', name: names[0] as Buffer, attempt });
+    op.releases = this;
+    return op;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release();
+  }
+
+  toJSON(): object {
+    const { token, slots, state, remainingMs, attempt } = this;
+    return { token, slots, state, remainingMs, attempt };
+  }
+
+  static {
+    printAsJson(Grant);
+  }
+
+  /** @internal Sets a callback that runs once, when the lock, permit or leadership is lost or its release begins. */
+  whenOver(callback: () => void): void {
+    if (this.#isLeaving || this.#loss !== undefined) callback();
+    else this.#onOver = callback;
+  }
+
+  /** @internal */
+  get guards(): readonly Guard[] {
+    return this.#parts.names.map((name) => ({ name, token: this.token }));
+  }
+
+  /** @internal */
+  get isCacheable(): boolean {
+    return this.#parts.keep !== undefined;
+  }
+
+  /** @internal */
+  beginTxn(): void {
+    this.#txn = createDeferred();
+  }
+
+  /** @internal */
+  async endTxn(outcome: ReleaseOutcome, options: CallOptions): Promise<void> {
+    const { ports, attempt, use, tracer } = this.#parts;
+    this.#txn?.resolve(outcome !== 'notReleased');
+    this.#txn = undefined;
+    if (outcome === 'notReleased') return;
+    if (outcome === 'released') use.end(true);
+    else if (outcome === 'unknown') void releaseAbandoned(ports, attempt, use);
+    // The writes have succeeded, so a failed release is no error of the transaction. It is retried in the background.
+    else this.#releasing ??= this.#release('', options).catch(() => true);
+    this.#releasing ??= Promise.resolve(outcome === 'released' || this.#loss === undefined);
+    // After an unknown outcome, a lock that is already lost stays lost.
+    this.#isReleased ||= outcome !== 'unknown' || this.#loss === undefined;
+    this.#leaveLease();
+    this.#reportOver();
+    tracer?.released();
+    if (outcome === 'split')
+      await waitAtMost(ports.clock, options.timeout ?? Infinity, this.#releasing, options.signal);
+    if (outcome !== 'unknown') return;
+    this.#loss ??= new QuorateError('GRANT_LOST', { detail: 'a failed transaction may have released the grant' });
+    this.#ended?.abort(this.#loss);
+  }
+
+  /**
+   * @internal Releases the lock and hands it to the waiter whose acquire request ID is `to`. If there is no such
+   * waiter, it rejects with GRANT_NOT_FOUND and changes nothing.
+   */
+  async handOver(to: string, options: CallOptions): Promise<boolean> {
+    checkOptionsByPolicy(this.#parts.ports, 'term.resign', options, { to: true, ...CALL_OPTIONS });
+    if (this.#releasing !== undefined) return this.#releasing;
+    const releasing = this.#release(to, options);
+    this.#releasing = releasing;
+    try {
+      return await releasing;
+    } catch (error) {
+      if (isQuorateError(error, 'GRANT_NOT_FOUND')) this.#releasing = undefined;
+      throw error;
+    }
+  }
+
+  /** @internal Releases the lock, but resolves after `timeout` during an outage. Retries continue in the background. */
+  async leave(timeout: number): Promise<void> {
+    await this.release({ timeout }).catch((error: unknown) => {
+      if (!isUnavailable(error)) throw error;
+    });
+  }
+
+  /** @internal */
+  async proclaim(value: Buffer, options: CallOptions): Promise<void> {
+    checkOptionsByPolicy(this.#parts.ports, 'term.proclaim', options, CALL_OPTIONS);
+    this.assertHeld();
+    const { ports, attempt } = this.#parts;
+    this.#proclaimed += 1;
+    const place = this.#proclaimed;
+    const request = grantProclaim(attempt, this.token, value);
+    try {
+      await underLease(this.#lease, options.signal, (signal) =>
+        withRetries(ports, { ...options, signal }, async (callOptions) => {
+          // Skip the retry if a newer value was proclaimed meanwhile, because the retry would overwrite it.
+          if (place === this.#proclaimed) await ports.caller.call(request, callOptions);
+        }),
+      );
+    } catch (error) {
+      if (isQuorateError(error, 'GRANT_NOT_FOUND') && !this.#isLeaving)
+        this.#lose('the grant was removed in the cluster');
+      if (isQuorateError(error, 'LEASE_LOST')) this.assertHeld();
+      throw error;
+    }
+  }
+
+  /** True once a release has begun. The cluster may grant the lock to another client before it responds. */
+  get #isLeaving(): boolean {
+    return this.#releasing !== undefined || this.#txn !== undefined;
+  }
+
+  get #lease(): Lease {
+    return this.#parts.use.lease;
+  }
+
+  async #release(to: string, options: CallOptions): Promise<boolean> {
+    const { ports, attempt, use } = this.#parts;
+    if (this.#loss !== undefined) return false;
+    const txn = this.#txn?.promise;
+    this.#reportOver();
+    if (to === '' && this.state === 'held' && this.#parts.keep?.(this.#parts) === true) {
+      this.#isReleased = true;
+      this.#leaveLease();
+      this.#parts.tracer?.released();
+      return true;
+    }
+    try {
+      const wasHeld = (await release(ports, attempt, use, options, to)) || (txn !== undefined && (await txn));
+      this.#isReleased = true;
+      use.end(true);
+      if (!wasHeld) this.#parts.tracer?.lost();
+      return wasHeld;
+    } catch (error) {
+      // The outcome of the release is unknown, so keep retrying it in the background.
+      if (!isQuorateError(error, 'GRANT_NOT_FOUND')) {
+        this.#isReleased = true;
+        void releaseAbandoned(ports, attempt, use);
+      }
+      if (isQuorateError(error, 'LEASE_LOST')) return false;
+      throw error;
+    } finally {
+      if (this.#isReleased) {
+        this.#leaveLease();
+        this.#parts.tracer?.released();
+      }
+    }
+  }
+
+  /** Long-polls for the loss of the lock, because an operator can force its release while its lease is alive. */
+  async #watchLoss(): Promise<void> {
+    const { ports, attempt, names, change } = this.#parts;
+    const [name] = names;
+    this.#watching = new AbortController();
+    const { signal } = this.#watching;
+    while (!signal.aborted && name !== undefined) {
+      try {
+        const poll = grantAwait(attempt, name, change, 'lost');
+        await withRetries(ports, { signal, retriesWhenBusy: true }, (callOptions) =>
+          ports.caller.call(poll, callOptions),
+        );
+      } catch (error) {
+        if (!isQuorateError(error, 'GRANT_NOT_FOUND')) return;
+        if (!this.#isLeaving) return this.#lose('the grant was removed in the cluster');
+        // The lock is gone, probably because this client is releasing it. Wait for the release request: if it fails,
+        // the loop checks again whether the lock is lost.
+        await (this.#txn?.promise ?? this.#releasing?.catch(() => undefined));
+      }
+    }
+  }
+
+  /** Stops polling for the loss of this lock or permit, and stops listening to its lease, which others share. */
+  #leaveLease(): void {
+    this.#watchTimer.cancel();
+    this.#watching?.abort();
+    this.#lease.signal.removeEventListener('abort', this.#onLeaseLost);
+  }
+
+  #reportOver(): void {
+    this.#onOver?.();
+    this.#onOver = undefined;
+  }
+
+  #lose(detail: string): void {
+    if (this.#isReleased || this.#loss !== undefined) return;
+    this.#loss = new QuorateError('GRANT_LOST', { detail });
+    this.#parts.tracer?.lost(this.#loss);
+    this.#reportOver();
+    this.#leaveLease();
+    this.#parts.use.end(true);
+    this.#ended?.abort(this.#loss);
+  }
+}
+
+/** Returns the state of a lock that is held under this lease. `jeopardy` means that the lease may expire soon. */
+export function grantStateOf({ state, remainingMs, ttlMs, isDisconnected }: Lease): 'held' | 'jeopardy' | 'lost' {
+  if (state === 'lost') return 'lost';
+  return state === 'atRisk' || isDisconnected || remainingMs < ttlMs * JEOPARDY_SHARE ? 'jeopardy' : 'held';
+}

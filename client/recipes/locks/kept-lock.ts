@@ -1,0 +1,182 @@
+/**
+ * Caches the lock of a mutex between uses (`keepFor`). The client still holds the lock, so acquiring it again through
+ * the same mutex costs no log entry. The lock is released when another client waits for it, or after the idle time.
+ *
+ * Each use gets the next fencing token from a range that was reserved when the lock was acquired. A write from an
+ * earlier use must never be applied after the next use begins. So if a write has an unknown outcome, the lock is
+ * released in the cluster and acquired again.
+ */
+import { withTimeout } from '../../calls/waiting.js';
+import { graceOf } from '../../core/disconnect-options.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import type { Timer } from '../../lib/clock.js';
+import { grantAwait } from '../../wire/grant-wire.js';
+import { type AcquireOptions, type GrantPorts, TOKENS_KEPT } from './acquire.js';
+import { releaseAbandoned } from './release.js';
+import { Grant, type GrantParts, grantStateOf } from './grant.js';
+import { traceGrant } from './grant-trace.js';
+
+/**
+ * The most locks that a client caches. Each counts against the server's limits of locks per lease and open requests.
+ */
+const KEPT_MAX = 100;
+/** The timeout of one long poll that detects a waiter for the cached lock. */
+const WAITER_POLL_MS = 30_000;
+/** Reusing a cached lock needs no I/O and could starve the event loop, so acquires yield to it at this interval. */
+const BUSY_MS = 10;
+/** How long a reuse waits for the previous use's pending writes, before the lock is released and acquired again. */
+const SETTLE_MS = 50;
+
+/** The state of one held lock, from when it is first cached until it is released in the cluster. */
+interface CacheEntry {
+  readonly attempt: string;
+  readonly acquireOptions: AcquireOptions;
+  readonly lastToken: number;
+  /** Aborted when the lock must no longer be cached. */
+  readonly ended: AbortController;
+  /** The cached lock with its next fencing token while it is idle; undefined while it is in use. */
+  idle: GrantParts | undefined;
+  /** Resolves when the writes that were in flight at the end of the lock's last use have finished. */
+  settled: Promise<void> | undefined;
+  unknownOutcomes: number;
+}
+
+export class KeptLock {
+  readonly #ports: GrantPorts;
+  readonly #idleMs: number;
+  #entry: CacheEntry | undefined;
+  #idleTimer: Timer | undefined;
+  /** When acquiring this cached lock last yielded to the event loop. */
+  #yieldedAt = 0;
+
+  constructor(ports: GrantPorts, idleMs: number) {
+    this.#ports = ports;
+    this.#idleMs = idleMs;
+  }
+
+  /** Returns the cached lock if it is usable and was acquired with the same options, else undefined. Never rejects. */
+  async take(options: AcquireOptions): Promise<Grant | undefined> {
+    const { timeout = Infinity } = options;
+    const isAborted = (): boolean => options.signal?.aborted === true;
+    // An aborted signal or an invalid timeout is left to the normal acquire path, which rejects it.
+    if (this.#entry?.idle === undefined || isAborted() || !(timeout > 0)) return undefined;
+    const isSettled = await this.#isSettled(this.#entry, timeout);
+    await this.#yieldIfBusy();
+    const entry = this.#entry;
+    // Check again: during the awaits, the lock may have been released or reused, or the caller may have aborted.
+    if (entry.idle === undefined || isAborted()) return undefined;
+    const { use } = entry.idle;
+    const isGood = isSettled && this.#ports.caller.writes.unknownOutcomes === entry.unknownOutcomes && !use.isRetired;
+    if (!isGood || !hasSameOptions(entry.acquireOptions, options) || grantStateOf(use.lease) !== 'held') {
+      this.#end(entry);
+      return undefined;
+    }
+    const tracer = traceGrant({ target: 'mutex', mode: 'exclusive', names: entry.idle.names.length });
+    const grant = new Grant({ ...entry.idle, tracer });
+    this.#idleTimer?.cancel();
+    entry.idle = undefined;
+    return grant;
+  }
+
+  /** Caches a lock that its user has released. Returns false if the lock must be released in the cluster instead. */
+  keep(grant: GrantParts, options: AcquireOptions): boolean {
+    const entry = this.#entry?.attempt === grant.attempt ? this.#entry : this.#begin(grant, options);
+    if (entry === undefined) return false;
+    if (entry.ended.signal.aborted || grant.token === entry.lastToken || grant.use.isRetired) {
+      entry.ended.abort();
+      return false;
+    }
+    entry.idle = { ...grant, token: grant.token + 1 };
+    const { writes } = this.#ports.caller;
+    entry.settled = writes.settled();
+    entry.unknownOutcomes = writes.unknownOutcomes;
+    this.#idleTimer = this.#ports.clock.setTimer(() => this.#end(entry), this.#idleMs);
+    return true;
+  }
+
+  #begin({ attempt, token, use, names, change }: GrantParts, options: AcquireOptions): CacheEntry | undefined {
+    const { kept, clock } = this.#ports;
+    const [name] = names;
+    if (kept.count >= KEPT_MAX || name === undefined) return undefined;
+    kept.count += 1;
+    // The lock was just acquired over the network, so the event loop has just run and no extra yield is due yet.
+    this.#yieldedAt = clock.now();
+    const ended = new AbortController();
+    const lastToken = token + TOKENS_KEPT - 1;
+    const entry = {
+      attempt,
+      acquireOptions: options,
+      lastToken,
+      ended,
+      idle: undefined,
+      settled: undefined,
+      unknownOutcomes: 0,
+    };
+    this.#entry = entry;
+    const { signal } = use.lease;
+    const onLost = (): void => this.#end(entry);
+    signal.addEventListener('abort', onLost, { once: true });
+    const forget = (): void => {
+      kept.count -= 1;
+      signal.removeEventListener('abort', onLost);
+    };
+    ended.signal.addEventListener('abort', forget, { once: true });
+    void this.#pollForWaiter(entry, name, change);
+    return entry;
+  }
+
+  /** Long-polls until another client waits for the lock, then stops caching it. A current use is not interrupted. */
+  async #pollForWaiter(entry: CacheEntry, name: Buffer, change: number): Promise<void> {
+    const { signal } = entry.ended;
+    while (!signal.aborted) {
+      try {
+        const poll = grantAwait(entry.attempt, name, change, 'wanted');
+        const { isWanted } = await this.#ports.caller.call(poll, { signal, timeout: WAITER_POLL_MS });
+        if (isWanted) break;
+      } catch (error) {
+        // Any error but a timeout means that the lock is lost or the cluster is unreachable, so stop caching the lock.
+        if (!isQuorateError(error, 'DEADLINE_EXCEEDED')) break;
+      }
+    }
+    this.#end(entry);
+  }
+
+  /**
+   * Waits briefly for the writes of the lock's previous use, and returns whether they have ended. If not, the caller
+   * releases the lock and acquires it again, which orders the next use after those writes in the Raft log.
+   */
+  #isSettled({ settled }: CacheEntry, timeout: number): boolean | Promise<boolean> {
+    if (settled === undefined) return true;
+    return withTimeout(this.#ports.clock, { timeout: Math.min(timeout, SETTLE_MS) }, settled).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  async #yieldIfBusy(): Promise<void> {
+    const { clock } = this.#ports;
+    if (clock.now() - this.#yieldedAt < BUSY_MS) return;
+    await new Promise<void>((resolve) => clock.setTimer(resolve, 0));
+    this.#yieldedAt = clock.now();
+  }
+
+  /** Stops keeping the lock between uses. If idle, it is released now, and otherwise when its user releases it. */
+  #end(entry: CacheEntry): void {
+    const { idle, attempt, ended } = entry;
+    ended.abort();
+    if (idle === undefined) return;
+    entry.idle = undefined;
+    this.#idleTimer?.cancel();
+    void releaseAbandoned(this.#ports, attempt, idle.use);
+  }
+}
+
+function hasSameOptions(a: AcquireOptions, b: AcquireOptions): boolean {
+  return (
+    a.ttl === b.ttl &&
+    a.lease === b.lease &&
+    a.lockDelay === b.lockDelay &&
+    a.metadata === b.metadata &&
+    graceOf(a) === graceOf(b)
+  );
+}

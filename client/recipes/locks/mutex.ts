@@ -1,0 +1,110 @@
+import { checkMs } from '../../core/numbers.js';
+import { checkOptionsByPolicy, type NamesOf } from '../../core/option-names.js';
+import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from './acquire.js';
+import type { Grant } from './grant.js';
+import type { GrantKind } from './grant-trace.js';
+import { KeptLock } from './kept-lock.js';
+import { OwnGrants } from './own-grants.js';
+import { OwnQueue } from './own-queue.js';
+import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+
+/** Options of `client.mutex`. */
+export interface MutexOptions {
+  /**
+   * Caches the lock for this many milliseconds after a release, so that this object can acquire it again without a
+   * request. The cache is dropped as soon as another client waits for the lock, but `tryAcquire` elsewhere finds the
+   * lock held. Default: 0, no caching.
+   */
+  readonly keepFor?: number;
+  /** Queues concurrent acquires on this object in call order, instead of rejecting with GRANT_OWNED. Default: false. */
+  readonly queue?: boolean;
+}
+
+const MUTEX_OPTIONS: NamesOf<MutexOptions> = { keepFor: true, queue: true };
+
+/**
+ * A distributed exclusive lock on one name, or on several names at once. It is not reentrant.
+ *
+ * @example
+ * ```ts
+ * await client.mutex('report').run(async (lock) => {
+ *   await client.txn().require(lock).then(put('report/state', 'done')).commit();
+ * });
+ * ```
+ */
+export class Mutex {
+  readonly #ports: GrantPorts;
+  readonly #spec: GrantSpec;
+  readonly #own = new OwnGrants(
+    'this Mutex object already holds the lock or waits for it: release it first, use another object of the same name, or ' +
+      'create the object with { queue: true }',
+  );
+  /** Set only with the `queue` option. */
+  readonly #queue: OwnQueue | undefined;
+  readonly #kept: KeptLock | undefined;
+
+  /** @internal */
+  constructor(ports: GrantPorts, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
+    const { keepFor = 0, queue = false } = options;
+    checkOptionsByPolicy(ports, 'client.mutex', options, MUTEX_OPTIONS);
+    if (keepFor !== 0) checkMs('keepFor', keepFor);
+    this.#ports = ports;
+    this.#queue = queue ? new OwnQueue(ports.clock) : undefined;
+    const sorted = names.toSorted((a, b) => a.compare(b)).filter((name, place, all) => !all[place - 1]?.equals(name));
+    const spec = { target, names: sorted, mode: 'exclusive' } as const;
+    const kept = keepFor > 0 ? new KeptLock(ports, keepFor) : undefined;
+    this.#kept = kept;
+    this.#spec = kept === undefined ? spec : { ...spec, keep: (grant, options) => kept.keep(grant, options) };
+  }
+
+  /**
+   * Waits for the lock, even through an outage of the cluster.
+   *
+   * Rejects with GRANT_OWNED inside a `run` of the same lock, or if this object already holds or awaits the lock and
+   * has no `queue`. Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or
+   * CANCELED.
+   */
+  async acquire(options: AcquireOptions = {}): Promise<Grant> {
+    return this.#acquireWith(acquireGrant, options);
+  }
+
+  /** Resolves with null instead of waiting if the lock is held or has waiters. Otherwise like {@link Mutex.acquire}. */
+  async tryAcquire(options: AcquireOptions = {}): Promise<Grant | null> {
+    return this.#queue?.isBusy === true ? null : this.#acquireWith(tryGrant, options);
+  }
+
+  /**
+   * Acquires the lock, runs `body`, and releases the lock when `body` has settled. An error from `body` takes
+   * precedence over a failed release. Rejects as {@link Mutex.acquire} does, or with GRANT_LOST if the lock was lost
+   * meanwhile.
+   */
+  async run<Result>(body: LockCallback<Result>, options: AcquireOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, await this.acquire(options), this.#keys, body);
+  }
+
+  /**
+   * Like {@link Mutex.run}, but skips `body` instead of waiting if the lock has a holder or waiters, even in this process.
+   *
+   * @example
+   * const { acquired } = await client.mutex('cache/refresh').tryRun(() => refreshCache());
+   */
+  tryRun<Result>(body: LockCallback<Result>, options: AcquireOptions = {}): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, this.tryAcquire(options), this.#keys, body);
+  }
+
+  #acquireWith<Result extends Grant | null>(
+    acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
+    options: AcquireOptions,
+  ): Promise<Result | Grant> {
+    assertNotHeld(this.#ports, this.#keys);
+    // Copy the options, because they are read again later and the caller may mutate them.
+    const copy = { ...options };
+    const take = async (own: AcquireOptions): Promise<Result | Grant> =>
+      (await this.#kept?.take(own)) ?? acquire(this.#ports, this.#spec, own);
+    return this.#queue?.take(take, copy) ?? this.#own.take('exclusive', () => take(copy));
+  }
+
+  get #keys(): readonly string[] {
+    return this.#spec.names.map((name) => name.toString('hex'));
+  }
+}

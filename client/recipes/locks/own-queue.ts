@@ -1,0 +1,58 @@
+/** Queues the acquire calls of one mutex object in call order (the `queue` option). */
+import { KeyedQueue } from '../../calls/keyed-queue.js';
+import type { Clock } from '../../lib/clock.js';
+import { createDeferred } from '../../lib/deferred.js';
+import { checkMs } from '../../core/numbers.js';
+import type { AcquireOptions } from './acquire.js';
+import type { Grant } from './grant.js';
+
+/** The maximum number of queued calls per mutex object. */
+const WAITING_MAX = 65_536;
+const QUEUE_KEY = '';
+
+export class OwnQueue {
+  readonly #clock: Clock;
+  readonly #queue: KeyedQueue;
+  #calls = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#queue = new KeyedQueue(clock, WAITING_MAX);
+  }
+
+  /** True while a call holds the lock or waits for it. */
+  get isBusy(): boolean {
+    return this.#calls > 0;
+  }
+
+  /** Calls `acquire` once the previous call's lock is released or lost. The timeout covers that wait and `acquire`. */
+  take<Result extends Grant | null>(
+    acquire: (options: AcquireOptions) => Promise<Result>,
+    options: AcquireOptions,
+  ): Promise<Result> {
+    const { timeout = Infinity, signal } = options;
+    checkMs('timeout', timeout);
+    const deadlineAt = this.#clock.now() + timeout;
+    const { promise, resolve, reject } = createDeferred<Result>();
+    const end = (): void => {
+      this.#calls -= 1;
+    };
+    const hold = async (): Promise<void> => {
+      const grant = await acquire({ ...options, timeout: Math.max(1, deadlineAt - this.#clock.now()) });
+      resolve(grant);
+      if (grant === null) return end();
+      await new Promise<void>((over) =>
+        grant.whenOver(() => {
+          end();
+          over();
+        }),
+      );
+    };
+    this.#calls += 1;
+    this.#queue.run(QUEUE_KEY, hold, { timeout, signal }).catch((error: Error) => {
+      end();
+      reject(error);
+    });
+    return promise;
+  }
+}

@@ -1,0 +1,46 @@
+/** Releases acquire requests, whether they hold a lock or still wait for it. */
+import type { Caller, CallOptions } from '../../calls/caller.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import { grantRelease } from '../../wire/grant-wire.js';
+import type { LeaseUse } from '../runtime/lease-pool.js';
+import { underLease } from '../runtime/under-lease.js';
+import { type RetryPorts, withRetries } from '../runtime/retry.js';
+
+export interface ReleasePorts extends RetryPorts {
+  readonly caller: Caller;
+}
+
+/**
+ * Releases the acquire request with the ID `attempt`, retrying until the cluster responds. Returns false if it no
+ * longer existed. Rejects with LEASE_LOST if the lease ends first. `to` is the ID of a waiter that gets the lock next.
+ */
+export function release(
+  ports: ReleasePorts,
+  attempt: string,
+  { lease }: LeaseUse,
+  options: CallOptions = {},
+  to = '',
+): Promise<boolean> {
+  return underLease(lease, options.signal, (signal) =>
+    withRetries(ports, { ...options, signal, retriesWhenBusy: true }, async (callOptions, isInDoubt) => {
+      if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
+      // If an earlier release request had an unknown outcome and this retry finds nothing to release, assume that the
+      // earlier request released the lock.
+      return (await ports.caller.call(grantRelease(attempt, to), callOptions)) || isInDoubt;
+    }),
+  );
+}
+
+/**
+ * Releases an abandoned acquire request, and never rejects. If the release fails, no further lock may use the request's
+ * lease, which is revoked once its current locks are released. Waiting for the lease to expire is not enough, because
+ * other locks of this client may keep it alive forever. A session applies writes in order, so the acquire request
+ * cannot be applied after this release.
+ */
+export async function releaseAbandoned(ports: ReleasePorts, attempt: string, use: LeaseUse): Promise<void> {
+  const isGone = await release(ports, attempt, use).then(
+    () => true,
+    () => false,
+  );
+  use.end(isGone);
+}

@@ -1,0 +1,78 @@
+import { invalidArgument } from '../../core/quorate-error.js';
+import { acquireGrant, type AcquireOptions, type GrantPorts, type GrantSpec, tryGrant } from './acquire.js';
+import type { Grant } from './grant.js';
+import { OwnGrants } from './own-grants.js';
+import { assertNotHeld, type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+
+/** How a read-write lock is held: `read` is shared with other readers, and `write` is exclusive. */
+export type RwMode = 'read' | 'write';
+
+/** A distributed read-write lock: many readers or one writer. Waiters of equal priority are served in arrival order. */
+export class RwLock {
+  readonly #ports: GrantPorts;
+  readonly #name: Buffer;
+  readonly #own = new OwnGrants(
+    'this RwLock object already holds the lock or waits for it: release it first, or use another object of the same name',
+  );
+
+  /** @internal */
+  constructor(ports: GrantPorts, name: Buffer) {
+    this.#ports = ports;
+    this.#name = name;
+  }
+
+  /**
+   * Waits for a shared lock. Rejects as {@link Mutex.acquire} does, with GRANT_OWNED if this object holds or awaits the
+   * write lock.
+   */
+  read(options: AcquireOptions = {}): Promise<Grant> {
+    return this.#acquireWith(acquireGrant, 'read', options);
+  }
+
+  /**
+   * Waits for the exclusive lock. Rejects as {@link Mutex.acquire} does, with GRANT_OWNED if this object holds or
+   * awaits either lock: a read lock cannot be upgraded.
+   */
+  write(options: AcquireOptions = {}): Promise<Grant> {
+    return this.#acquireWith(acquireGrant, 'write', options);
+  }
+
+  /**
+   * Acquires the lock in `mode`, runs `body`, and releases the lock when `body` has settled. Rejects as
+   * {@link Mutex.run} does.
+   *
+   * @example
+   * const size = await client.rwLock('catalog').run('read', () => client.kv.count({ prefix: 'catalog/' }));
+   */
+  async run<Result>(mode: RwMode, body: LockCallback<Result>, options: AcquireOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, await this.#acquireWith(acquireGrant, mode, options), this.#keys, body);
+  }
+
+  /** Like {@link RwLock.run}, but skips `body` instead of waiting if the lock has a conflicting holder or waiters. */
+  tryRun<Result>(
+    mode: RwMode,
+    body: LockCallback<Result>,
+    options: AcquireOptions = {},
+  ): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, this.#acquireWith(tryGrant, mode, options), this.#keys, body);
+  }
+
+  #acquireWith<Result extends Grant | null>(
+    acquire: (ports: GrantPorts, spec: GrantSpec, options: AcquireOptions) => Promise<Result>,
+    mode: RwMode,
+    options: AcquireOptions,
+  ): Promise<Result> {
+    if (mode !== 'read' && mode !== 'write')
+      return Promise.reject(invalidArgument(`mode must be 'read' or 'write', not ${String(mode)}`));
+    const spec = { target: 'rwLock', names: [this.#name], mode: mode === 'read' ? 'shared' : 'exclusive' } as const;
+    return this.#own.take(spec.mode, () => {
+      // Even a nested read would deadlock if a writer queued in between.
+      assertNotHeld(this.#ports, this.#keys);
+      return acquire(this.#ports, spec, options);
+    });
+  }
+
+  get #keys(): readonly string[] {
+    return [this.#name.toString('hex')];
+  }
+}

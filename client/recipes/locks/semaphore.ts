@@ -1,0 +1,52 @@
+import { checkInteger, UINT32_MAX } from '../../core/numbers.js';
+import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from './acquire.js';
+import type { Grant } from './grant.js';
+import { type LockCallback, runUnder, type TryRunResult, tryRunUnder } from './run-under.js';
+
+/** Options for acquiring permits of a {@link Semaphore}. */
+export interface PermitOptions extends AcquireOptions {
+  /** The number of permits to acquire atomically. Default: 1. */
+  readonly weight?: number;
+}
+
+/** A distributed counting semaphore. One object can hold several grants at a time. */
+export class Semaphore {
+  readonly #ports: GrantPorts;
+  readonly #name: Buffer;
+  readonly #permits: number;
+
+  /** @internal */
+  constructor(ports: GrantPorts, name: Buffer, permits: number) {
+    checkInteger('permits', permits, 1, UINT32_MAX);
+    this.#ports = ports;
+    this.#name = name;
+    this.#permits = permits;
+  }
+
+  /**
+   * Waits for `weight` permits. Rejects with INVALID_GRANT while other clients use the name with a different `permits`.
+   * Rejects with LEASE_LOST or GRANT_LOST if the given `lease` ends, or with DEADLINE_EXCEEDED or CANCELED.
+   */
+  acquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant> {
+    return acquireGrant(this.#ports, this.#spec(weight), options);
+  }
+
+  /** Acquires permits without waiting. Resolves with null if too few are free or the semaphore has waiters. */
+  tryAcquire({ weight = 1, ...options }: PermitOptions = {}): Promise<Grant | null> {
+    return tryGrant(this.#ports, this.#spec(weight), options);
+  }
+
+  /** Acquires permits, runs `body`, and releases them when `body` has settled. Rejects as {@link Mutex.run} does. */
+  async run<Result>(body: LockCallback<Result>, options: PermitOptions = {}): Promise<Result> {
+    return runUnder(this.#ports, await this.acquire(options), [], body);
+  }
+
+  /** Like {@link Semaphore.run}, but skips `body` instead of waiting if too few permits are free or others wait. */
+  async tryRun<Result>(body: LockCallback<Result>, options: PermitOptions = {}): Promise<TryRunResult<Result>> {
+    return tryRunUnder(this.#ports, this.tryAcquire(options), [], body);
+  }
+
+  #spec(weight: number): GrantSpec {
+    return { target: 'semaphore', names: [this.#name], mode: 'shared', weight, capacity: this.#permits };
+  }
+}

@@ -1,0 +1,60 @@
+import type { Lease } from '../../api/lease.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import type { Guard } from '../../wire/txn-wire.js';
+import { lost } from '../runtime/worker.js';
+
+/** A partition or job that this process has been given. It works with `txn.require`, `fence` and `fenced`, like a lock. */
+export class Assignment {
+  /** The fencing token, which is higher than that of every earlier owner of the partition or attempt of the job. */
+  readonly token: number;
+  readonly #key: string;
+  readonly #lease: Lease;
+  /** Created on first use, because most jobs never use their signal. */
+  #stopping: AbortController | undefined;
+  #end: string | undefined;
+
+  /** @internal The assignment lasts while `key` has the modRevision `token`. */
+  constructor(key: string, token: number, lease: Lease) {
+    this.token = token;
+    this.#key = key;
+    this.#lease = lease;
+  }
+
+  /** Aborts when the function must return. A blocked event loop delays it: see {@link Assignment.assertHeld}. */
+  get signal(): AbortSignal {
+    this.#stopping ??= new AbortController();
+    if (this.#end !== undefined) this.#stopping.abort(lost(this.#end));
+    return this.#stopping.signal;
+  }
+
+  /** Throws GRANT_LOST or LEASE_AT_RISK if another process may have the assignment now. It reads the clock. */
+  assertHeld(): void {
+    if (this.#end !== undefined) throw lost(this.#end);
+    try {
+      this.#lease.assertAlive();
+    } catch (error) {
+      throw isQuorateError(error, 'LEASE_LOST') ? lost('the lease has ended') : error;
+    }
+  }
+
+  /** @internal */
+  get guards(): readonly Guard[] {
+    return [{ key: this.#key, token: this.token }];
+  }
+
+  /** @internal */
+  get isEnded(): boolean {
+    return this.#end !== undefined;
+  }
+
+  /** @internal Aborts `signal`. The assignment stays held until `end`. */
+  stop(reason: string): void {
+    (this.#stopping ??= new AbortController()).abort(lost(reason));
+  }
+
+  /** @internal */
+  end(reason: string): void {
+    this.#end ??= reason;
+    this.#stopping?.abort(lost(reason));
+  }
+}

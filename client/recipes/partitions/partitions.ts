@@ -1,0 +1,254 @@
+/**
+ * Splits numbered partitions over workers. There is no coordinator: each worker follows the keys `workers/LEASE` and
+ * `owners/INDEX`, which are on the workers' leases, and releases or claims partitions until it has its share.
+ */
+import { traceWork } from '../../api/tracing.js';
+import { cmp, del, put } from '../../api/txn.js';
+import { pause, waitAtMost } from '../../calls/waiting.js';
+import { backoffMs } from '../../core/backoff.js';
+import { type LeaseId, revision } from '../../core/ids.js';
+import { checkInteger, checkMs } from '../../core/numbers.js';
+import { checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { invalidArgument, messageOf } from '../../core/quorate-error.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import { Assignment } from './assignment.js';
+import { planFor } from './partition-plan.js';
+import {
+  BATCH_OPS,
+  checkFunction,
+  checkName,
+  fieldsOf,
+  type FollowedRange,
+  lost,
+  runWorker,
+  waitForAll,
+  type Worker,
+  type WorkerOptions,
+  type WorkPorts,
+} from '../runtime/worker.js';
+
+/** Options of `client.partitions`. */
+export interface PartitionsOptions {
+  /** The number of partitions, from 1 to 4,096. All workers of a name must use the same count. */
+  readonly count: number;
+  /** How many milliseconds a worker's share must stay wrong before it releases or claims partitions. Default: 0. */
+  readonly rebalanceDelay?: number;
+  /** How many milliseconds a handover waits for the old owner's function to return. Default: 10,000. */
+  readonly handoverTimeout?: number;
+}
+
+/** A partition that this worker owns. Its `signal` aborts when a handover begins, or when the partition is lost. */
+export interface Partition extends Assignment {
+  /** The number of the partition, from 0 to `count - 1`. */
+  readonly index: number;
+}
+
+type Body = (partition: Partition) => unknown;
+type Settings = Required<PartitionsOptions> & { readonly name: string };
+
+interface Owned {
+  readonly partition: Partition;
+  /** Settles when the application's function has returned. */
+  readonly running: Promise<void>;
+}
+
+const OPTIONS: NamesOf<PartitionsOptions> = { count: true, rebalanceDelay: true, handoverTimeout: true };
+const COUNT_MAX = 4_096;
+const HANDOVER_MS = 10_000;
+
+/** A fixed number of partitions, which the running workers share evenly. */
+export class Partitions {
+  readonly #ports: WorkPorts;
+  readonly #settings: Settings;
+
+  /** @internal */
+  constructor(ports: WorkPorts, name: string, options: PartitionsOptions) {
+    checkName('the name of a partition set', name);
+    checkOptionsStrictly('client.partitions', options, OPTIONS);
+    checkInteger('count', options?.count, 1, COUNT_MAX);
+    const { count, rebalanceDelay = 0, handoverTimeout = HANDOVER_MS } = options;
+    checkInteger('rebalanceDelay', rebalanceDelay, 0);
+    checkMs('handoverTimeout', handoverTimeout);
+    this.#ports = ports;
+    this.#settings = { name, count, rebalanceDelay, handoverTimeout };
+  }
+
+  /**
+   * Joins as a worker, and calls `body` for each partition that it gets. If `body` throws, it is logged and called
+   * again. If it returns early, the worker keeps the partition. Resolves when `signal` or `close` has stopped the worker.
+   *
+   * @throws INVALID_ARGUMENT if the running workers use another `count`.
+   * @example
+   * ```ts
+   * await client.partitions('mail', { count: 64 }).run(async ({ index, signal }) => {
+   *   while (!signal.aborted) await sendNext(index);
+   * });
+   * ```
+   */
+  async run(body: (partition: Partition) => unknown, options: WorkerOptions = {}): Promise<void> {
+    checkFunction('the argument of partitions.run', body);
+    checkOptionsStrictly('partitions.run', options, { ttl: true, releaseOnDisconnect: true, signal: true });
+    const spec = { ...options, name: `the worker of the partitions ${JSON.stringify(this.#settings.name)}` };
+    await runWorker(this.#ports, spec, (worker) => new PartitionWorker(worker, this.#settings, body).run());
+  }
+}
+
+class PartitionWorker {
+  readonly #worker: Worker;
+  readonly #settings: Settings;
+  readonly #body: Body;
+  readonly #prefix: string;
+  /** The key of each partition's owner. */
+  readonly #keys: readonly string[];
+  readonly #owned = new Map<number, Owned>();
+  /** The revision of this worker's last write. It plans nothing until it has seen that write. */
+  #written = 0;
+  #isCountChecked = false;
+  /** Whether the worker has ever had its share. Until then it ignores `rebalanceDelay`, to replace one that has left. */
+  #isSettled = false;
+  #unbalancedAt: number | undefined;
+
+  constructor(worker: Worker, settings: Settings, body: Body) {
+    this.#worker = worker;
+    this.#settings = settings;
+    this.#body = body;
+    this.#prefix = `partitions/${settings.name}/`;
+    this.#keys = Array.from({ length: settings.count }, (_, index) => `${this.#prefix}owners/${index}`);
+  }
+
+  async run(): Promise<void> {
+    const worker = this.#worker;
+    const { lease, ports } = worker;
+    const { name, count, handoverTimeout } = this.#settings;
+    const record = JSON.stringify({ name: ports.instance, count });
+    await worker.commit(ports.txn().then(put(`${this.#prefix}workers/${lease.id}`, record, { lease })));
+    const copy = worker.follow({ prefix: this.#prefix });
+    const isCurrent = (): boolean => copy.isKnown && copy.revision >= this.#written;
+    await worker.spawn(worker.repeat(copy.changes, () => (isCurrent() ? this.#step(copy) : undefined)));
+    // The revocation of the lease releases all partitions at once.
+    const owned = [...this.#owned.values()];
+    for (const { partition } of owned) partition.stop('the worker is stopping');
+    await waitForAll(
+      worker,
+      handoverTimeout,
+      owned.map(({ running }) => running),
+    );
+    for (const { partition } of owned) partition.end('the worker has stopped');
+    traceWork('partitions.owned', name, 0);
+  }
+
+  /** Makes at most one write toward this worker's share. Returns the time until `rebalanceDelay` ends, if it waits. */
+  async #step(copy: FollowedRange): Promise<number | undefined> {
+    const { lease, ports } = this.#worker;
+    const { name, count, rebalanceDelay } = this.#settings;
+    const workers = this.#workersIn(copy);
+    const owners = this.#takeOwners(copy);
+    traceWork('partitions.owned', name, this.#owned.size);
+    const owned = [...this.#owned.values()];
+    const released = owned.filter(({ partition }) => partition.isEnded).slice(0, BATCH_OPS);
+    if (released.length > 0) return this.#release(released.map(({ partition }) => partition));
+    const { share, claims } = planFor(lease.id, workers, owners, count);
+    if (owned.length === share) {
+      this.#isSettled = true;
+      return (this.#unbalancedAt = undefined);
+    }
+    this.#unbalancedAt ??= ports.clock.now();
+    const waitMs = this.#unbalancedAt + rebalanceDelay - ports.clock.now();
+    if (this.#isSettled && waitMs > 0) return waitMs;
+    for (const surplus of owned.filter(({ partition }) => !partition.signal.aborted).slice(share))
+      void this.#handOver(surplus).then(() => copy.changes.notify());
+    return claims.length > 0 ? this.#claim(claims.slice(0, BATCH_OPS)) : undefined;
+  }
+
+  /** Returns the workers that use this worker's `count`, the newest first. */
+  #workersIn(copy: FollowedRange): readonly LeaseId[] {
+    const { name, count } = this.#settings;
+    const countOf = (kv: KeyValue | undefined): unknown => fieldsOf(kv?.text())['count'];
+    const all = [...copy.keys.values()]
+      .filter(({ key, lease }) => lease !== undefined && key.startsWith('workers/', this.#prefix.length))
+      .sort((a, b) => b.createRevision - a.createRevision);
+    const workers = all.flatMap((kv) => (countOf(kv) === count ? (kv.lease ?? []) : []));
+    if (!workers.includes(this.#worker.lease.id)) throw lost('the key of the worker was deleted');
+    const oldest = countOf(all.at(-1));
+    if (!this.#isCountChecked && oldest !== count) {
+      throw invalidArgument(
+        `count is ${count}, but the running workers of ${JSON.stringify(name)} use ${JSON.stringify(oldest)}`,
+      );
+    }
+    this.#isCountChecked = true;
+    return workers;
+  }
+
+  /** Starts and ends partitions as their keys have changed, and returns the owner of each partition. */
+  #takeOwners(copy: FollowedRange): ReadonlyMap<number, LeaseId | undefined> {
+    const { lease } = this.#worker;
+    const owners = new Map<number, LeaseId | undefined>();
+    for (let index = 0; index < this.#settings.count; index += 1) {
+      const kv = copy.keys.get(this.#keyOf(index));
+      const known = this.#owned.get(index)?.partition;
+      if (known !== undefined && known.token !== kv?.modRevision) {
+        known.end('the partition was released');
+        this.#owned.delete(index);
+      }
+      if (kv === undefined) continue;
+      owners.set(index, kv.lease);
+      if (kv.lease !== lease.id || this.#owned.has(index)) continue;
+      const partition = Object.assign(new Assignment(kv.key, kv.modRevision, lease), { index });
+      this.#owned.set(index, { partition, running: this.#work(partition) });
+    }
+    return owners;
+  }
+
+  async #work(partition: Partition): Promise<void> {
+    const { clock, random } = this.#worker.ports;
+    const { index, signal } = partition;
+    for (let failures = 1; !signal.aborted; failures += 1) {
+      try {
+        partition.assertHeld();
+        return void (await this.#body(partition));
+      } catch (error) {
+        if (!signal.aborted) this.#worker.warn(`partition ${index} failed and starts again: ${messageOf(error)}`);
+        await pause(clock, backoffMs(failures, random), signal).catch(() => undefined);
+      }
+    }
+  }
+
+  async #handOver({ partition, running }: Owned): Promise<void> {
+    const { ports, signal } = this.#worker;
+    partition.stop('the partition is moving to another worker');
+    await waitAtMost(ports.clock, this.#settings.handoverTimeout, running, signal);
+    // A stopping worker waits for all its functions itself.
+    if (!signal.aborted) partition.end('the partition was handed over');
+  }
+
+  // A failed comparison means that the local copy is outdated. The change that follows triggers the next step.
+
+  async #release(partitions: readonly Partition[]): Promise<undefined> {
+    const areOwned = partitions.map(({ index, token }) => cmp(this.#keyOf(index)).modRevision.equals(revision(token)));
+    const deletes = partitions.map(({ index }) => del(this.#keyOf(index)));
+    const result = await this.#worker.commit(
+      this.#worker.ports
+        .txn()
+        .if(...areOwned)
+        .then(...deletes),
+    );
+    if (result.ok) this.#written = result.revision;
+  }
+
+  async #claim(indexes: readonly number[]): Promise<undefined> {
+    const { lease, ports } = this.#worker;
+    const areFree = indexes.map((index) => cmp(this.#keyOf(index)).absent());
+    const puts = indexes.map((index) => put(this.#keyOf(index), '', { lease }));
+    const result = await this.#worker.commit(
+      ports
+        .txn()
+        .if(...areFree)
+        .then(...puts),
+    );
+    if (result.ok) this.#written = result.revision;
+  }
+
+  #keyOf(index: number): string {
+    return this.#keys[index] ?? '';
+  }
+}

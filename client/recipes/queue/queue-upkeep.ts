@@ -1,0 +1,129 @@
+/** The duties of a queue's oldest consumer: it requeues the jobs of dead consumers, and delayed jobs that are due. */
+import { traceWork } from '../../api/tracing.js';
+import { cmp, type Condition, del } from '../../api/txn.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import { BACK, decodeJob, FRONT, type QueueStore, type StoredJob } from './queue-store.js';
+import { BATCH_OPS, fieldsOf, type FollowedRange, lost, type Worker } from '../runtime/worker.js';
+
+/** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
+const LOSSES_MAX = 10;
+/** The delayed jobs that one transaction requeues. Each takes two operations, and is sent again with its payload. */
+const DUE_JOBS_MAX = BATCH_OPS / 2;
+const DUE_BYTES_MAX = 512 * 1024;
+/** The longest sleep until a due time, in case the members' clock is adjusted meanwhile. */
+const SLEEP_MS_MAX = 60_000;
+
+export class QueueUpkeep {
+  readonly #worker: Worker;
+  readonly #store: QueueStore;
+  readonly #consumers: FollowedRange;
+  #isOldest = false;
+  /** The revision of the consumer list for which the jobs of dead consumers were last requeued. */
+  #recoveredAt = 0;
+  /** No delayed job has a lower key, so a read skips the deleted keys before it. Undefined if there is no such job. */
+  #firstDelayed: string | undefined;
+
+  /** The worker's own key under `consumers/` must exist. */
+  constructor(worker: Worker, store: QueueStore) {
+    this.#worker = worker;
+    this.#store = store;
+    this.#consumers = worker.follow({ prefix: `${store.prefix}consumers/` });
+  }
+
+  run(): Promise<never> {
+    return this.#worker.repeat(this.#consumers.changes, () => (this.#consumers.isKnown ? this.#step() : undefined));
+  }
+
+  async #step(): Promise<number | undefined> {
+    const { keys, revision } = this.#consumers;
+    const own = keys.get(this.#consumerKey(this.#worker.lease.id));
+    if (own === undefined) throw lost('the key of the consumer was deleted');
+    if (!this.#isOldest) {
+      const isAhead = (kv: KeyValue): boolean =>
+        kv.createRevision < own.createRevision && fieldsOf(kv.text())['stopping'] === false;
+      if ([...keys.values()].some(isAhead)) return undefined;
+      this.#isOldest = true;
+      void this.#worker.spawn(this.#watchDelayed());
+    }
+    if (revision > this.#recoveredAt) await this.#recover();
+    this.#recoveredAt = revision;
+    if (this.#firstDelayed === undefined) return undefined;
+    const waitMs = this.#store.dueAt(this.#firstDelayed) - this.#store.now();
+    if (waitMs <= 0) await this.#requeueDue(this.#firstDelayed);
+    return Math.min(Math.max(0, waitMs), SLEEP_MS_MAX);
+  }
+
+  async #recover(): Promise<void> {
+    const worker = this.#worker;
+    const { kv } = worker.ports;
+    const prefix = `${this.#store.prefix}active/`;
+    const { entries } = await worker.send((options) => kv.list({ prefix }, { ...options, keysOnly: true }));
+    for (const { key } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
+      const consumer = this.#consumerKey(key.slice(prefix.length).split('/')[0] ?? '');
+      const active = this.#consumers.keys.has(consumer) ? null : await worker.send((options) => kv.get(key, options));
+      if (active === null) continue;
+      const job = decodeJob(active);
+      const losses = job.losses + 1;
+      const error =
+        job.error ?? (losses < LOSSES_MAX ? undefined : `${losses} consumers were lost while they had the job`);
+      // The consumer may be too new for the local list.
+      const isMoved = await this.#move([[active, { ...job, losses, error }]], FRONT, cmp(consumer).absent());
+      if (isMoved) traceWork('queue.jobs', this.#store.name, 1, error === undefined ? 'recovered' : 'dead');
+    }
+  }
+
+  async #watchDelayed(): Promise<void> {
+    const prefix = `${this.#store.prefix}delayed/`;
+    for await (const batch of this.#worker.ports.watch({ prefix }, { signal: this.#worker.signal })) {
+      if (batch.kind !== 'events') this.#foundDelayed(prefix);
+      else for (const event of batch.events) if (event.kind === 'put') this.#foundDelayed(event.kv.key);
+    }
+  }
+
+  #foundDelayed(key: string): void {
+    if (this.#firstDelayed !== undefined && this.#firstDelayed <= key) return;
+    this.#firstDelayed = key;
+    this.#consumers.changes.notify();
+  }
+
+  async #requeueDue(start: string): Promise<void> {
+    const store = this.#store;
+    this.#firstDelayed = undefined;
+    const range = { start, end: `${store.prefix}delayed0` };
+    const { entries } = await this.#worker.send((options) =>
+      store.ports.kv.list(range, { ...options, limit: DUE_JOBS_MAX }),
+    );
+    let bytes = 0;
+    const isDue = (kv: KeyValue): boolean => store.dueAt(kv.key) <= store.now();
+    const due = entries.filter((kv, at) => isDue(kv) && ((bytes += kv.value.length) <= DUE_BYTES_MAX || at === 0));
+    if (due.length > 0)
+      await this.#move(
+        due.map((kv) => [kv, decodeJob(kv)]),
+        BACK,
+      );
+    // The next read starts at a key that is either not due yet, or moved by now.
+    if (entries[0] !== undefined) this.#foundDelayed(entries[0].key);
+  }
+
+  /** Moves the jobs from their keys to `place`, unless one of the keys has changed. */
+  async #move(
+    jobs: readonly (readonly [KeyValue, StoredJob])[],
+    place: string,
+    ...conditions: Condition[]
+  ): Promise<boolean> {
+    const areUnchanged = jobs.map(([kv]) => cmp(kv.keyBytes).modRevision.equals(kv.modRevision));
+    const ops = jobs.flatMap(([kv, job]) => [del(kv.keyBytes), this.#store.move(job, place)]);
+    return (
+      await this.#worker.commit(
+        this.#store.ports
+          .txn()
+          .if(...conditions, ...areUnchanged)
+          .then(...ops),
+      )
+    ).ok;
+  }
+
+  #consumerKey(consumer: string): string {
+    return `${this.#store.prefix}consumers/${consumer}`;
+  }
+}

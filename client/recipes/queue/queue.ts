@@ -1,0 +1,235 @@
+import type { StandardSchema } from '../../api/standard-schema.js';
+import { addition, cmp, del, get, type Op } from '../../api/txn.js';
+import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { timeLeft } from '../../calls/waiting.js';
+import { checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
+import { CALL_OPTIONS, checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import { randomId } from '../../lib/random.js';
+import { bufferFrom } from '../../wire/bytes.js';
+import type { AddResult } from '../../wire/txn-wire.js';
+import { type Job, QueueConsumer } from './queue-consumer.js';
+import { BACK, decodeJob, PAYLOAD_BYTES_MAX, QueueStore, type StoredJob } from './queue-store.js';
+import { checkFunction, checkName, runWorker, type WorkerOptions, type WorkPorts } from '../runtime/worker.js';
+
+/** Options of `client.queue`. */
+export interface QueueOptions<Input, Output> {
+  /** The schema of the jobs, from zod, valibot or another Standard Schema library. */
+  readonly value: StandardSchema<Input, Output>;
+  /** Serializes the jobs. Default: JSON. */
+  readonly codec?: Codec;
+  /** `add` rejects with QUEUE_FULL if the queue has this many jobs, dead letters included. Default: 100,000. */
+  readonly maxDepth?: number;
+}
+
+/** Options of {@link Queue.add}. */
+export interface JobOptions {
+  /** The job is dropped while the queue has a job or dead letter with this ID. Default: a random ID. */
+  readonly id?: string;
+  /** How many milliseconds the job waits before it joins the end of the queue. Default: 0. */
+  readonly delay?: number;
+}
+
+/** Options of {@link Queue.process}. */
+export interface ProcessOptions extends WorkerOptions {
+  /** How many jobs this consumer runs at a time, up to 1,000. Default: 1. */
+  readonly concurrency?: number;
+  /** How often a job may throw before it becomes a dead letter. Default: 5. */
+  readonly attempts?: number;
+  /** The milliseconds before the first retry. Each further retry waits twice as long, up to an hour. Default: 1,000. */
+  readonly backoff?: number;
+  /** How many milliseconds a stopping consumer waits for its jobs before it aborts them. Default: 30,000. */
+  readonly stopTimeout?: number;
+}
+
+/** The numbers of a queue's jobs and consumers, all at one revision. */
+export interface QueueStats {
+  readonly ready: number;
+  /** Jobs that wait for their `delay`, or for a retry. */
+  readonly delayed: number;
+  readonly active: number;
+  readonly dead: number;
+  readonly consumers: number;
+}
+
+/** A job that has used up its attempts, or that does not match the schema. */
+export interface DeadLetter {
+  readonly id: string;
+  readonly attempts: number;
+  /** The message of the last error, cut to 500 characters. */
+  readonly error: string;
+  /** The job as its codec has stored it. */
+  readonly payload: Uint8Array;
+}
+
+const QUEUE_OPTIONS: NamesOf<QueueOptions<unknown, unknown>> = { value: true, codec: true, maxDepth: true };
+const JOB_OPTIONS: NamesOf<JobOptions> = { id: true, delay: true };
+const PROCESS_OPTIONS: NamesOf<ProcessOptions> = {
+  concurrency: true,
+  attempts: true,
+  backoff: true,
+  stopTimeout: true,
+  ttl: true,
+  releaseOnDisconnect: true,
+  signal: true,
+};
+const DEPTH_MAX = 100_000;
+const CONCURRENCY_MAX = 1_000;
+/** The longest `delay`: about ten years. */
+const DELAY_MS_MAX = 315_000_000_000;
+
+/** A work queue. Each job runs at least once, and jobs start in the order of their arrival. */
+export class Queue<Input, Output = Input> {
+  readonly #store: QueueStore;
+  readonly #values: TypedValues<Input, Output>;
+  readonly #maxDepth: number;
+
+  /** @internal */
+  constructor(ports: WorkPorts, name: string, options: QueueOptions<Input, Output>) {
+    checkName('the name of a queue', name);
+    checkOptionsStrictly('client.queue', options, QUEUE_OPTIONS);
+    checkSchema('value', options?.value);
+    const { value, codec, maxDepth = DEPTH_MAX } = options;
+    checkInteger('maxDepth', maxDepth, 1, UINT32_MAX);
+    if (!ports.isExactlyOnce) throw new QuorateError('UNSUPPORTED', { detail: 'etcd does not support queues' });
+    this.#store = new QueueStore(ports, name);
+    this.#values = new TypedValues(value, codec);
+    this.#maxDepth = maxDepth;
+  }
+
+  /**
+   * Adds a job, and returns its ID. `added` is false if the queue already has a job with that `id`.
+   *
+   * @throws QUEUE_FULL, INVALID_VALUE, or REQUEST_TOO_LARGE for a job above 256 KiB.
+   */
+  async add(
+    job: Input,
+    options: JobOptions & CallOptions = {},
+  ): Promise<{ readonly id: string; readonly added: boolean }> {
+    checkOptionsStrictly('queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS });
+    const { ports } = this.#store;
+    const { signal, timeout = ports.timeoutMs } = options;
+    const left = timeLeft(ports.clock, { signal, timeout });
+    const { id, op } = await this.#prepare(job, options, left());
+    const result = await ports.txn().then(op).commit(left());
+    return { id, added: result.ok && result.results[0].ok };
+  }
+
+  /**
+   * Validates a job, and returns an operation that adds it in a transaction. In the operation's result, `ok` is false
+   * for a duplicate `id`, and `value` is the depth of the queue.
+   *
+   * @example
+   * ```ts
+   * await client.txn().then(put('orders/17', 'paid'), await receipts.addOp({ order: 17 })).commit();
+   * ```
+   */
+  async addOp(job: Input, options: JobOptions = {}): Promise<Op<AddResult>> {
+    checkOptionsStrictly('queue.addOp', options, JOB_OPTIONS);
+    return (await this.#prepare(job, options, {})).op;
+  }
+
+  /**
+   * Calls `run` for each job that this consumer gets. A job is acknowledged when `run` returns, and retried if it throws.
+   * Resolves when `signal` or `close` has stopped the consumer.
+   *
+   * @example
+   * ```ts
+   * await receipts.process(async (job) => sendReceipt(job.value), { concurrency: 8 });
+   * ```
+   */
+  async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
+    checkFunction('the argument of queue.process', run);
+    checkOptionsStrictly('queue.process', options, PROCESS_OPTIONS);
+    const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = 30_000 } = options;
+    checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
+    checkInteger('attempts', attempts, 1);
+    checkInteger('backoff', backoff, 0);
+    checkMs('stopTimeout', stopTimeout);
+    const store = this.#store;
+    const decode = ({ id, payload }: StoredJob): Promise<Output> => this.#values.decode(payload, `job ${id}`);
+    const settings = { concurrency, attempts, backoff, stopTimeout, decode, run };
+    const spec = { ...options, name: `the consumer of the queue ${JSON.stringify(store.name)}` };
+    await runWorker(store.ports, spec, (worker) => new QueueConsumer(worker, store, settings).run());
+  }
+
+  /** Counts the jobs in each state, and the consumers. */
+  async stats(options: CallOptions = {}): Promise<QueueStats> {
+    checkOptionsStrictly('queue.stats', options, CALL_OPTIONS);
+    const { ports, prefix } = this.#store;
+    const count = (part: string): Op<{ readonly count: number }> =>
+      get({ prefix: `${prefix}${part}/` }, { countOnly: true });
+    const parts = ['ready', 'delayed', 'active', 'dead', 'consumers'].map(count);
+    const { results } = await ports
+      .txn()
+      .then(...parts)
+      .commit(options);
+    const [ready = 0, delayed = 0, active = 0, dead = 0, consumers = 0] = results.map((result) => result.count);
+    return { ready, delayed, active, dead, consumers };
+  }
+
+  /** Iterates over the dead letters, in the order of their IDs. */
+  async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter, void, undefined> {
+    checkOptionsStrictly('queue.deadLetters', options, CALL_OPTIONS);
+    const { signal, timeout } = options;
+    const prefix = `${this.#store.prefix}dead/`;
+    for await (const kv of this.#store.ports.kv.scan({ prefix }, { signal, timeout })) {
+      const { failures, losses, error = '', payload } = decodeJob(kv);
+      const [id = ''] = kv.key.slice(prefix.length).split('/');
+      yield { id, attempts: failures + losses, error, payload };
+    }
+  }
+
+  /** Puts a dead letter at the end of the queue, with all its attempts restored. Returns false if there is none. */
+  async retryDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
+    const store = this.#store;
+    return this.#replaceDeadLetter(id, options, ({ payload }) => [
+      store.move({ id, failures: 0, losses: 0, payload }, BACK),
+    ]);
+  }
+
+  /** Deletes a dead letter, which frees its ID. Returns false if there is none. */
+  async deleteDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
+    const { prefix } = this.#store;
+    return this.#replaceDeadLetter(id, options, () => [
+      del(`${prefix}ids/${id}`),
+      addition(`${prefix}depth`, -1, { min: 0 }, true),
+    ]);
+  }
+
+  async #replaceDeadLetter(
+    id: string,
+    options: CallOptions,
+    opsOf: (job: StoredJob) => readonly Op<unknown>[],
+  ): Promise<boolean> {
+    checkName('the ID of a job', id);
+    checkOptionsStrictly('a change of a dead letter', options, CALL_OPTIONS);
+    const { ports, prefix } = this.#store;
+    const left = timeLeft(ports.clock, { signal: options.signal, timeout: options.timeout ?? ports.timeoutMs });
+    const [kv] = (await ports.kv.list({ prefix: `${prefix}dead/${id}/` }, { ...left(), limit: 1 })).entries;
+    if (kv === undefined) return false;
+    const unchanged = ports.txn().if(cmp(kv.key).modRevision.equals(kv.modRevision));
+    return (await unchanged.then(del(kv.key), ...opsOf(decodeJob(kv))).commit(left())).ok;
+  }
+
+  async #prepare(
+    job: Input,
+    options: JobOptions,
+    reading: CallOptions,
+  ): Promise<{ readonly id: string; readonly op: Op<AddResult> }> {
+    const store = this.#store;
+    const { id = randomId(store.ports.random, 3), delay = 0 } = options;
+    if (options.id !== undefined) checkName('the ID of a job', id);
+    checkInteger('delay', delay, 0, DELAY_MS_MAX);
+    const payload = bufferFrom(await this.#values.encode(job));
+    if (payload.length > PAYLOAD_BYTES_MAX) {
+      const detail = `the job has ${payload.length} bytes, and the limit is ${PAYLOAD_BYTES_MAX}`;
+      throw new QuorateError('REQUEST_TOO_LARGE', { detail });
+    }
+    // Any response carries the member's time.
+    if (delay > 0 && store.ports.memberTime() === undefined) await store.ports.kv.get(store.prefix, reading);
+    const stored = { id, failures: 0, losses: 0, payload };
+    return { id, op: store.add(stored, store.placeAfter(delay), options.id !== undefined, this.#maxDepth) };
+  }
+}

@@ -1,0 +1,281 @@
+/** Keeps the key of one service instance, and its DNS record, equal to the instance's state. */
+import { isIP } from 'node:net';
+import { cmp, del, type Op, put } from '../../api/txn.js';
+import { orInvalid } from '../../api/typed-values.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { ChangeSignal } from '../../calls/change-signal.js';
+import { pause, withTimeout } from '../../calls/waiting.js';
+import { revision } from '../../core/ids.js';
+import type { DisconnectOptions } from '../../core/disconnect-options.js';
+import { checkMs, invalid } from '../../core/numbers.js';
+import { CALL_OPTIONS, checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
+import { createDeferred } from '../../lib/deferred.js';
+import { randomId } from '../../lib/random.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import { checkFunction, checkName, fieldsOf, runWorker, type Worker, type WorkPorts } from '../runtime/worker.js';
+
+/** `ready` instances get traffic. A `failing` one has failed its check, and a `draining` one is about to stop. */
+export type InstanceState = 'ready' | 'failing' | 'draining';
+
+/** Options of {@link Registry.register}. `timeout` (default: none) and `signal` apply to the first registration. */
+export interface RegisterOptions extends CallOptions, DisconnectOptions {
+  /** Identifies the instance. A new registration with the same ID replaces the older one. Default: a random ID. */
+  readonly id?: string;
+  /** Where clients reach the instance. For gRPC and DNS it must be `HOST:PORT`. */
+  readonly address: string;
+  /** Any JSON object that observers may need, such as a version or a zone. Default: `{}`. */
+  readonly metadata?: Readonly<Record<string, unknown>>;
+  /**
+   * A health check. The instance is `failing` while it returns false, throws, or takes longer than `checkInterval`. In
+   * the last case, `signal` aborts, and the next check waits until this one has ended.
+   */
+  readonly check?: (signal: AbortSignal) => unknown;
+  /** The milliseconds between two checks. Default: 5,000. */
+  readonly checkInterval?: number;
+  /** The TTL of the lease in milliseconds, which is how long a dead instance stays listed. Default: 10,000. */
+  readonly ttl?: number;
+  /** Also writes a record for CoreDNS's etcd plugin: the domain `name`, under the plugin's `path` (default: `/skydns`). */
+  readonly dns?: { readonly name: string; readonly path?: string };
+}
+
+const OPTIONS: NamesOf<RegisterOptions> = {
+  id: true,
+  address: true,
+  metadata: true,
+  check: true,
+  checkInterval: true,
+  ttl: true,
+  releaseOnDisconnect: true,
+  dns: true,
+  ...CALL_OPTIONS,
+};
+const CHECK_INTERVAL_MS = 5_000;
+/** The most bytes of an address and its metadata. Every observer holds a copy. */
+const RECORD_BYTES_MAX = 16 * 1024;
+/** How many seconds a DNS resolver may cache a record. */
+const DNS_TTL_S = 5;
+const DNS_LABEL = /^[a-z\d_-]{1,63}$/;
+
+/** An instance in a {@link Registry}. It registers again after a lost lease, until it is closed. */
+export class Registration implements AsyncDisposable {
+  readonly id: string;
+  readonly #ports: WorkPorts;
+  readonly #options: RegisterOptions;
+  readonly #name: string;
+  readonly #key: string;
+  /** The stored record without its state. `owner` distinguishes this registration from another with the same ID. */
+  readonly #record: { readonly address: string; readonly metadata: unknown; readonly owner: string };
+  readonly #dns: { readonly key: string; readonly value: string } | undefined;
+  readonly #changes: ChangeSignal;
+  readonly #ending = new AbortController();
+  #running: Promise<void> = Promise.resolve();
+  #isHealthy = true;
+  #isDraining = false;
+  #hasRegistered = false;
+  /** The store's revision just before the first write. Of two registrations with one ID, the later one has the key. */
+  #since = 0;
+  /** Resolves when the cluster next has the current state, or the registration has ended. */
+  #stored = createDeferred<void>();
+
+  /** @internal */
+  constructor(ports: WorkPorts, service: string, options: RegisterOptions) {
+    checkOptionsStrictly('registry.register', options, OPTIONS);
+    if (typeof options?.address !== 'string' || options.address === '')
+      throw invalid('address must be a text', options?.address);
+    const {
+      id = randomId(ports.random, 2),
+      address,
+      metadata = {},
+      check,
+      checkInterval = CHECK_INTERVAL_MS,
+      dns,
+    } = options;
+    checkName('the ID of an instance', id);
+    checkMs('checkInterval', checkInterval);
+    if (check !== undefined) checkFunction('check', check);
+    this.id = id;
+    this.#ports = ports;
+    this.#options = { ...options };
+    this.#name = `the instance ${JSON.stringify(id)} of ${JSON.stringify(service)}`;
+    this.#key = `registry/${service}/${id}`;
+    this.#record = { address, metadata: copyOf(address, metadata), owner: randomId(ports.random, 2) };
+    this.#dns = dns && dnsRecordOf(id, address, dns);
+    const dnsKey = `${ports.requests.namespace?.toString() ?? ''}${this.#dns?.key}`;
+    if (dns !== undefined && (!dnsKey.startsWith('/') || dnsKey.includes('//')))
+      throw invalid(
+        'for CoreDNS, the namespace and dns.path must form a key that starts with "/" and has no "//"',
+        dnsKey,
+      );
+    this.#changes = new ChangeSignal(ports.clock);
+  }
+
+  get state(): InstanceState {
+    if (this.#isDraining) return 'draining';
+    return this.#isHealthy ? 'ready' : 'failing';
+  }
+
+  /** Aborts when the registration ends permanently: with CLOSED, or with an error such as PERMISSION_DENIED. */
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  /**
+   * Takes the instance out of rotation permanently, and resolves when the cluster has stored that. Call it before the server
+   * stops accepting requests. Rejects with DEADLINE_EXCEEDED after the client's timeout, and the instance stays draining.
+   */
+  async drain(options: CallOptions = {}): Promise<void> {
+    checkOptionsStrictly('registration.drain', options, CALL_OPTIONS);
+    this.#isDraining = true;
+    this.#changes.notify();
+    await this.#untilStored({ signal: options.signal, timeout: options.timeout ?? this.#ports.timeoutMs });
+  }
+
+  /** Removes the instance. Idempotent, and never rejects: during an outage, the instance expires with its lease. */
+  close(): Promise<void> {
+    this.#ending.abort(new QuorateError('CLOSED', { detail: `${this.#name} is closed` }));
+    return this.#running;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** @internal Waits for the first check and the first write. */
+  async start(): Promise<this> {
+    const { ttl, releaseOnDisconnect, timeout, signal, check } = this.#options;
+    const checked = createDeferred<void>();
+    const spec = {
+      name: this.#name,
+      signal: this.signal,
+      takesOverKeys: true,
+      releaseOnDisconnect,
+      ...(ttl !== undefined && { ttl }),
+    };
+    this.#running = runWorker(this.#ports, spec, async (worker) => {
+      await withTimeout(this.#ports.clock, worker, checked.promise);
+      await this.#publish(worker);
+    }).then(
+      () => void this.close(),
+      (error: unknown) => {
+        if (this.#hasRegistered) this.#ports.logger.error(`${this.#name} is no longer registered: ${messageOf(error)}`);
+        this.#ending.abort(error);
+      },
+    );
+    void this.#running.then(() => this.#stored.resolve());
+    if (check === undefined) checked.resolve();
+    else void this.#runChecks(check, checked.resolve);
+    try {
+      await this.#untilStored({ timeout, signal });
+    } catch (error) {
+      void this.close();
+      throw error;
+    }
+    if (!this.#hasRegistered) throw this.signal.reason;
+    return this;
+  }
+
+  /** Also resolves when the registration has ended, because the instance then gets no traffic either. */
+  #untilStored(options: CallOptions): Promise<void> {
+    const stored = this.#stored.promise;
+    return withTimeout(this.#ports.clock, options, stored, `the state of ${this.#name} was not stored in time`);
+  }
+
+  async #runChecks(check: (signal: AbortSignal) => unknown, onChecked: () => void): Promise<void> {
+    const { clock, logger } = this.#ports;
+    const { checkInterval: timeout = CHECK_INTERVAL_MS } = this.#options;
+    const { signal } = this;
+    while (!signal.aborted && !this.#isDraining) {
+      const late = new AbortController();
+      const checking = (async () => ((await check(late.signal)) === false ? 'it returned false' : undefined))().catch(
+        messageOf,
+      );
+      const problem = await withTimeout(clock, { timeout, signal }, checking).catch(() => 'it timed out');
+      late.abort();
+      if (signal.aborted) return;
+      if (problem !== undefined && this.#isHealthy) logger.warn(`the check of ${this.#name} failed: ${problem}`);
+      this.#isHealthy = problem === undefined;
+      this.#changes.notify();
+      onChecked();
+      await Promise.all([checking, pause(clock, timeout, signal).catch(() => undefined)]);
+    }
+  }
+
+  async #publish(worker: Worker): Promise<void> {
+    const { lease } = worker;
+    const copy = worker.follow(this.#key, this.#changes);
+    let written = 0;
+    await worker.repeat(this.#changes, async () => {
+      if (!copy.isKnown || copy.revision < written) return;
+      const kv = copy.keys.get(this.#key);
+      this.#since ||= copy.revision;
+      const text = this.#textToWrite(kv, worker);
+      if (text === undefined) {
+        this.#hasRegistered = true;
+        this.#stored.resolve();
+        this.#stored = createDeferred();
+        return;
+      }
+      const ops: Op<unknown>[] = [put(this.#key, text, { lease })];
+      if (this.#dns !== undefined)
+        ops.push(this.state === 'ready' ? put(this.#dns.key, this.#dns.value, { lease }) : del(this.#dns.key));
+      const isUnchanged = cmp(this.#key).modRevision.equals(kv?.modRevision ?? revision(0));
+      const result = await worker.commit(
+        this.#ports
+          .txn()
+          .if(isUnchanged)
+          .then(...ops),
+      );
+      if (result.ok) written = result.revision;
+    });
+  }
+
+  /** Returns undefined if the key is up to date, or belongs to a newer registration with the same ID. */
+  #textToWrite(kv: KeyValue | undefined, { lease }: Worker): string | undefined {
+    const stored = fieldsOf(kv?.text());
+    const isOwn = stored['owner'] === this.#record.owner;
+    // If both began at the same revision, the one that has written the key keeps it.
+    if (kv?.lease !== undefined && !isOwn && Number(stored['since']) >= this.#since) return undefined;
+    // An operator drains an instance by adding this field.
+    if (isOwn && stored['drain'] === true) this.#isDraining = true;
+    const text = JSON.stringify({ ...this.#record, since: this.#since, state: this.state });
+    return kv?.lease === lease.id && kv.text() === text ? undefined : text;
+  }
+}
+
+/** Returns `metadata` as observers will see it. */
+function copyOf(address: string, metadata: unknown): unknown {
+  const text = orInvalid('metadata cannot be written as JSON', () => JSON.stringify(metadata) ?? '');
+  if (!text.startsWith('{')) throw invalid('metadata must be an object', metadata);
+  const bytes = Buffer.byteLength(address + text);
+  if (bytes > RECORD_BYTES_MAX)
+    throw invalidArgument(`address and metadata have ${bytes} bytes, and the limit is ${RECORD_BYTES_MAX}`);
+  return JSON.parse(text);
+}
+
+/** CoreDNS looks for `ID.api.example.org` under the key `PATH/org/example/api/ID`. */
+function dnsRecordOf(
+  id: string,
+  address: string,
+  dns: NonNullable<RegisterOptions['dns']>,
+): { key: string; value: string } {
+  checkOptionsStrictly('the dns option', dns, { name: true, path: true });
+  const { name, path = '/skydns' } = dns;
+  const domain = `${id}.${typeof name === 'string' ? name.replace(/\.$/, '') : ''}`;
+  const labels = domain.toLowerCase().split('.');
+  if (!labels.every((label) => DNS_LABEL.test(label)))
+    throw invalid('the ID and dns.name must form a domain name', domain);
+  const target = hostAndPortOf(address);
+  if (target === undefined) throw invalid('with dns, address must be HOST:PORT', address);
+  return {
+    key: [path.replace(/\/$/, ''), ...labels.reverse()].join('/'),
+    value: JSON.stringify({ ...target, ttl: DNS_TTL_S }),
+  };
+}
+
+/** Splits `HOST:PORT` or `[IPV6]:PORT`. Returns undefined for any other address. */
+export function hostAndPortOf(address: string): { readonly host: string; readonly port: number } | undefined {
+  const [, inBrackets, plain, port] = /^(?:\[(.+)\]|([\w.-]+)):(\d{1,5})$/.exec(address) ?? [];
+  const host = inBrackets !== undefined && isIP(inBrackets) === 6 ? inBrackets : plain;
+  return host === undefined || Number(port) > 65_535 ? undefined : { host, port: Number(port) };
+}

@@ -1,0 +1,184 @@
+import { createHash } from 'node:crypto';
+import { closableIterator } from '../../api/closable-iterator.js';
+import type { StandardSchema } from '../../api/standard-schema.js';
+import { traceWork } from '../../api/tracing.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { ChangeSignal } from '../../calls/change-signal.js';
+import { withTimeout } from '../../calls/waiting.js';
+import { invalid } from '../../core/numbers.js';
+import { CALL_OPTIONS, checkOptionsStrictly } from '../../core/option-names.js';
+import { isQuorateError } from '../../core/quorate-error.js';
+import { onAbort } from '../../lib/on-abort.js';
+import { Mirror } from '../data/mirror.js';
+import { type InstanceState, type RegisterOptions, Registration } from './registration.js';
+import { checkName, type WorkPorts } from '../runtime/worker.js';
+
+/** A registered instance of a service. */
+export interface Instance {
+  readonly id: string;
+  readonly address: string;
+  readonly metadata: Readonly<Record<string, unknown>>;
+  readonly state: InstanceState;
+}
+
+/** The instances of a service, ordered by ID. */
+export interface InstanceList {
+  /** The instances that may get traffic. */
+  readonly ready: readonly Instance[];
+  /** The instances that are failing or draining. */
+  readonly unavailable: readonly Instance[];
+  /** True while the client is disconnected. The lists are then the last ones that it has received. */
+  readonly stale: boolean;
+}
+
+type Stored = Omit<Instance, 'id'>;
+
+interface Listed extends Omit<InstanceList, 'stale'> {
+  /** The hash of the ID of each ready instance. */
+  readonly hashes: readonly number[];
+}
+
+/** How often `watch` checks whether the list has become stale or fresh. */
+const STALE_CHECK_MS = 500;
+const STATES: readonly unknown[] = ['ready', 'failing', 'draining'] satisfies InstanceState[];
+
+const storedInstance: StandardSchema<unknown, Stored> = {
+  '~standard': {
+    version: 1,
+    vendor: 'quorate',
+    validate(value) {
+      const { address, metadata, state, drain } = Object(value) as Stored & { readonly drain?: unknown };
+      if (typeof address !== 'string' || !STATES.includes(state)) return { issues: [{ message: 'not an instance' }] };
+      return { value: { address, metadata: { ...metadata }, state: drain === true ? 'draining' : state } };
+    },
+  },
+};
+
+/** The live instances of one service. After the first read, the client follows them and answers from memory. */
+export class Registry {
+  readonly #ports: WorkPorts;
+  readonly #service: string;
+  #mirror: Promise<Mirror<Stored>> | undefined;
+  /** The lists, until the mirror changes. */
+  #listed: Listed | undefined;
+  #turn: number;
+
+  /** @internal */
+  constructor(ports: WorkPorts, service: string) {
+    checkName('the name of a service', service);
+    this.#ports = ports;
+    this.#service = service;
+    // Clients that start together must not all begin with the same instance.
+    this.#turn = ports.random.below(2 ** 16);
+  }
+
+  /**
+   * Registers an instance, and resolves when the cluster has stored it.
+   *
+   * @example
+   * ```ts
+   * await using registration = await client.registry('api').register({ address: '10.0.0.7:8080' });
+   * ```
+   */
+  async register(options: RegisterOptions): Promise<Registration> {
+    return new Registration(this.#ports, this.#service, options).start();
+  }
+
+  /** Returns the current instances. Only the first call waits for the cluster, up to the client's timeout. */
+  async instances(options: CallOptions = {}): Promise<InstanceList> {
+    checkOptionsStrictly('registry.instances', options, CALL_OPTIONS);
+    const mirror = await this.#loaded(options);
+    const { ready, unavailable } = this.#list(mirror);
+    return { ready, unavailable, stale: mirror.stale };
+  }
+
+  /**
+   * Returns a ready instance, or undefined if there is none. Without `key`, the instances take turns. With `key`, all
+   * clients get the same instance, and a key moves only if its instance leaves or a new instance takes it over.
+   */
+  async pick(key?: string, options: CallOptions = {}): Promise<Instance | undefined> {
+    if (key !== undefined && typeof key !== 'string') throw invalid('the key of registry.pick must be a string', key);
+    checkOptionsStrictly('registry.pick', options, CALL_OPTIONS);
+    const { ready, hashes } = this.#list(await this.#loaded(options));
+    if (key === undefined) return ready[(this.#turn += 1) % ready.length];
+    // Rendezvous hashing: the instance with the highest score for the key wins.
+    const keyHash = hashOf(key);
+    const scores = hashes.map((hash) => mix(hash ^ keyHash));
+    return ready[scores.reduce((best, score, at) => (score > (scores[best] ?? 0) ? at : best), 0)];
+  }
+
+  /** Yields the instances now, and whenever they or `stale` change. A slow loop skips to the newest list. */
+  watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<InstanceList> {
+    checkOptionsStrictly('registry.watch', options, { signal: true });
+    const ending = new AbortController();
+    return closableIterator(this.#lists(ending, options.signal), () => ending.abort());
+  }
+
+  async *#lists(
+    ending: AbortController,
+    given: AbortSignal | undefined,
+  ): AsyncGenerator<InstanceList, void, undefined> {
+    const { signal } = ending;
+    const changes = new ChangeSignal(this.#ports.clock);
+    const forgets = [onAbort(given, () => ending.abort())];
+    try {
+      const mirror = await this.#loaded({ signal, timeout: Infinity });
+      forgets.push(
+        mirror.onChange(() => changes.notify()),
+        onAbort(mirror.signal, () => changes.notify()),
+      );
+      for (let last: InstanceList | undefined; !signal.aborted; ) {
+        mirror.signal.throwIfAborted();
+        const { count } = changes;
+        const { ready, unavailable } = this.#list(mirror);
+        if (last?.ready !== ready || last.stale !== mirror.stale)
+          yield (last = { ready, unavailable, stale: mirror.stale });
+        await changes.after(count, STALE_CHECK_MS, signal);
+      }
+    } catch (error) {
+      if (!signal.aborted && !isQuorateError(error, 'CLOSED')) throw error;
+    } finally {
+      for (const forget of forgets) forget();
+    }
+  }
+
+  /** After a permanent error, such as PERMISSION_DENIED, the next call tries again. */
+  #loaded({ signal, timeout = this.#ports.timeoutMs }: CallOptions): Promise<Mirror<Stored>> {
+    const forget = (): void => (this.#mirror = this.#listed = undefined);
+    this.#mirror ??= new Mirror(this.#ports, `registry/${this.#service}/`, { value: storedInstance }).start({}).then(
+      (mirror) => {
+        mirror.onChange(() => (this.#listed = undefined));
+        onAbort(mirror.signal, forget);
+        return mirror;
+      },
+      (error: unknown) => {
+        forget();
+        throw error;
+      },
+    );
+    if (this.#listed !== undefined) return this.#mirror;
+    return withTimeout(this.#ports.clock, { signal, timeout }, this.#mirror, 'the instances did not load in time');
+  }
+
+  #list(mirror: Mirror<Stored>): Listed {
+    if (this.#listed !== undefined) return this.#listed;
+    const all = [...mirror].map(([id, stored]) => ({ id, ...stored })).sort((a, b) => (a.id < b.id ? -1 : 1));
+    const ready = all.filter(({ state }) => state === 'ready');
+    const unavailable = all.filter(({ state }) => state !== 'ready');
+    traceWork('registry.instances', this.#service, ready.length);
+    const listed = { ready, unavailable, hashes: ready.map(({ id }) => hashOf(id)) };
+    if (!mirror.signal.aborted) this.#listed = listed;
+    return listed;
+  }
+}
+
+function hashOf(text: string): number {
+  return createHash('sha256').update(text).digest().readInt32BE();
+}
+
+/** Scrambles 32 bits with the final step of MurmurHash3. Clients of all releases must compute the same scores. */
+function mix(bits: number): number {
+  const once = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b);
+  const twice = Math.imul(once ^ (once >>> 13), 0xc2b2ae35);
+  return twice ^ (twice >>> 16);
+}

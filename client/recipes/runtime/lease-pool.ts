@@ -1,0 +1,164 @@
+/**
+ * Shares leases between the locks of a client, so that acquiring a lock does not also cost a lease request. Up to 900
+ * locks with the same TTL and grace period share one lease. A lease that stays unused for its TTL is revoked.
+ */
+import type { Lease, Leases } from '../../api/lease.js';
+import { withTimeout } from '../../calls/waiting.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { Timer } from '../../lib/clock.js';
+import { type RetryPorts, withRetries } from './retry.js';
+
+/** The maximum number of locks per shared lease. It stays below the cluster's limit of 1,000. */
+const USERS_MAX = 900;
+/** The maximum number of calls per client that may wait for a lease, for example during an outage. */
+const WAITING_MAX = 65_536;
+
+interface Shared {
+  /** Identifies the TTL and the grace period of `releaseOnDisconnect`. */
+  readonly key: number | string;
+  readonly ttl: number;
+  readonly granted: Promise<Lease>;
+  lease: Lease | undefined;
+  users: number;
+  /** See {@link LeaseUse.isRetired}. */
+  isRetired: boolean;
+  idle: Timer | undefined;
+}
+
+/** A reference to a shared lease, held by one lock holder, barrier participant or cron run. */
+export interface LeaseUse {
+  readonly lease: Lease;
+  /** True if a failed cleanup may have left a lock or key on the lease. It gets no new users, and is then revoked. */
+  readonly isRetired: boolean;
+  /** Drops this reference. Idempotent. If a lock or key may still be on the lease, pass false to retire the lease. */
+  end(isClean: boolean): void;
+}
+
+export class LeasePool {
+  readonly #leases: Pick<Leases, 'grant'>;
+  readonly #ports: RetryPorts;
+  readonly #byKey = new Map<Shared['key'], Shared>();
+  /** The timeout of one lease grant request. */
+  readonly #grantMs: number;
+  #waiting = 0;
+  #isClosed = false;
+
+  constructor(leases: Pick<Leases, 'grant'>, ports: RetryPorts, grantMs: number) {
+    this.#leases = leases;
+    this.#ports = ports;
+    this.#grantMs = grantMs;
+  }
+
+  /**
+   * Returns a reference to a shared lease with this TTL, retrying until the cluster grants one. Rejects with
+   * DEADLINE_EXCEEDED, CANCELED, TOO_MANY_WAITING, LEASE_LOST, LEASE_AT_RISK, or a permanent error of `Leases.grant`.
+   */
+  async take(ttl: number, timeout: number, signal: AbortSignal | undefined, grace?: number): Promise<LeaseUse> {
+    if (this.#waiting >= WAITING_MAX) {
+      throw new QuorateError('TOO_MANY_WAITING', { detail: `at most ${WAITING_MAX} calls may wait for a lease` });
+    }
+    const shared = this.#shared(ttl, grace);
+    shared.users += 1;
+    shared.idle?.cancel();
+    this.#waiting += 1;
+    try {
+      const ready = signal === undefined ? shared.lease : undefined;
+      const lease = ready ?? (await withTimeout(this.#ports.clock, { timeout, signal }, shared.granted));
+      lease.assertAlive();
+      return this.#use(shared, lease);
+    } catch (error) {
+      this.#leave(shared, true);
+      throw error;
+    } finally {
+      this.#waiting -= 1;
+    }
+  }
+
+  /** Cancels the idle timers, so that they do not keep the process alive. The client revokes the leases itself. */
+  close(): void {
+    this.#isClosed = true;
+    for (const { idle } of this.#byKey.values()) idle?.cancel();
+  }
+
+  #shared(ttl: number, grace: number | undefined): Shared {
+    const key = grace === undefined ? ttl : `${ttl} ${grace}`;
+    const known = this.#byKey.get(key);
+    if (known !== undefined && known.lease?.state !== 'lost' && known.users < USERS_MAX) return known;
+    let isAgain = false;
+    const granted = withRetries(this.#ports, {}, () => {
+      if (isAgain && shared.users === 0) {
+        this.#forget(shared);
+        throw new QuorateError('CANCELED', { outcome: 'notApplied', detail: 'no call is waiting for the lease' });
+      }
+      isAgain = true;
+      return this.#grant(ttl, grace);
+    });
+    const shared: Shared = { key, ttl, granted, lease: undefined, users: 0, isRetired: false, idle: undefined };
+    this.#byKey.set(key, shared);
+    granted.then(
+      (lease) => {
+        shared.lease = lease;
+      },
+      () => {
+        // The LeaseGrant request failed, so there is no lease to revoke and no idle timer is needed.
+        shared.isRetired = true;
+        this.#forget(shared);
+      },
+    );
+    return shared;
+  }
+
+  /** Requests a lease. One that has expired by the time it arrives counts as a timeout, so that the caller retries. */
+  async #grant(ttl: number, grace: number | undefined): Promise<Lease> {
+    try {
+      return await this.#leases.grant({
+        ttl,
+        timeout: Math.min(this.#grantMs, ttl),
+        ...(grace !== undefined && { releaseOnDisconnect: { grace } }),
+      });
+    } catch (error) {
+      if (!isQuorateError(error, 'LEASE_LOST') && !isQuorateError(error, 'LEASE_AT_RISK')) throw error;
+      throw new QuorateError('DEADLINE_EXCEEDED', {
+        detail: 'the lease expired before the response arrived',
+        cause: error,
+      });
+    }
+  }
+
+  #use(shared: Shared, lease: Lease): LeaseUse {
+    let isOver = false;
+    return {
+      lease,
+      get isRetired() {
+        return shared.isRetired;
+      },
+      end: (isClean) => {
+        if (isOver) return;
+        isOver = true;
+        this.#leave(shared, isClean);
+      },
+    };
+  }
+
+  #leave(shared: Shared, isClean: boolean): void {
+    shared.users -= 1;
+    if (!isClean) {
+      shared.isRetired = true;
+      this.#forget(shared);
+    }
+    if (shared.users > 0 || this.#isClosed) return;
+    // A lease that the pool no longer hands out cannot be reused, so revoke it without an idle period.
+    if (this.#byKey.get(shared.key) !== shared) this.#revoke(shared);
+    else shared.idle = this.#ports.clock.setTimer(() => this.#revoke(shared), shared.ttl);
+  }
+
+  #revoke(shared: Shared): void {
+    this.#forget(shared);
+    // If the revocation fails, the lease expires by itself.
+    shared.granted.then((lease) => lease.revoke()).catch(() => undefined);
+  }
+
+  #forget(shared: Shared): void {
+    if (this.#byKey.get(shared.key) === shared) this.#byKey.delete(shared.key);
+  }
+}

@@ -1,0 +1,94 @@
+import type { OptionPolicy } from '../../core/option-names.js';
+import type { Kv } from '../../api/kv.js';
+import type { Txn } from '../../api/txn.js';
+import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
+import { canceled, withLinkedSignal } from '../../calls/waiting.js';
+import { QuorateError } from '../../core/quorate-error.js';
+import type { KeyRange } from '../../wire/key-range.js';
+import type { KeyValue } from '../../wire/key-value.js';
+import type { SharedLeasePorts } from './under-lease.js';
+import type { CallOptions } from '../../calls/caller.js';
+
+/** Keeps a local copy of a key range from the batches of a watch with `initial: true`. */
+export class RangeMirror {
+  readonly #keys = new Map<string, KeyValue>();
+  #isKnown = false;
+
+  /** The current entries, by key. */
+  get keys(): ReadonlyMap<string, KeyValue> {
+    return this.#keys;
+  }
+
+  /** False while the initial snapshot, or the snapshot after a resync, is incomplete. */
+  get isKnown(): boolean {
+    return this.#isKnown;
+  }
+
+  apply(batch: WatchBatch): void {
+    switch (batch.kind) {
+      case 'resync':
+        this.#keys.clear();
+        this.#isKnown = false;
+        break;
+      case 'initial':
+        for (const kv of batch.entries) this.#keys.set(kv.key, kv);
+        break;
+      case 'synced':
+        this.#isKnown = true;
+        break;
+      case 'events':
+        for (const event of batch.events) {
+          if (event.kind === 'put') this.#keys.set(event.kv.key, event.kv);
+          else this.#keys.delete(event.key);
+        }
+        break;
+    }
+  }
+}
+
+/** The parts of the client that barriers, latches and schedules depend on. */
+export interface RecipePorts extends SharedLeasePorts, OptionPolicy {
+  readonly kv: Kv;
+  readonly txn: () => Txn;
+  readonly watch: OpenWatch;
+}
+
+/** Returns a result for the entries of a range, or undefined to keep waiting. */
+type Check<Result> = (keys: ReadonlyMap<string, KeyValue>) => Result | undefined;
+
+/**
+ * Calls `check` with the entries of the range, initially and after each batch of changes, and returns its first defined
+ * result. Survives reconnects and resyncs. Rejects with CANCELED, DEADLINE_EXCEEDED, CLOSED, or an error of the watch
+ * or of `check`.
+ */
+export async function untilRange<Result>(
+  { watch, clock }: RecipePorts,
+  range: KeyRange,
+  { timeout = Infinity, signal }: CallOptions,
+  check: Check<Result>,
+): Promise<Result> {
+  const late = new AbortController();
+  const timer = timeout === Infinity ? undefined : clock.setTimer(() => late.abort(), timeout);
+  try {
+    const result = await withLinkedSignal([signal, late.signal], (either) =>
+      found(watch(range, { initial: true, signal: either }), check),
+    );
+    if (result !== undefined) return result;
+  } finally {
+    timer?.cancel();
+  }
+  if (signal?.aborted === true) throw canceled(signal);
+  if (late.signal.aborted) throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied' });
+  throw new QuorateError('CLOSED');
+}
+
+/** Calls `check` on a local copy of the watched keys until it returns a result. Undefined if the watch ends first. */
+async function found<Result>(batches: Watch, check: Check<Result>): Promise<Result | undefined> {
+  const mirror = new RangeMirror();
+  for await (const batch of batches) {
+    mirror.apply(batch);
+    const result = mirror.isKnown ? check(mirror.keys) : undefined;
+    if (result !== undefined) return result;
+  }
+  return undefined;
+}

@@ -1,0 +1,63 @@
+/** Runs work that is valid only while a lease is alive. */
+import type { Lease } from '../../api/lease.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { pause, withLinkedSignal } from '../../calls/waiting.js';
+import { backoffMs } from '../../core/backoff.js';
+import { deadlineAfter } from '../../core/numbers.js';
+import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import type { LeasePool, LeaseUse } from './lease-pool.js';
+import type { RetryPorts } from './retry.js';
+
+/** Runs `work` with a signal that aborts when `signal` does or the lease ends. A lease's end throws LEASE_LOST. */
+export async function underLease<Result>(
+  { signal: ending }: Pick<Lease, 'signal'>,
+  signal: AbortSignal | undefined,
+  work: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await (signal === undefined ? work(ending) : withLinkedSignal([signal, ending], work));
+  } catch (error) {
+    if (ending.aborted && signal?.aborted !== true) throw ending.reason;
+    throw error;
+  }
+}
+
+export interface SharedLeasePorts extends RetryPorts {
+  readonly pool: LeasePool;
+}
+
+export interface SharedLeaseOptions extends CallOptions {
+  readonly ttl: number;
+  /** The grace period of `releaseOnDisconnect`. */
+  readonly grace?: number | undefined;
+}
+
+/**
+ * Runs `work` with a lease from the pool. If the lease is lost, as in an outage longer than its TTL, runs `work` again
+ * with a new one. Rejects with DEADLINE_EXCEEDED after `timeout`. `work`, or the object that it returns, must call
+ * `use.end`.
+ */
+export async function underSharedLease<Result>(
+  { pool, clock, random }: SharedLeasePorts,
+  { ttl, grace, timeout = Infinity, signal }: SharedLeaseOptions,
+  work: (use: LeaseUse, deadlineAt: number) => Promise<Result>,
+): Promise<Result> {
+  const deadlineAt = deadlineAfter(clock.now(), timeout);
+  for (let losses = 1; ; losses += 1) {
+    try {
+      return await work(await pool.take(ttl, deadlineAt - clock.now(), signal, grace), deadlineAt);
+    } catch (error) {
+      if (!isLoss(error)) throw error;
+      const pauseMs = backoffMs(losses, random);
+      if (clock.now() + pauseMs >= deadlineAt) {
+        throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, cause: error });
+      }
+      await pause(clock, pauseMs, signal);
+    }
+  }
+}
+
+/** Returns whether a lease or a lock under it is lost, or may have expired while the machine was suspended. */
+export function isLoss(error: unknown): boolean {
+  return (['LEASE_LOST', 'LEASE_AT_RISK', 'GRANT_LOST'] as const).some((code) => isQuorateError(error, code));
+}

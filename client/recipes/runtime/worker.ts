@@ -1,0 +1,270 @@
+/** Runs the background part of a registration, partition worker, queue consumer or feed consumer on its own lease. */
+import type { Lease, Leases } from '../../api/lease.js';
+import type { CallOptions } from '../../calls/caller.js';
+import { ChangeSignal } from '../../calls/change-signal.js';
+import { pause, waitAtMost } from '../../calls/waiting.js';
+import { backoffMs } from '../../core/backoff.js';
+import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
+import { checkMs, invalid } from '../../core/numbers.js';
+import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
+import { RangeMirror, type RecipePorts } from './range-mirror.js';
+import { withRetries } from './retry.js';
+import type { ActiveTerms } from './terms.js';
+import { isLoss } from './under-lease.js';
+import type { Logger } from '../../lib/logger.js';
+import { onAbort } from '../../lib/on-abort.js';
+import type { KeyRange, Namespace } from '../../wire/key-range.js';
+
+export interface WorkPorts extends RecipePorts {
+  readonly leases: Leases;
+  readonly requests: { readonly namespace: Namespace };
+  readonly terms: ActiveTerms;
+  readonly logger: Logger;
+  readonly timeoutMs: number;
+  /** Names this process to operators. */
+  readonly instance: string;
+  readonly isExactlyOnce: boolean;
+  readonly memberTime: () => number | undefined;
+}
+
+/** The options that `partitions.run`, `queue.process` and `feed.consume` share. */
+export interface WorkerOptions extends DisconnectOptions {
+  /** The TTL of the lease in milliseconds, which is how long a dead process keeps its work. Default: 10,000. */
+  readonly ttl?: number;
+  /** Stops the work gracefully, as `client.close` does. The call then resolves. */
+  readonly signal?: AbortSignal;
+}
+
+interface WorkerSpec extends WorkerOptions {
+  /** Identifies the worker in log messages. */
+  readonly name: string;
+  /** Lets a lost lease expire instead of revoking it, so that the next lease can take over its keys without a gap. */
+  readonly takesOverKeys?: boolean;
+}
+
+const TTL_MS = 10_000;
+const NAME_BYTES_MAX = 128;
+/** The wait before a write that an alarm has blocked is sent again. */
+export const ALARM_PAUSE_MS = 5_000;
+/** The most operations in one transaction. It is well below the default of `--max-txn-ops`. */
+export const BATCH_OPS = 32;
+
+/** A local copy of a key range. `changes` is notified whenever the copy has advanced. */
+export class FollowedRange extends RangeMirror {
+  revision = 0;
+
+  constructor(readonly changes: ChangeSignal) {
+    super();
+  }
+}
+
+/** The period of one lease. It ends when the work is stopped, the lease is lost, or a background task fails. */
+export class Worker {
+  readonly ports: WorkPorts;
+  readonly lease: Lease;
+  readonly #name: string;
+  readonly #ending = new AbortController();
+
+  constructor(ports: WorkPorts, lease: Lease, name: string) {
+    this.ports = ports;
+    this.lease = lease;
+    this.#name = name;
+  }
+
+  /** Aborts when the period ends, with the reason. */
+  get signal(): AbortSignal {
+    return this.#ending.signal;
+  }
+
+  end(reason: unknown): void {
+    this.#ending.abort(reason);
+  }
+
+  /** Runs `task` beside the main work. If it fails, the period ends. */
+  spawn(task: Promise<unknown>): Promise<unknown> {
+    return task.catch((error: unknown) => this.end(error));
+  }
+
+  warn(message: string): void {
+    this.ports.logger.warn(`${this.#name}: ${message}`);
+  }
+
+  /** See `sendUntilDone`. */
+  send<Result>(request: (options: CallOptions) => Promise<Result>, signal = this.signal): Promise<Result> {
+    return sendUntilDone(this.ports, this.#name, signal, request);
+  }
+
+  /** Repeats `attempt` while the cluster refuses it for an alarm or a full heap, until the period ends. */
+  outlastAlarms<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    return outlastAlarms(this.ports, this.#name, this.signal, attempt);
+  }
+
+  commit<Result>(txn: { commit(options: CallOptions): Promise<Result> }, signal = this.signal): Promise<Result> {
+    return this.send((options) => txn.commit(options), signal);
+  }
+
+  /** Follows `range` until the period ends. */
+  follow(range: KeyRange, changes = new ChangeSignal(this.ports.clock)): FollowedRange {
+    const copy = new FollowedRange(changes);
+    const read = async (): Promise<void> => {
+      for await (const batch of this.ports.watch(range, { initial: true, signal: this.signal })) {
+        copy.apply(batch);
+        if (!copy.isKnown) continue;
+        copy.revision = batch.revision;
+        changes.notify();
+      }
+    };
+    void this.spawn(read());
+    return copy;
+  }
+
+  /**
+   * Calls `step` now and after each change, until the period ends, and then rejects with the reason. `step` may return
+   * the most milliseconds to wait for a change.
+   */
+  async repeat(changes: ChangeSignal, step: () => Promise<number | void> | number | void): Promise<never> {
+    for (;;) {
+      this.signal.throwIfAborted();
+      const { count } = changes;
+      await changes.after(count, (await step()) ?? Infinity, this.signal);
+    }
+  }
+}
+
+/**
+ * Runs `work` with a lease, and again with a new lease after each loss. Resolves when `spec.signal` or the client's
+ * `close` has stopped the work, and rejects with any other error that ends it.
+ */
+export async function runWorker(
+  ports: WorkPorts,
+  spec: WorkerSpec,
+  work: (worker: Worker) => Promise<unknown>,
+): Promise<void> {
+  const { ttl = TTL_MS, signal } = spec;
+  checkMs('ttl', ttl);
+  graceOf(spec);
+  ports.terms.assertOpen();
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort(new QuorateError('CLOSED', { detail: `${spec.name} is stopping` }));
+  const forget = onAbort(signal, stop);
+  try {
+    await ports.terms.track({ stop }, runPeriods(ports, { ...spec, ttl, signal: stopping.signal }, work));
+  } finally {
+    forget();
+  }
+}
+
+async function runPeriods(
+  ports: WorkPorts,
+  {
+    name,
+    ttl,
+    signal,
+    takesOverKeys,
+    releaseOnDisconnect,
+  }: WorkerSpec & Required<Pick<WorkerOptions, 'ttl' | 'signal'>>,
+  work: (worker: Worker) => Promise<unknown>,
+): Promise<void> {
+  const { clock, leases, logger, random } = ports;
+  const timeout = Math.min(ports.timeoutMs, ttl);
+  // If the revocation fails, the lease expires by itself.
+  const revoke = async (ended: Lease | undefined): Promise<void> => ended?.revoke({ timeout }).catch(() => undefined);
+  let lease: Lease | undefined;
+  for (let losses = 1; !signal.aborted; losses += 1) {
+    try {
+      const lost = lease;
+      lease = await sendUntilDone(ports, name, signal, () =>
+        leases.grant({ ttl, releaseOnDisconnect, timeout, signal }),
+      );
+      // The cluster is reachable again. It may have kept the lost lease, whose keys would delay the new period.
+      if (takesOverKeys !== true) await revoke(lost);
+      await runPeriod(new Worker(ports, lease, name), signal, work);
+    } catch (error) {
+      if (signal.aborted) break;
+      if (!isLoss(error) && !isQuorateError(error, 'LEASE_NOT_FOUND')) {
+        await revoke(lease);
+        throw error;
+      }
+      logger.warn(`${name} starts again: ${messageOf(error)}`);
+      if (lease?.signal.aborted === false) await revoke(lease);
+      await pause(clock, backoffMs(losses, random), signal).catch(() => undefined);
+    }
+  }
+  await revoke(lease);
+}
+
+/** Rejects with the first reason for the end of the period. */
+async function runPeriod(
+  worker: Worker,
+  stop: AbortSignal,
+  work: (worker: Worker) => Promise<unknown>,
+): Promise<never> {
+  const forgets = [stop, worker.lease.signal].map((signal) => onAbort(signal, () => worker.end(signal.reason)));
+  await worker.spawn(work(worker));
+  for (const forget of forgets) forget();
+  throw worker.signal.reason;
+}
+
+/** Sends an idempotent request until it succeeds, through outages and alarms. Rejects when `signal` aborts. */
+function sendUntilDone<Result>(
+  ports: WorkPorts,
+  name: string,
+  signal: AbortSignal,
+  request: (options: CallOptions) => Promise<Result>,
+): Promise<Result> {
+  return outlastAlarms(ports, name, signal, () => withRetries(ports, { signal, retriesAll: true }, request));
+}
+
+async function outlastAlarms<Result>(
+  ports: WorkPorts,
+  name: string,
+  signal: AbortSignal,
+  attempt: () => Promise<Result>,
+): Promise<Result> {
+  for (;;) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (signal.aborted) throw signal.reason;
+      if (!isQuorateError(error, 'NO_SPACE') && !isQuorateError(error, 'CORRUPT')) throw error;
+      ports.logger.warn(`${name} waits for an alarm to be cleared: ${messageOf(error)}`);
+      await pause(ports.clock, ALARM_PAUSE_MS, signal).catch(() => undefined);
+    }
+  }
+}
+
+/** Waits for functions of the application, but no longer than `timeout` or the lease. */
+export async function waitForAll(
+  { ports, lease }: Worker,
+  timeout: number,
+  running: Iterable<Promise<unknown>>,
+): Promise<void> {
+  await waitAtMost(ports.clock, timeout, Promise.allSettled(running), lease.signal);
+}
+
+/** Returns the error that makes a worker start again with a new lease. */
+export function lost(detail: string): QuorateError {
+  return new QuorateError('GRANT_LOST', { detail });
+}
+
+/** Whether `name` can be one segment of a key. */
+export function isName(name: unknown): name is string {
+  return typeof name === 'string' && /^[^/\p{Surrogate}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES_MAX;
+}
+
+export function checkName(what: string, name: unknown): void {
+  if (!isName(name)) throw invalid(`${what} must be a text of 1 to ${NAME_BYTES_MAX} bytes without "/"`, name);
+}
+
+export function checkFunction(what: string, value: unknown): void {
+  if (typeof value !== 'function') throw invalid(`${what} must be a function`, value);
+}
+
+/** Returns the fields of a stored JSON object, or none if `text` is something else. */
+export function fieldsOf(text: string | undefined): Readonly<Record<string, unknown>> {
+  try {
+    return Object(JSON.parse(text ?? '{}')) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}

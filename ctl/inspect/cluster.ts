@@ -1,0 +1,123 @@
+/** A command's access to the cluster: an admin client, which connects even without a leader, and full SDK clients. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Admin, type AdminClient, type Client, connect, createAdmin } from '@quorate/client';
+import { failureOf } from '../core/failure.js';
+import type { Host } from '../core/host.js';
+import type { Settings } from '../settings/settings.js';
+import { type Target, targetOf } from './target.js';
+
+/** How long an exiting command waits for the cluster to acknowledge that its clients have closed. */
+const CLOSE_MS = 2_000;
+const RETRY_PAUSE_MS = 500;
+const ignore = (): void => undefined;
+const SILENT = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
+export interface ClientOptions {
+  /** The prefix of the client's keys and locks. Default: the namespace of the command. */
+  readonly namespace?: string | undefined;
+  /** Aborts connecting. Default: the signal of the command. */
+  readonly signal?: AbortSignal;
+}
+
+/** What the views of ctl/inspect and ctl/inspect/doctor need. The web console provides it inside a member. */
+export interface ClusterAccess extends Pick<Cluster, 'admin' | 'namespace' | 'client' | 'release'> {
+  readonly target: Pick<Target, 'memberTimeoutMs'>;
+  /** Missing in the web console, which cannot dial other members. */
+  readonly adminFor?: Cluster['adminFor'];
+}
+
+export class Cluster {
+  readonly admin: Admin;
+  readonly target: Target;
+  /** The value of `--namespace`, or an empty string. */
+  readonly namespace: string;
+  readonly #signal: AbortSignal;
+  readonly #host: Host;
+  readonly #admins = new Map<string, AdminClient>();
+  readonly #clients = new Set<Promise<Client>>();
+
+  private constructor(target: Target, host: Host, signal: AbortSignal, namespace: string) {
+    this.namespace = namespace;
+    this.target = target;
+    this.#signal = signal;
+    this.#host = host;
+    this.admin = this.#adminNamed('main', target.addresses, target.auth);
+    signal.addEventListener('abort', () => this.#closeAdmins(), { once: true });
+  }
+
+  static async open(settings: Settings, host: Host, signal: AbortSignal, namespace = ''): Promise<Cluster> {
+    return new Cluster(await targetOf(settings, host), host, signal, namespace);
+  }
+
+  /** Returns an admin client for the given addresses. It is closed when the command ends or is interrupted. */
+  adminFor(addresses: readonly string[], { isAnonymous = false }: { readonly isAnonymous?: boolean } = {}): Admin {
+    return this.#adminNamed(
+      `${isAnonymous} ${addresses.join()}`,
+      addresses,
+      isAnonymous ? undefined : this.target.auth,
+    );
+  }
+
+  /** Reuses the client of `key`, so that `--watch` does not accumulate connections. */
+  #adminNamed(key: string, addresses: readonly string[], auth: Target['auth']): Admin {
+    const { tls, timeoutMs: timeout } = this.target;
+    const admin =
+      this.#admins.get(key) ??
+      createAdmin(addresses, { timeout, logger: SILENT, ...(tls && { tls }), ...(auth && { auth }) });
+    this.#admins.set(key, admin);
+    if (this.#signal.aborted) admin.close();
+    return admin;
+  }
+
+  /** Connects a new client, which is closed when the command ends. */
+  client({ namespace = this.namespace, signal = this.#signal }: ClientOptions = {}): Promise<Client> {
+    const { addresses, tls, auth, timeoutMs } = this.target;
+    const printLine = (text: string): void => this.#host.printError(`quoratectl: ${text}\n`);
+    const client = connect(addresses, {
+      name: 'quoratectl',
+      timeout: timeoutMs,
+      connectTimeout: timeoutMs,
+      signal,
+      logger: { ...SILENT, warn: printLine, error: printLine },
+      ...(tls !== undefined && { tls }),
+      ...(auth !== undefined && { auth }),
+      ...(namespace !== '' && { namespace }),
+    });
+    this.#clients.add(client);
+    return client;
+  }
+
+  /**
+   * Connects a client for a long-running command. While the cluster is unavailable, it retries until `giveUpAt`, a
+   * `performance.now()` value.
+   */
+  async clientWithRetry(signal: AbortSignal, giveUpAt = Infinity): Promise<Client> {
+    for (let failures = 0; ; failures += 1) {
+      try {
+        return await this.client({ signal });
+      } catch (error) {
+        const { exit, message } = failureOf(error);
+        if (signal.aborted || exit !== 'unavailable' || performance.now() >= giveUpAt) throw error;
+        if (failures === 0) this.#host.printError(`quoratectl: waiting for the cluster: ${message}\n`);
+      }
+      await delay(RETRY_PAUSE_MS, undefined, { signal });
+    }
+  }
+
+  /** Closes a client before the command ends, so that `--watch` does not accumulate connections. */
+  async release(client: Promise<Client>): Promise<void> {
+    this.#clients.delete(client);
+    await (await client).close({ timeout: CLOSE_MS });
+  }
+
+  async close(): Promise<void> {
+    const clients = await Promise.allSettled(this.#clients);
+    const open = clients.flatMap((client) => (client.status === 'fulfilled' ? [client.value] : []));
+    await Promise.all(open.map((client) => client.close({ timeout: CLOSE_MS })));
+    this.#closeAdmins();
+  }
+
+  #closeAdmins(): void {
+    for (const admin of this.#admins.values()) admin.close();
+  }
+}

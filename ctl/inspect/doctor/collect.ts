@@ -1,0 +1,59 @@
+/** Collects the data for a diagnosis. It works without a leader. */
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { findDeadlocks } from '../deadlocks.js';
+import { type Queue, readContendedQueues, describeClient } from '../grants.js';
+import type { ClusterAccess } from '../cluster.js';
+import { parseLeaseId, readRenewals } from '../leases.js';
+import { queryMembers } from './query-members.js';
+import { isReachable, type HeldLease, leaderOf, type MemberView, type ClusterView } from './cluster-view.js';
+
+/** Maximum number of contended locks whose lease is checked, starting with the longest queues. */
+const LEASES_MAX = 50;
+
+/** `query` returns the state of the members. Default: each member is queried at its client URL. */
+export async function collectClusterView(cluster: ClusterAccess, query = queryMembers): Promise<ClusterView> {
+  const collectedAt = Date.now();
+  const { members, endpoints } = await query(cluster);
+  const isQuorate = members.some(({ report }) => report !== undefined);
+  // If the read fails, for example for lack of permissions, the lock checks are skipped.
+  const queues = isQuorate ? await readContendedQueues(cluster.admin).catch(() => []) : [];
+  const leases = await heldLeases(cluster, members, queues);
+  return { collectedAt, members, endpoints, queues, deadlocks: findDeadlocks(queues), leases };
+}
+
+/** Returns the leases of contended locks. It queries the leader, because only the leader knows the remaining TTLs. */
+async function heldLeases(
+  { admin, target }: ClusterAccess,
+  members: readonly MemberView[],
+  queues: readonly Queue[],
+): Promise<readonly HeldLease[]> {
+  const leader = leaderOf(members);
+  const waitedFor = queues
+    .filter(({ waitingCount, granted }) => waitingCount > 0 && granted.length > 0)
+    .toSorted((a, b) => b.waitingCount - a.waitingCount)
+    .slice(0, LEASES_MAX);
+  if (leader === undefined || !isReachable(leader) || waitedFor.length === 0) return [];
+  const addresses = members
+    .filter((member) => isReachable(member) && member.relay === undefined)
+    .map(({ address }) => address);
+  const ids = waitedFor.flatMap(({ granted }) => granted.map(({ lease }) => lease));
+  const renewals = await readRenewals(admin, ids, addresses);
+  const found = waitedFor.map(async (queue): Promise<readonly HeldLease[]> => {
+    const [holder] = queue.granted;
+    if (holder === undefined || holder.isBar) return [];
+    const request = { ID: parseLeaseId('a lease', holder.lease), keys: false };
+    // If the leader cannot be dialed, another member forwards the query to it.
+    const options = {
+      endpoint: leader.relay === undefined ? leader.address : addresses[0],
+      timeout: target.memberTimeoutMs,
+    };
+    const { response: answer } = await admin.rpc.read(LeaseDefinition, 'leaseTimeToLive', request, options);
+    if (answer.TTL < 0n) return [];
+    const [remainingMs, grantedMs] = [Number(answer.TTL) * 1_000, Number(answer.grantedTTL) * 1_000];
+    return [
+      { queue, who: describeClient(holder), remainingMs, grantedMs, caller: renewals.get(holder.lease)?.caller ?? '' },
+    ];
+  });
+  const settled = await Promise.allSettled(found);
+  return settled.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+}

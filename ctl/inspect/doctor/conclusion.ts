@@ -1,0 +1,37 @@
+/** Runs all checks, and summarizes their findings in one sentence. */
+import { formatDuration } from '../../core/duration.js';
+import { pluralize } from '../../output/text.js';
+import { clusterFindings } from './clusters.js';
+import type { Finding, Level } from './finding.js';
+import { loadFindings } from './load.js';
+import { lockFindings } from './locks.js';
+import { isReachable, leaderOf, type ClusterView } from './cluster-view.js';
+import { resourceFindings } from './resources.js';
+import { quorumFindings } from './quorum.js';
+
+const levels: readonly Level[] = ['critical', 'warning', 'hint'];
+
+/** Returns the findings of all checks, the most severe first. */
+export function findingsOf(view: ClusterView): readonly Finding[] {
+  const checks = [clusterFindings, quorumFindings, resourceFindings, loadFindings, lockFindings];
+  const findings = checks.flatMap((check) => check(view));
+  return findings.toSorted((a, b) => levels.indexOf(a.level) - levels.indexOf(b.level));
+}
+
+export function conclusionOf(view: ClusterView, findings: readonly Finding[]): string {
+  const [worst] = findings;
+  if (worst?.level === 'critical') return `CRITICAL: ${worst.headline ?? worst.what}`;
+  const warnings = findings.filter(({ level }) => level === 'warning').length;
+  const state = warnings === 0 ? 'Healthy' : `Working, with ${pluralize(warnings, 'warning')}`;
+  return `${state}: ${summaryOf(view)}`;
+}
+
+function summaryOf({ members, collectedAt }: ClusterView): string {
+  const leader = leaderOf(members);
+  const reachable = members.filter(isReachable).length;
+  const count = `${reachable} of ${pluralize(members.length, 'member')} reachable`;
+  if (leader === undefined) return `${count}, no leader`;
+  const since = leader.events.findLast(({ kind }) => kind === 'leader-known')?.wallTimeMs;
+  const forMs = since === undefined ? undefined : Math.max(0, collectedAt - since);
+  return `${count}, ${leader.name} ${forMs === undefined ? 'is the leader' : `has been the leader for ${formatDuration(forMs)}`}`;
+}

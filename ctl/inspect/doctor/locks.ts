@@ -1,0 +1,63 @@
+/** Lock checks: deadlocks, holders that stopped renewing their lease, and locks that are held for a long time. */
+import { deadlockText } from '../deadlocks.js';
+import { describeClient } from '../grants.js';
+import { formatDuration } from '../../core/duration.js';
+import { pluralize, shellWord } from '../../output/text.js';
+import type { Finding } from './finding.js';
+import type { HeldLease, ClusterView } from './cluster-view.js';
+
+const HOUR_MS = 3_600_000;
+/** A lease with less than this fraction of its TTL left is overdue, because clients renew after a third of the TTL. */
+const OVERDUE_SHARE = 0.5;
+
+export function lockFindings({ queues, deadlocks, leases }: ClusterView): readonly Finding[] {
+  return [
+    ...deadlocks.map(
+      (deadlock): Finding => ({
+        level: 'warning',
+        code: 'waiting-circle',
+        what: `possible deadlock: ${deadlockText(deadlock)}`,
+        effect: 'these clients wait forever, unless one of them times out or releases its lock',
+        advice: `release one of the locks with ${deadlock.map(forceText).join(' or ')}, and make the programs acquire their locks together with multiLock`,
+      }),
+    ),
+    ...leases.filter(isOverdue).map(stuckHolder),
+    ...queues
+      // It is normal for election candidates and the standby consumers of a feed to wait for a long time.
+      .filter(({ kind }) => kind !== 'election' && kind !== 'feed')
+      .filter(({ waitingCount, granted: [holder] }) => waitingCount > 0 && (holder?.ageMs ?? 0) > HOUR_MS)
+      .map(
+        ({ kind, name, waitingCount, granted: [holder] }): Finding => ({
+          level: 'warning',
+          code: 'long-hold',
+          what: `${kind} ${name} has been held for ${formatDuration(holder?.ageMs ?? 0)} by ${holder && describeClient(holder)}, and has ${pluralize(waitingCount, 'waiter')}`,
+          effect: 'the waiters are blocked',
+          advice: `check the holder; \`quoratectl locks show ${shellWord(name)}\` shows details`,
+        }),
+      ),
+  ];
+}
+
+function isOverdue({ remainingMs, grantedMs }: HeldLease): boolean {
+  return remainingMs < grantedMs * OVERDUE_SHARE;
+}
+
+function forceText({ name, token }: { readonly name: string; readonly token: number }): string {
+  return `\`quoratectl locks force ${shellWord(name)} --token ${token}\``;
+}
+
+function stuckHolder({ queue, who, remainingMs, grantedMs, caller }: HeldLease): Finding {
+  const { kind, name, waitingCount, granted } = queue;
+  const ending =
+    kind === 'election'
+      ? `\`quoratectl elections resign ${shellWord(name)}\``
+      : forceText({ name, token: granted[0]?.token ?? 0 });
+  const client = caller === '' ? ',' : `, a client at ${caller},`;
+  return {
+    level: 'warning',
+    code: 'holder-stuck',
+    what: `the holder of ${kind} ${name}, ${who}${client} has not renewed its lease for ${formatDuration(grantedMs - remainingMs)}: it is stopped, overloaded or disconnected`,
+    effect: `${pluralize(waitingCount, 'waiter')} blocked; the lock is released in ${formatDuration(remainingMs)}, unless the holder recovers`,
+    advice: `check that process, or release the lock with ${ending}`,
+  };
+}

@@ -1,0 +1,155 @@
+/** Availability checks: a missing leader, unreachable members and broken peer links. */
+import type { PeerReport } from '@quorate/client';
+import { formatDuration } from '../../core/duration.js';
+import { pluralize } from '../../output/text.js';
+import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
+import { isReachable, leaderOf, quorumSize, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
+import { SILENCE_MS } from './relay.js';
+
+/** The code of the finding that lists the running members whose client URLs cannot be dialed. */
+export const UNDIALABLE = 'client-urls-unreachable';
+
+export function quorumFindings({ members }: ClusterView): readonly Finding[] {
+  const leader = leaderOf(members);
+  const silent = members.filter((member) => !isReachable(member));
+  return [
+    ...(leader === undefined ? [leaderless(members)] : silent.map((member) => missing(member, members))),
+    ...members.flatMap((member) => (member.report?.peers ?? []).map((peer) => brokenLink(member, peer, members))),
+    ...(leader === undefined ? [] : members.map(cutOff)),
+    undialable(members),
+  ].filter((finding) => finding !== undefined);
+}
+
+/** Matches the warning in which a member explains why it has no leader. The server must keep this wording. */
+const NO_LEADER_WARNING = /^there has been no leader/;
+
+function leaderless(members: readonly MemberView[]): Finding {
+  const voters = votersOf(members);
+  const reachable = voters.filter(isReachable);
+  const needed = quorumSize(members);
+  const absent = members.filter((member) => !isReachable(member));
+  const learning = members.filter((member) => member.isLearner && isReachable(member));
+  const sinceMs = Math.max(0, ...reachable.map(({ report }) => report?.leaderSilenceMs ?? 0));
+  const since = sinceMs === 0 ? '' : ` for ${formatDuration(sinceMs)}`;
+  const votes = `${reachable.length} of ${pluralize(voters.length, 'voter')} reachable, and an election needs ${needed}`;
+  const who = absent.map(({ name, problem }) => `${name} (${problem})`).join('; ');
+  const [reported = ''] = reachable.flatMap(({ name, report }) => {
+    const words = report?.warnings.find((warning) => NO_LEADER_WARNING.test(warning));
+    return words === undefined ? [] : [`${name} reports: ${words}`];
+  });
+  const isShort = reachable.length < needed;
+  return {
+    level: 'critical',
+    code: 'no-leader',
+    headline: `the cluster has no leader${since}`,
+    what: isShort
+      ? `no leader${since}: ${votes}. Missing: ${who}`
+      : `no leader${since}, with ${votes}. ${reported}`.trimEnd(),
+    effect: 'writes, linearizable reads and locks are blocked until a leader is elected; no committed write is lost',
+    advice: isShort
+      ? `start the missing members. If their data is permanently lost, ${recoveryAdvice([...reachable, ...learning])}`
+      : 'an election takes a second or two; if it takes longer, check the network between the members, and their disks',
+  };
+}
+
+/**
+ * Recommends the member with the newest log for `--force-new-cluster`, because the others may lack committed writes.
+ * Learners are candidates too, and the first member wins a tie.
+ */
+function recoveryAdvice(reachable: readonly MemberView[]): string {
+  const [newest, ...others] = reachable
+    .filter(({ report }) => report !== undefined)
+    .toSorted(
+      (a, b) => lastOf(b, 'lastTerm') - lastOf(a, 'lastTerm') || lastOf(b, 'lastIndex') - lastOf(a, 'lastIndex'),
+    );
+  if (newest === undefined) return 'recover from one member with --force-new-cluster';
+  const how = 'start it once with --force-new-cluster';
+  return others.length === 0
+    ? `recover from ${newest.name}: ${how}`
+    : `recover from ${newest.name}, which has the newest log of the reachable members: stop all members, and ${how}`;
+}
+
+function lastOf({ report }: MemberView, field: 'lastTerm' | 'lastIndex'): number {
+  return report?.[field] ?? 0;
+}
+
+function missing(member: MemberView, members: readonly MemberView[]): Finding {
+  const { id, name, problem, isLearner } = member;
+  const seen = members.flatMap(({ report, name: by }) => {
+    const peer = report?.peers.find((one) => one.id === id);
+    return peer === undefined ? [] : [{ by, ...peer }];
+  });
+  const connectedPeer = seen.find(({ isConnected, silenceMs }) => isConnected && silenceMs < SILENCE_MS);
+  const silenceMs = Math.max(0, ...seen.map((peer) => peer.silenceMs));
+  const since =
+    connectedPeer === undefined && silenceMs > 0
+      ? `, and its peers have had no message from it for ${formatDuration(silenceMs)}`
+      : '';
+  const peerText = connectedPeer === undefined ? since : `, although ${connectedPeer.by} is connected to it`;
+  const spare = votersOf(members).filter(isReachable).length - quorumSize(members);
+  const isExpired = /expired/i.test(problem ?? '');
+  return {
+    level: 'warning',
+    code: isExpired ? 'certificate-expired' : 'member-silent',
+    what: `${name} is unreachable: ${problem}${peerText}`,
+    effect: isLearner
+      ? 'it is a learner, so the quorum is not affected'
+      : spare > 0
+        ? `the cluster is available, and tolerates ${pluralize(spare, 'more failure')}`
+        : 'the cluster is available, but loses its quorum if another voter fails',
+    advice: adviceFor(id, isExpired, connectedPeer !== undefined),
+  };
+}
+
+function adviceFor(id: string, isExpired: boolean, hasConnectedPeer: boolean): string {
+  if (isExpired) return CERTIFICATE_ADVICE;
+  return hasConnectedPeer
+    ? 'the member is running: check its client port, and the network between it and this machine'
+    : `check its log, and start it. If its disk is lost: \`quoratectl members replace ${id}\`. To remove it permanently: \`quoratectl members remove ${id}\``;
+}
+
+/** Reports a member that is not connected to its peer, although both are reachable from here. */
+function brokenLink(member: MemberView, peer: PeerReport, members: readonly MemberView[]): Finding | undefined {
+  const { id, isConnected, silenceMs, problem } = peer;
+  const other = members.find((one) => one.id === id);
+  if (isConnected || other === undefined || !isReachable(other)) return undefined;
+  const since = silenceMs === 0 ? '' : ` for ${formatDuration(silenceMs)}`;
+  const state = (member.relay ?? other.relay) === undefined ? 'reachable from here' : 'running';
+  return {
+    level: 'warning',
+    code: 'link-broken',
+    what: `${member.name} has not reached ${other.name}${since}, although both are ${state}${problem === '' ? '' : `: ${problem}`}`,
+    effect: 'a member that cannot reach the leader cannot serve writes or linearizable reads',
+    advice: 'check the network between them, their peer ports and their certificates',
+  };
+}
+
+/** Reports a member that knows no leader. Called only when the cluster has a leader. */
+function cutOff({ name, report }: MemberView): Finding | undefined {
+  if (report === undefined || report.leader !== undefined) return undefined;
+  const words = report.warnings.find((warning) => NO_LEADER_WARNING.test(warning));
+  return {
+    level: 'warning',
+    code: 'member-cut-off',
+    what: `${name} has no leader, although the other members have one${words === undefined ? '' : `. It reports: ${words}`}`,
+    effect: 'clients of this member wait, or fail over to another member',
+    advice: 'check the network between this member and its peers',
+  };
+}
+
+function undialable(members: readonly MemberView[]): Finding | undefined {
+  const relayed = members.flatMap(({ relay, ...member }) => (relay === undefined ? [] : [{ ...member, ...relay }]));
+  if (relayed.length === 0) return undefined;
+  const list = relayed.map(({ name, address, problem }) => `${name} at ${address} (${problem})`).join('; ');
+  const by = [...new Set(relayed.map((member) => member.by))].join(', ');
+  const bare = relayed.filter(({ report }) => report === undefined).map(({ name }) => name);
+  const gaps = bare.length === 0 ? '' : `, without details for ${bare.join(', ')}: older releases cannot relay them`;
+  return {
+    level: 'hint',
+    code: UNDIALABLE,
+    what: `the advertised client URLs of running members cannot be reached from here: ${list}. Their state comes through ${by}${gaps}`,
+    effect: 'clients on this machine cannot fail over to these URLs',
+    advice:
+      'nothing, if you connect through a port-forward or a load balancer. Otherwise check --advertise-client-urls, the network, and the names in the certificates',
+  };
+}

@@ -1,0 +1,133 @@
+/** Checks certificates, clocks, versions, voters and the members' own warnings. */
+import { formatDuration } from '../../core/duration.js';
+import { pluralize } from '../../output/text.js';
+import { type Finding, CERTIFICATE_ADVICE } from './finding.js';
+import { isReachable, type MemberView, type ClusterView, votersOf } from './cluster-view.js';
+import { SECOND_CLUSTER } from './clusters.js';
+import { SPACE_WARNINGS, spaceFindings } from './space.js';
+
+const MINUTE_MS = 60_000;
+const DAY_MS = 86_400_000;
+const CERTIFICATE_DAYS = 30;
+/** The clock offset between two members from which `doctor` warns. */
+const CLOCKS_MS = 500;
+/** How long after a member's removal `doctor` still reports it. */
+const REMOVED_MS = 3_600_000;
+
+export function resourceFindings({ members, collectedAt }: ClusterView): readonly Finding[] {
+  return [
+    ...spaceFindings(members),
+    ...members.map((member) => certificate(member, collectedAt)),
+    clocks(members),
+    versions(members),
+    votes(members),
+    ...removals(members, collectedAt),
+    ...ownWarnings(members),
+  ].filter((finding) => finding !== undefined);
+}
+
+function certificate({ name, report }: MemberView, collectedAt: number): Finding | undefined {
+  if (report === undefined || report.certificateEndsMs === 0) return undefined;
+  const leftMs = report.certificateEndsMs - collectedAt;
+  if (leftMs > CERTIFICATE_DAYS * DAY_MS) return undefined;
+  const isOver = leftMs <= 0;
+  return {
+    level: isOver ? 'critical' : 'warning',
+    code: isOver ? 'certificate-expired' : 'certificate-ends',
+    what: isOver
+      ? `the certificate of ${name} expired ${formatDuration(-leftMs)} ago`
+      : `the certificate of ${name} expires in ${formatDuration(leftMs)}`,
+    effect: `clients or peers ${isOver ? '' : 'will then '}refuse to connect to this member`,
+    advice: CERTIFICATE_ADVICE,
+  };
+}
+
+function clocks(members: readonly MemberView[]): Finding | undefined {
+  const known = members.flatMap(({ name, clock }) => (clock === undefined ? [] : [{ name, ...clock }]));
+  const sorted = known.toSorted((a, b) => a.aheadMs - b.aheadMs);
+  const [first, last] = [sorted[0], sorted.at(-1)];
+  if (first === undefined || last === undefined) return undefined;
+  const apartMs = last.aheadMs - first.aheadMs - last.errorMs - first.errorMs;
+  if (apartMs < CLOCKS_MS) return undefined;
+  return {
+    level: 'warning',
+    code: 'clocks-apart',
+    what: `the clock of ${last.name} is at least ${formatDuration(apartMs)} ahead of the clock of ${first.name}`,
+    effect: 'schedules may run late; locks and leases are not affected',
+    advice: 'synchronize both clocks with NTP',
+  };
+}
+
+function versions(members: readonly MemberView[]): Finding | undefined {
+  const found = namesBy(members, ({ report }) => (report === undefined ? [] : [report.version]));
+  if (found.size < 2) return undefined;
+  const shown = [...found].map(([version, names]) => `${version} (${names.join(', ')})`);
+  return {
+    level: 'hint',
+    code: 'mixed-releases',
+    what: `the members run different versions: ${shown.join(', ')}`,
+    effect: 'new features stay disabled until all members are upgraded',
+    advice: 'finish the upgrade',
+  };
+}
+
+function votes(members: readonly MemberView[]): Finding | undefined {
+  const count = votersOf(members).length;
+  if (count % 2 === 1 || !members.every(isReachable)) return undefined;
+  return {
+    level: 'hint',
+    code: 'even-voters',
+    what: `the cluster has ${count} voters`,
+    effect: `it tolerates no more failures (${count / 2 - 1}) than a cluster of ${count - 1}, and every write needs a larger quorum`,
+    advice: `add a member, or remove one`,
+  };
+}
+
+/** Reports recently removed members. The operator may not know of the removal, or that no replacement was added. */
+function removals(members: readonly MemberView[], collectedAt: number): readonly Finding[] {
+  const changes = members.flatMap(({ events }) => events.filter(({ kind }) => kind === 'member-changed'));
+  const joinedAt = Math.max(
+    0,
+    ...changes.filter(({ text }) => text.includes(' has joined the cluster')).map(({ wallTimeMs }) => wallTimeMs),
+  );
+  const reported = changes
+    .filter(({ text }) => text.endsWith(' was removed from the cluster'))
+    .filter(({ wallTimeMs }) => collectedAt - wallTimeMs < REMOVED_MS);
+  const latest = new Map(reported.map(({ text, wallTimeMs }) => [text, wallTimeMs]));
+  const voters = votersOf(members).length;
+  return [...latest].map(([text, at]) => ({
+    level: 'hint',
+    code: 'member-removed',
+    what: `${text} ${agoText(collectedAt - at)}`,
+    effect: `${voters === 1 ? '1 voter is' : `${voters} voters are`} left: the cluster tolerates ${pluralize(Math.floor((voters - 1) / 2), 'failure')}`,
+    advice: joinedAt >= at ? '' : 'to add a replacement: `quoratectl members add URL`',
+  }));
+}
+
+function agoText(ms: number): string {
+  return ms < MINUTE_MS ? 'just now' : `${formatDuration(ms - (ms % MINUTE_MS))} ago`;
+}
+
+/** Member warnings that are not repeated, because other checks report the same problem in more detail. */
+const COVERED = [/^there has been no leader/, SECOND_CLUSTER, ...SPACE_WARNINGS];
+
+function ownWarnings(members: readonly MemberView[]): readonly Finding[] {
+  return [...namesBy(members, ({ report, status }) => report?.warnings ?? status?.warnings ?? [])]
+    .filter(([text]) => !COVERED.some((words) => words.test(text)))
+    .map(([text, names]) => ({
+      level: 'warning',
+      code: 'member-warns',
+      what: `${names.join(', ')}: ${text}`,
+      effect: '',
+      advice: '',
+    }));
+}
+
+/** Groups the names of the members by each text that `textsOf` returns for them. */
+function namesBy(members: readonly MemberView[], textsOf: (member: MemberView) => readonly string[]) {
+  const names = new Map<string, string[]>();
+  for (const member of members) {
+    for (const text of textsOf(member)) names.set(text, [...(names.get(text) ?? []), member.name]);
+  }
+  return names;
+}

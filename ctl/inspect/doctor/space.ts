@@ -1,0 +1,153 @@
+/** Checks alarms, the members' quota, disk and memory, the retention of history, and the number of sessions. */
+import { formatDuration } from '../../core/duration.js';
+import { formatSize } from '../../output/text.js';
+import type { MemberView } from './cluster-view.js';
+import type { Finding } from './finding.js';
+
+type Report = NonNullable<MemberView['report']>;
+
+/** The used fraction from which `doctor` warns. At 1, the member raises the NOSPACE alarm or refuses new sessions. */
+const FULL_SHARE = 0.75;
+/** Releases up to 0.2.0 raise the alarm at this fraction of the heap limit, or earlier. */
+const HEAP_FULL = 0.8;
+
+/** Match a member's warnings about its space. The server must keep this wording. */
+const MEMORY_WARNING = /^(\d+) bytes of memory are taken, the limit is (\d+)/;
+const DISK_WARNING = /^the disk (?:has (\d+) bytes left, and at (\d+)|takes only (\d+) more files)/;
+export const SPACE_WARNINGS = [/^keys and history take/, MEMORY_WARNING, DISK_WARNING];
+
+const SPACE_ADVICE =
+  'delete keys, drain queues and their dead letters (`quoratectl queues list`), or add space. ' +
+  'With a quota but no --auto-compaction-retention, or with --pressure-compaction=false, also compact the history';
+
+export function spaceFindings(members: readonly MemberView[]): readonly Finding[] {
+  const found = alarms(members);
+  return [
+    ...found.map(({ finding }) => finding),
+    // Members with a NOSPACE alarm are skipped, because the alarm's finding includes their space details.
+    ...members.filter(({ id }) => !found.some((alarm) => alarm.isSpace && alarm.id === id)).flatMap(space),
+    shortHistory(members),
+    manySessions(members),
+  ].filter((finding) => finding !== undefined);
+}
+
+interface Alarm {
+  readonly finding: Finding;
+  readonly isSpace: boolean;
+  /** The ID of the member that raised the alarm. */
+  readonly id: string | undefined;
+}
+
+/** Extracts the alarms from `status.errors`, where every member lists all of them as `memberID:123 alarm:NOSPACE`. */
+function alarms(members: readonly MemberView[]): readonly Alarm[] {
+  const errors = members.flatMap(({ status }) => status?.errors ?? []);
+  return [...new Set(errors)]
+    .filter((error) => !/no leader/.test(error))
+    .map((error): Alarm => {
+      const id = /memberID:(\d+)/.exec(error)?.[1] ?? '0';
+      const member = members.find((one) => BigInt(`0x${one.id}`) === BigInt(id));
+      const isSpace = /nospace/i.test(error);
+      const noSpace = `${member?.name ?? 'a member'} has no space left`;
+      const details = member === undefined ? [] : space(member).map(({ what }) => what);
+      const finding: Finding = {
+        level: 'critical',
+        code: isSpace ? 'no-space' : 'alarm',
+        ...(isSpace && { headline: noSpace }),
+        what: isSpace ? [noSpace, ...details].join('; ') : `there is an alarm: ${error.trim()}`,
+        effect: isSpace
+          ? 'the cluster refuses puts; reads, deletes, leases, locks and acknowledgements of jobs still work'
+          : 'the cluster may refuse writes',
+        advice: isSpace
+          ? `${SPACE_ADVICE}. The alarm clears by itself below 90 % (for a disk, 50 %)`
+          : 'check the log of the member that raised the alarm',
+      };
+      return { finding, isSpace, id: member?.id };
+    });
+}
+
+function space({ name, report }: MemberView): readonly Finding[] {
+  if (report === undefined) return [];
+  const uses = report.space.length > 0 ? report.space : usesOfOldRelease(report);
+  const found = uses
+    .filter(({ usedRatio, reclaimableRatio }) => usedRatio - reclaimableRatio >= FULL_SHARE || usedRatio >= 1)
+    .map(({ resource, usedRatio }) => `the ${resource} of ${name} ${useText(resource, usedRatio, report)}`);
+  // A disk that other programs fill is worth a warning long before the member needs its free space.
+  const { diskBytes, diskFreeBytes } = report;
+  if (diskFreeBytes < diskBytes * (1 - FULL_SHARE) && !found.some((what) => what.startsWith('the disk')))
+    found.push(`the disk of ${name} has only ${formatSize(diskFreeBytes)} of ${formatSize(diskBytes)} free`);
+  return found.map((what) => ({
+    level: 'warning',
+    code: 'little-space',
+    what,
+    effect: 'when it is full, the cluster refuses puts',
+    advice: SPACE_ADVICE,
+  }));
+}
+
+/** Releases up to 0.2.0 report their memory and disk only in warnings. */
+function usesOfOldRelease(report: Report): Report['space'] {
+  const [taken = 0, limit = 1] = numbersOf(MEMORY_WARNING, report);
+  const [free = 1, needed = 0, files] = numbersOf(DISK_WARNING, report);
+  return Object.entries({
+    quota: report.quotaBytes === 0 ? 0 : report.quotaUsedBytes / report.quotaBytes,
+    disk: files === undefined ? needed / Math.max(free, 1) : 1,
+    memory: taken / limit / HEAP_FULL,
+  }).map(([resource, usedRatio]) => ({ resource, usedRatio, reclaimableRatio: 0 }));
+}
+
+function useText(resource: string, usedRatio: number, report: Report): string {
+  const full = `is ${Math.floor(usedRatio * 100)} % full`;
+  if (resource === 'quota') return `${full}: ${formatSize(report.quotaUsedBytes)} of ${formatSize(report.quotaBytes)}`;
+  const [first, second = 0, files] = numbersOf(resource === 'disk' ? DISK_WARNING : MEMORY_WARNING, report);
+  if (files !== undefined) return `has only ${files} free inodes`;
+  if (first === undefined) return full;
+  return resource === 'disk'
+    ? `${full}: ${formatSize(first)} are free, and the member needs ${formatSize(second)}`
+    : `${full}, counting the reserves for deletes and requests: it holds ${formatSize(first)}, and its heap limit (--max-old-space-size) is ${formatSize(second)}`;
+}
+
+/** Returns the numbers in the member's warning that matches `pattern`. */
+function numbersOf(pattern: RegExp, { warnings }: Report): readonly (number | undefined)[] {
+  const match = warnings.map((warning) => pattern.exec(warning)).find((found) => found !== null) ?? [];
+  return match.slice(1).map((digits: string | undefined) => (digits === undefined ? undefined : Number(digits)));
+}
+
+/** Returns the effective and the configured retention, or undefined if no member reports them. */
+function retentionOf(members: readonly MemberView[]): Pick<Report, 'historyMs' | 'retentionMs'> | undefined {
+  const reports = members.flatMap(({ report }) => (report === undefined || report.space.length === 0 ? [] : [report]));
+  const most = (figure: 'historyMs' | 'retentionMs'): number => Math.max(...reports.map((report) => report[figure]));
+  return reports.length === 0 ? undefined : { historyMs: most('historyMs'), retentionMs: most('retentionMs') };
+}
+
+/** Describes how far the history reaches back, or returns undefined if no member reports that. */
+export function retentionText(members: readonly MemberView[]): string | undefined {
+  const { historyMs, retentionMs = 0 } = retentionOf(members) ?? {};
+  if (historyMs === undefined) return undefined;
+  return `${formatDuration(historyMs)}${retentionMs > 0 ? `, and the configured retention is ${formatDuration(retentionMs)}` : ''}`;
+}
+
+function shortHistory(members: readonly MemberView[]): Finding | undefined {
+  const { historyMs = 0, retentionMs = 0 } = retentionOf(members) ?? {};
+  const isPressed = members.some(({ report }) => (report?.pressureCompactions ?? 0) > 0);
+  if (!isPressed || (retentionMs > 0 && historyMs >= retentionMs)) return undefined;
+  const [fullest] = members.flatMap(({ report }) => report?.space ?? []).toSorted((a, b) => b.usedRatio - a.usedRatio);
+  return {
+    level: retentionMs > 0 ? 'warning' : 'hint',
+    code: 'short-history',
+    what: `history is compacted to free space: it reaches back ${retentionText(members)}`,
+    effect: 'a watch or feed that is further behind must load its keys again',
+    advice: `to keep more history, give the members more ${fullest?.resource ?? 'space'}`,
+  };
+}
+
+function manySessions(members: readonly MemberView[]): Finding | undefined {
+  const used = Math.max(...members.map(({ report }) => report?.sessionsUsedRatio ?? 0));
+  if (used < FULL_SHARE) return undefined;
+  return {
+    level: 'warning',
+    code: 'many-sessions',
+    what: `${Math.floor(used * 100)} % of the possible client sessions are in use`,
+    effect: 'at 100 %, new clients cannot connect',
+    advice: 'close or reuse clients, and upgrade all members: older releases keep a closed session for 5 minutes',
+  };
+}

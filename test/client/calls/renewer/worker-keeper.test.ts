@@ -1,0 +1,33 @@
+/** Tests what the main thread knows about its leases, independently of the renewer thread. */
+import { afterAll, describe, expect, it } from 'vitest';
+import { Leases } from '../../../../client/api/lease.js';
+import type { Caller } from '../../../../client/calls/caller.js';
+import { systemClock } from '../../../../client/lib/clock.js';
+import { silentLogger } from '../../../../client/lib/logger.js';
+import { WorkerKeeper } from '../../../../client/calls/renewer/worker-keeper.js';
+
+describe('leases that a thread renews', () => {
+  const keeper = new WorkerKeeper(
+    { addresses: ['127.0.0.1:1'], tls: undefined, auth: undefined, proxy: undefined },
+    {},
+    systemClock,
+    silentLogger,
+  );
+  afterAll(() => keeper.close());
+
+  it('are told lost when their grant took longer than they live', async () => {
+    const end = performance.now() + 30;
+    const call = async (): Promise<unknown> => {
+      while (performance.now() < end);
+      return { id: 7n, ttlMs: 20, revision: 1, clusterId: '' };
+    };
+    const leases = new Leases(
+      { call } as unknown as Caller,
+      undefined as never,
+      keeper,
+      { clock: systemClock, logger: silentLogger },
+      () => undefined,
+    );
+    await expect(leases.grant({ ttl: 20 })).rejects.toMatchObject({ code: 'LEASE_LOST' });
+  });
+});

@@ -1,0 +1,324 @@
+/** Tests the order of operations in `fenced` and `fencedRedis`, with fake connections that record their calls. */
+import { createPool } from 'mysql2';
+import { Client } from 'pg';
+import { describe, expect, it } from 'vitest';
+import {
+  type Claim,
+  createFences,
+  fenced,
+  fencedRedis,
+  type RedisCommand,
+} from '../../../../client/integrations/fence/index.js';
+import { QuorateError } from '../../../../client/index.js';
+
+/** Records every call and injects the configured failures. */
+class Trace {
+  readonly events: string[] = [];
+  readonly #fails: string | undefined;
+  readonly #failure: Error;
+
+  constructor(fails?: string, failure: Error = new Error(`${fails} failed`)) {
+    this.#fails = fails;
+    this.#failure = failure;
+  }
+
+  note(event: string): void {
+    this.events.push(event);
+    if (event === this.#fails) throw this.#failure;
+  }
+
+  claim(token = 5, name = 'n'): Claim {
+    return { name, grant: { token, assertHeld: () => this.note('assertHeld') } };
+  }
+}
+
+class PgFake {
+  readonly trace: Trace;
+
+  constructor(trace: Trace) {
+    this.trace = trace;
+  }
+
+  async connect(): Promise<this> {
+    this.trace.note('connect');
+    return this;
+  }
+
+  async query(text: string): Promise<{ rows: readonly unknown[]; command: string }> {
+    const words = text.split(';').map((statement) => statement.trim().split(/\s/)[0] ?? '');
+    for (const word of words) this.trace.note(word);
+    return { rows: [{}], command: words.at(-1) ?? '' };
+  }
+
+  on(): void {}
+  removeListener(): void {}
+
+  release(destroy = false): void {
+    this.trace.note(destroy ? 'destroy' : 'release');
+  }
+}
+
+class MysqlFake {
+  readonly trace: Trace;
+
+  constructor(trace: Trace) {
+    this.trace = trace;
+  }
+
+  async getConnection(): Promise<this> {
+    this.trace.note('connect');
+    return this;
+  }
+
+  async query({ sql }: { sql: string }): Promise<[unknown, unknown]> {
+    this.trace.note(sql.split(' ').slice(0, 1).join(' '));
+    return [{ affectedRows: 1 }, []];
+  }
+
+  release(): void {
+    this.trace.note('release');
+  }
+
+  destroy(): void {
+    this.trace.note('destroy');
+  }
+}
+
+const nothing = async (): Promise<void> => undefined;
+const body = (trace: Trace) => async (): Promise<string> => {
+  trace.note('body');
+  return 'result';
+};
+
+describe('a fenced transaction', () => {
+  it('asserts before it takes a connection, claims before the body, and asserts before COMMIT (PostgreSQL)', async () => {
+    const trace = new Trace();
+    expect(await fenced(new PgFake(trace), trace.claim(), body(trace))).toBe('result');
+    const before = ['assertHeld', 'connect', 'assertHeld', 'BEGIN', 'SAVEPOINT', 'INSERT'];
+    expect(trace.events).toEqual([...before, 'body', 'assertHeld', 'RELEASE', 'COMMIT', 'release']);
+  });
+
+  it('does the same, and makes sure that the transaction is still there (MySQL)', async () => {
+    const trace = new Trace();
+    expect(await fenced(new MysqlFake(trace), trace.claim(), body(trace))).toBe('result');
+    const before = ['assertHeld', 'connect', 'assertHeld', 'SET', 'START', 'INSERT', 'UPDATE', 'SAVEPOINT'];
+    expect(trace.events).toEqual([...before, 'body', 'RELEASE', 'assertHeld', 'COMMIT', 'SET', 'release']);
+  });
+
+  it.each([
+    { fails: 'BEGIN', rest: ['ROLLBACK', 'release'] },
+    { fails: 'INSERT', rest: ['ROLLBACK', 'release'] },
+    { fails: 'body', rest: ['ROLLBACK', 'release'] },
+    { fails: 'connect', rest: [] },
+  ])('throws what $fails threw, and never commits', async ({ fails, rest }) => {
+    const trace = new Trace(fails);
+    await expect(fenced(new PgFake(trace), trace.claim(), body(trace))).rejects.toThrow(`${fails} failed`);
+    expect(trace.events.slice(trace.events.indexOf(fails) + 1)).toEqual(rest);
+  });
+
+  it('claims anew after a conflict, for as long as the grant is held', async () => {
+    const trace = new Trace();
+    const pool = new PgFake(trace);
+    const conflict = Object.assign(new Error('could not serialize access'), { code: '40001' });
+    const query = pool.query.bind(pool);
+    let conflicts = 2;
+    pool.query = async (text) => {
+      const answer = await query(text);
+      if (trace.events.at(-1) === 'INSERT' && conflicts-- > 0) throw conflict;
+      return answer;
+    };
+    expect(await fenced(pool, trace.claim(), body(trace))).toBe('result');
+    const attempt = ['assertHeld', 'BEGIN', 'SAVEPOINT', 'INSERT', 'ROLLBACK'];
+    expect(trace.events.slice(2, 13)).toEqual([...attempt, ...attempt, 'assertHeld']);
+    conflicts = Infinity;
+    await expect(fenced(pool, trace.claim(), body(trace))).rejects.toBe(conflict);
+    expect(trace.events.slice(-2)).toEqual(['ROLLBACK', 'release']);
+  });
+
+  it('sends nothing when the grant is lost', async () => {
+    const trace = new Trace('assertHeld', new QuorateError('GRANT_LOST'));
+    await expect(fenced(new PgFake(trace), trace.claim(), body(trace))).rejects.toThrow('GRANT_LOST');
+    expect(trace.events).toEqual(['assertHeld']);
+  });
+
+  it('gives a connection back as it was when the grant is lost before the transaction (MySQL)', async () => {
+    const trace = new Trace();
+    let asked = 0;
+    const assertHeld = (): void => {
+      asked += 1;
+      if (asked === 2) throw new QuorateError('GRANT_LOST');
+    };
+    const late = fenced(new MysqlFake(trace), { name: 'n', grant: { token: 5, assertHeld } }, body(trace));
+    await expect(late).rejects.toThrow('GRANT_LOST');
+    expect(trace.events).toEqual(['connect', 'ROLLBACK', 'release']);
+  });
+
+  it('refuses a prepared statement that comes after its body (MySQL)', async () => {
+    const trace = new Trace();
+    const connection = Object.assign(new MysqlFake(trace), {
+      prepare: async () => ({ execute: async () => trace.note('execute'), close: () => trace.note('close') }),
+    });
+    let late = (): Promise<void> => Promise.resolve();
+    await fenced({ getConnection: async () => connection }, trace.claim(), async (tx) => {
+      const statement = await tx.prepare();
+      await statement.execute();
+      late = () => statement.execute();
+    });
+    await expect(late()).rejects.toMatchObject({ code: 'CLOSED' });
+    expect(trace.events.filter((event) => event === 'execute')).toHaveLength(1);
+  });
+
+  it.each([
+    { given: 'a client of pg', pool: new Client({ host: '127.0.0.1', port: 1 }) },
+    { given: 'a pool of mysql2 with callbacks', pool: createPool({ host: '127.0.0.1', port: 1 }) },
+    { given: 'a connection of mysql2/promise', pool: { connect: nothing, beginTransaction: nothing } },
+  ])('asks $given for nothing, which is no pool that it can use', async ({ pool }) => {
+    const trace = new Trace();
+    const refusal = { code: 'INVALID_ARGUMENT', detail: 'a fence needs a pool of pg or of mysql2/promise' };
+    await expect(fenced(pool as never, trace.claim(), body(trace))).rejects.toMatchObject(refusal);
+    await expect(createFences(pool as never)).rejects.toMatchObject(refusal);
+    expect(trace.events).toEqual([]);
+  });
+
+  it('closes a connection that cannot roll back', async () => {
+    const trace = new Trace('ROLLBACK');
+    const failing = fenced(new PgFake(trace), trace.claim(), () => Promise.reject(new Error('of the body')));
+    await expect(failing).rejects.toThrow('of the body');
+    expect(trace.events.slice(-2)).toEqual(['ROLLBACK', 'destroy']);
+  });
+
+  const failure = (facts: object): Error => Object.assign(new Error('COMMIT failed'), facts);
+  it.each([
+    { name: 'a broken connection', error: failure({ code: 'ECONNRESET' }), code: 'OUTCOME_UNKNOWN' },
+    { name: 'an error without a state', error: failure({}), code: 'OUTCOME_UNKNOWN' },
+    { name: 'a shutdown', error: failure({ code: '57P01' }), code: 'OUTCOME_UNKNOWN' },
+    { name: 'a database that does not know', error: failure({ code: '40003' }), code: 'OUTCOME_UNKNOWN' },
+    { name: 'a conflict', error: failure({ code: '40001' }), code: 'ROLLED_BACK' },
+    { name: 'a late constraint', error: failure({ code: '23505' }), code: 'ROLLED_BACK' },
+    {
+      name: 'a conflict in MySQL',
+      error: failure({ code: 'ER_LOCK_DEADLOCK', sqlState: '40001' }),
+      code: 'ROLLED_BACK',
+    },
+  ])('tells of $name at COMMIT as $code, and closes the connection', async ({ error, code }) => {
+    const trace = new Trace('COMMIT', error);
+    const outcome = code === 'ROLLED_BACK' ? 'notApplied' : 'unknown';
+    const late = fenced(new PgFake(trace), trace.claim(), body(trace));
+    await expect(late).rejects.toMatchObject({ code, outcome, retryable: false, cause: error });
+    expect(trace.events.at(-1)).toBe('destroy');
+  });
+
+  it.each([
+    { what: 'no name', name: '', token: 1 },
+    { what: 'a name of 256 bytes', name: 'ü'.repeat(128), token: 1 },
+    { what: 'half a character', name: 'a\ud800', token: 1 },
+    { what: 'NUL', name: 'a\0', token: 1 },
+    { what: 'token 0', name: 'n', token: 0 },
+    { what: 'half a token', name: 'n', token: 1.5 },
+    { what: 'a token that is no longer exact', name: 'n', token: 2 ** 53 },
+  ])('refuses $what and sends nothing', async ({ name, token }) => {
+    const trace = new Trace();
+    const refused = fenced(new PgFake(trace), trace.claim(token, name), body(trace));
+    await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
+    await expect(fencedRedis(new RedisFake(trace, [1]), trace.claim(token, name), [])).rejects.toThrow(
+      'INVALID_ARGUMENT',
+    );
+    expect(trace.events).toEqual([]);
+  });
+
+  it('takes a name of 255 bytes', async () => {
+    const trace = new Trace();
+    expect(await fenced(new PgFake(trace), trace.claim(1, 'a'.repeat(255)), body(trace))).toBe('result');
+  });
+});
+
+class RedisFake {
+  readonly #trace: Trace;
+  readonly #reply: readonly unknown[];
+
+  constructor(trace: Trace, reply: readonly unknown[]) {
+    this.#trace = trace;
+    this.#reply = reply;
+  }
+
+  async sendCommand(args: (string | Buffer)[]): Promise<unknown> {
+    this.#trace.note([args[0], ...args.slice(2)].join(' '));
+    return this.#reply;
+  }
+}
+
+describe('fenced commands of Redis', () => {
+  it('assert, then go as one script, with every key where a cluster looks for it', async () => {
+    const trace = new Trace();
+    const commands = [['SET', 'k', 'v'] as const, ['DEL', 'l'] as const];
+    expect(await fencedRedis(new RedisFake(trace, [1, 'OK', 1]), trace.claim(), commands)).toEqual(['OK', 1]);
+    expect(trace.events).toEqual(['assertHeld', 'EVAL 3 fence:n k l 5 fence:n 2 SET v 1 DEL']);
+  });
+
+  it.each([
+    { replies: [0], code: 'FENCED' },
+    { replies: ['0'], code: 'FENCED' },
+  ])('are refused by $replies', async ({ replies, code }) => {
+    const trace = new Trace();
+    await expect(fencedRedis(new RedisFake(trace, replies), trace.claim(), [])).rejects.toMatchObject({ code });
+  });
+
+  it('read numbers that come as text', async () => {
+    const trace = new Trace();
+    expect(await fencedRedis(new RedisFake(trace, ['1', '7']), trace.claim(), [['INCR', 'k']])).toEqual(['7']);
+  });
+
+  it('go by the name in lower case to ioredis, which before 5.9 finds keys by that alone', async () => {
+    const told: string[] = [];
+    const call = async (command: string): Promise<unknown> => {
+      told.push(command);
+      return [1];
+    };
+    await fencedRedis({ call }, new Trace().claim(), []);
+    expect(told).toEqual(['eval']);
+  });
+
+  it('go to the node of the mark in a cluster, and to the master that sentinels know', async () => {
+    const told: unknown[] = [];
+    const reply = async (...parameters: readonly unknown[]): Promise<unknown> => {
+      told.push(parameters.slice(0, -2));
+      return [1];
+    };
+    const cluster = {
+      sendCommand: (key: string, isReadonly: boolean, args: unknown[], options?: undefined) =>
+        reply(key, isReadonly, args, options),
+    };
+    const sentinel = {
+      sendCommand: (isReadonly: boolean, args: unknown[], options?: undefined) => reply(isReadonly, args, options),
+    };
+    for (const redis of [cluster, sentinel]) await fencedRedis(redis, new Trace().claim(), []);
+    expect(told).toEqual([['fence:n', false], [false]]);
+  });
+
+  it.each([
+    { what: 'a command of 7,998 arguments', lengths: [7_998], detail: /at most 7997 .* this SADD has 7998/ },
+    { what: 'more than 100,000 words', lengths: Array<number>(13).fill(7_997), detail: /at most 100000 .* these have/ },
+  ])('are refused for $what, and nothing is sent', async ({ lengths, detail }) => {
+    const redis = { call: (): never => expect.unreachable() };
+    const commands = lengths.map((length): RedisCommand => ['SADD', 'k', ...Array<string>(length).fill('m')]);
+    const refused = fencedRedis(redis, new Trace().claim(), commands);
+    await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', detail: expect.stringMatching(detail) });
+  });
+
+  it('take numbers from JavaScript, and refuse what is no word before anything is sent', async () => {
+    const trace = new Trace();
+    const set = (value: unknown): readonly RedisCommand[] => [['SET', 'k', value as string]];
+    await fencedRedis(new RedisFake(trace, [1, 'OK']), trace.claim(), set(7));
+    expect(trace.events).toEqual(['assertHeld', 'EVAL 2 fence:n k 5 fence:n 2 SET 7']);
+    for (const value of [undefined, null, {}]) {
+      const refused = fencedRedis(new RedisFake(trace, [1]), trace.claim(), set(value));
+      await expect(refused).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
+    }
+    expect(trace.events).toHaveLength(2);
+  });
+
+  it('do not take silence for success', async () => {
+    const silent = { sendCommand: async () => undefined };
+    await expect(fencedRedis(silent, new Trace().claim(), [])).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  });
+});

@@ -1,0 +1,318 @@
+/** Tests fencing against PostgreSQL. CI runs 30 seeds; QUORATE_FENCE_SEEDS=500 is the full run. */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { Connection, Pool, PoolConfig, Submittable } from 'pg';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { createFeedCursors, createFences, fenced, postgresSink } from '../../../../client/integrations/fence/index.js';
+import { createDeferred } from '../../../../client/lib/deferred.js';
+import { connect, del, type FeedSink, put, QuorateError } from '../../../../client/index.js';
+import { startServer } from '../../../../server/index.js';
+import { applyBatch, CREATE_COPY, readCopy, readDeliveries } from '../../recipes/feed/postgres-copy.js';
+import { requireDatabase, useDatabase } from './databases.js';
+import { createRegisters, openPool, openRegister } from './postgres-register.js';
+import { losesNothing, losesNothingAtOnce, unheld } from './two-holders.js';
+
+/** Opens a cursor as `pg-cursor` does. After the first row, the connection is blocked until the cursor closes. */
+function openCursor(text: string, onRow: () => void): Submittable {
+  const ignore = (): void => undefined;
+  const cursor = {
+    submit(connection: Connection) {
+      connection.parse({ name: '', text, types: [] }, true);
+      connection.bind({}, true);
+      connection.execute({ rows: '1' }, true);
+      connection.flush();
+    },
+    handleDataRow: onRow,
+    handlePortalSuspended: ignore,
+    handleError: ignore,
+  };
+  return cursor;
+}
+
+describe.skipIf(!requireDatabase('postgres'))('the fence of PostgreSQL', () => {
+  const port = useDatabase('postgres');
+  const pools: Pool[] = [];
+  const open = (config: PoolConfig = {}): Pool => {
+    const opened = openPool(port(), config);
+    pools.push(opened);
+    return opened;
+  };
+  let pool: Pool;
+
+  beforeAll(async () => {
+    pool = open();
+    await createRegisters(pool);
+    await createFences(pool);
+    await pool.query('CREATE TABLE twins (id int PRIMARY KEY DEFERRABLE INITIALLY DEFERRED)');
+  });
+  afterAll(() => Promise.all(pools.map((one) => one.end())));
+
+  losesNothing(() => openRegister(pool));
+  losesNothingAtOnce(() => openRegister(pool));
+
+  describe.each(['repeatable read', 'serializable'])('when transactions are %s', (level) => {
+    let isolated: Pool;
+    beforeAll(() => {
+      isolated = open({ options: `-c default_transaction_isolation=${level.replace(' ', '\\ ')}` });
+    });
+    losesNothingAtOnce(() => openRegister(isolated));
+
+    it('keeps claims waiting for each other, and fails none', async () => {
+      const register = await openRegister(isolated);
+      // As in a service, concurrent requests all claim with the same token.
+      await Promise.all(Array.from({ length: 8 }, () => register.increment(1, () => delay(5))));
+      expect(await register.readUnclaimed()).toBe(8);
+    });
+  });
+
+  it('accepts the token again and a higher one, refuses a lower one, and leaves no trace of it', async () => {
+    const register = await openRegister(pool);
+    await register.write(7, 1);
+    await register.write(7, 2);
+    await register.write(9, 3);
+    const late = register.write(8, 100);
+    await expect(late).rejects.toMatchObject({ code: 'FENCED', outcome: 'notApplied', retryable: false });
+    expect(await register.readUnclaimed()).toBe(3);
+  });
+
+  it('keeps a newer holder waiting until an older one has committed, and shows it what was written', async () => {
+    const register = await openRegister(pool);
+    const claimed = createDeferred<void>();
+    const older = register.increment(1, async () => {
+      claimed.resolve();
+      await delay(300);
+    });
+    await claimed.promise;
+    const seen = await register.claimAndRead(2);
+    expect(seen).toBe(1);
+    await older;
+  });
+
+  it('rolls back what the body did, and the mark with it, when the body fails', async () => {
+    const register = await openRegister(pool);
+    const failing = fenced(pool, { name: register.name, grant: unheld(50) }, async (tx) => {
+      await tx.query('UPDATE registers SET value = 50 WHERE name = $1', [register.name]);
+      throw new Error('of the body');
+    });
+    await expect(failing).rejects.toThrow('of the body');
+    await register.write(1, 1);
+    expect(await register.readUnclaimed()).toBe(1);
+  });
+
+  it('sends no COMMIT once the grant is lost', async () => {
+    const register = await openRegister(pool);
+    let isHeld = true;
+    const grant = {
+      token: 5,
+      assertHeld: () => {
+        if (!isHeld) throw new QuorateError('GRANT_LOST');
+      },
+    };
+    const late = fenced(pool, { name: register.name, grant }, async (tx) => {
+      await tx.query('UPDATE registers SET value = 5 WHERE name = $1', [register.name]);
+      isHeld = false;
+    });
+    await expect(late).rejects.toMatchObject({ code: 'GRANT_LOST', outcome: 'notApplied' });
+    expect(await register.readUnclaimed()).toBe(0);
+  });
+
+  it('says so when a body has gone on after a statement that failed', async () => {
+    const register = await openRegister(pool);
+    const { name } = register;
+    const careless = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
+      await tx.query('UPDATE registers SET value = 1 WHERE name = $1', [name]);
+      await tx.query('SELECT 1 / 0').catch(() => undefined);
+    });
+    await expect(careless).rejects.toMatchObject({ code: 'ROLLED_BACK', outcome: 'notApplied' });
+    expect(await register.readUnclaimed()).toBe(0);
+  });
+
+  it('lets no helper in its body end the transaction', async () => {
+    const register = await openRegister(pool);
+    const { name } = register;
+    const nested = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
+      await tx.query('SAVEPOINT mine');
+      await tx.query('UPDATE registers SET value = 1 WHERE name = $1', [name]);
+      await tx.query('ROLLBACK TO SAVEPOINT mine');
+      await tx.query({ text: 'COMMIT' });
+    });
+    await expect(nested).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
+    expect(await register.readUnclaimed()).toBe(0);
+  });
+
+  it('says so when the transaction ended unseen, and commits nothing that came after it in another one', async () => {
+    const register = await openRegister(pool);
+    const { name } = register;
+    const unseen = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
+      await tx.query('UPDATE registers SET value = 1 WHERE name = $1', [name]);
+      await tx.query('/* hidden */ COMMIT; BEGIN');
+      await tx.query('UPDATE registers SET value = 2 WHERE name = $1', [name]);
+    });
+    await expect(unseen).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN', retryable: false });
+    expect(await register.readUnclaimed()).toBe(1);
+  });
+
+  it('refuses statements that a body has left behind', async () => {
+    const register = await openRegister(pool);
+    const failed = createDeferred<void>();
+    let late: Promise<unknown> = Promise.resolve();
+    const body = fenced(pool, { name: register.name, grant: unheld(1) }, (tx) => {
+      late = failed.promise.then(() => tx.query('UPDATE registers SET value = 1'));
+      return Promise.all([late, Promise.reject(new Error('of the other part'))]);
+    });
+    await expect(body).rejects.toThrow('of the other part');
+    failed.resolve();
+    await expect(late).rejects.toMatchObject({ code: 'CLOSED', outcome: 'notApplied' });
+    expect(await register.readUnclaimed()).toBe(0);
+  });
+
+  it('says so when a constraint refuses the COMMIT', async () => {
+    const late = fenced(pool, { name: 'twins', grant: unheld(1) }, (tx) =>
+      tx.query('INSERT INTO twins VALUES (1), (1)'),
+    );
+    await expect(late).rejects.toMatchObject({ code: 'ROLLED_BACK', cause: { code: '23505' } });
+  });
+
+  it('says so when a trigger that checks late refuses the COMMIT', async () => {
+    await pool.query(`
+      CREATE TABLE bookings (amount int);
+      CREATE FUNCTION balanced() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        IF (SELECT sum(amount) FROM bookings) <> 0 THEN RAISE EXCEPTION 'out of balance'; END IF;
+        RETURN NULL;
+      END $$;
+      CREATE CONSTRAINT TRIGGER balanced AFTER INSERT ON bookings
+        DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION balanced()`);
+    const late = fenced(pool, { name: 'bookings', grant: unheld(1) }, (tx) =>
+      tx.query('INSERT INTO bookings VALUES (5), (-4)'),
+    );
+    await expect(late).rejects.toMatchObject({ code: 'ROLLED_BACK', cause: { message: 'out of balance' } });
+  });
+
+  it('keeps its connection from others, though the body gives it back', async () => {
+    const small = open({ max: 1 });
+    let other: Promise<unknown> = Promise.resolve();
+    const careless = fenced(small, { name: 'released', grant: unheld(1) }, async (tx) => {
+      other = small.query("INSERT INTO registers VALUES ('of somebody else', 1)");
+      tx.release();
+      await other;
+      throw new Error('of the body');
+    });
+    await expect(careless).rejects.toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'notApplied' });
+    await other;
+    expect((await pool.query("SELECT FROM registers WHERE name = 'of somebody else'")).rowCount).toBe(1);
+  });
+
+  it('closes a connection whose body has failed and left a cursor open, and keeps no newer holder waiting', async () => {
+    const { name } = await openRegister(pool);
+    const failing = fenced(pool, { name, grant: unheld(1) }, async (tx) => {
+      await new Promise<void>((resolve) => tx.query(openCursor('SELECT generate_series(1, 9)', resolve)));
+      throw new Error('of the body');
+    });
+    await expect(failing).rejects.toThrow('of the body');
+    await fenced(pool, { name, grant: unheld(2) }, async () => undefined);
+  }, 60_000);
+
+  it('survives the end of its connection while the body thinks', async () => {
+    const register = await openRegister(pool);
+    const broken = fenced(pool, { name: register.name, grant: unheld(1) }, async (tx) => {
+      await tx.query('UPDATE registers SET value = 1 WHERE name = $1', [register.name]);
+      const { rows } = await tx.query<{ pid: number }>('SELECT pg_backend_pid() AS pid');
+      await pool.query('SELECT pg_terminate_backend($1)', [rows[0]?.pid]);
+      await delay(100);
+    });
+    // No COMMIT was sent, so the error is the driver's and not OUTCOME_UNKNOWN.
+    await expect(broken).rejects.toMatchObject({ code: '57P01' });
+    expect(await register.readUnclaimed()).toBe(0);
+    await register.write(2, 2);
+  });
+
+  it('creates the table once, however many ask at once', async () => {
+    await pool.query('CREATE SCHEMA aside');
+    const many = open({ max: 8, options: '-c search_path=aside' });
+    const together = (work: () => Promise<unknown>): Promise<unknown> => Promise.all(Array.from({ length: 8 }, work));
+    await together(() => many.query('SELECT pg_sleep(0.1)'));
+    for (let round = 0; round < 10; round += 1) {
+      await together(() => createFences(many));
+      await many.query('DROP TABLE fences');
+    }
+  });
+
+  it('gives every connection back', async () => {
+    const small = open({ max: 1 });
+    const register = await openRegister(small);
+    for (let token = 1; token <= 5; token += 1) {
+      await register.write(token, token);
+      const failing = fenced(small, { name: register.name, grant: unheld(token) }, () =>
+        Promise.reject(new Error('x')),
+      );
+      await expect(failing).rejects.toThrow('x');
+    }
+    expect(await register.readUnclaimed()).toBe(5);
+    expect(small.idleCount).toBe(1);
+  });
+
+  it("rolls back a feed's batch that fails halfway, and the next consumer fences the first and applies it once", async () => {
+    const member = await startServer({ dataDir: ':memory:' });
+    const client = await connect(member, { timeout: 60_000 });
+    onTestFinished(() => client.close().then(() => member.stop()));
+    await createFeedCursors(pool);
+    await pool.query(CREATE_COPY);
+    await client.kv.put('d/a', '1');
+    const feed = client.feed('copy', { prefix: 'd/' });
+    let firstToken = 0;
+    const failing = postgresSink(pool, async (tx, batch) => {
+      firstToken = batch.grant.token;
+      if (batch.kind !== 'events') return applyBatch(tx, batch);
+      await applyBatch(tx, { ...batch, events: batch.events.slice(0, 1) });
+      throw new Error('the second event failed');
+    });
+    const first = feed.consume(failing).catch(String);
+    await expect.poll(async () => (await readCopy(pool)).cursor).toBeGreaterThan(0);
+    const { revision } = await client.txn().then(put('d/b', '2'), del('d/a')).commit();
+    expect(await first).toBe('Error: the second event failed');
+    const before = await readCopy(pool);
+    expect(before.entries).toEqual({ 'd/a': '1' });
+    expect(before.cursor).toBeLessThan(revision);
+
+    // A paused first consumer would write like this, after the second has read the cursor and before it stores a batch.
+    const sink = postgresSink(pool, applyBatch);
+    let late: unknown;
+    const load: FeedSink['load'] = async (claim) => {
+      const cursor = await sink.load(claim);
+      late = await sink
+        .store({ ...claim, grant: { ...claim.grant, ...unheld(firstToken) } }, revision, undefined)
+        .catch((error) => error);
+      return cursor;
+    };
+    const second = feed.consume({ ...sink, load });
+    await expect.poll(async () => (await readCopy(pool)).entries).toEqual({ 'd/b': '2' });
+    await Promise.all([client.close(), second]);
+    expect(late).toMatchObject({ code: 'FENCED' });
+    const deliveries = (await readDeliveries(pool)).map(({ kind, key }) => `${kind} ${key}`.trim());
+    expect(deliveries).toEqual(['resync', 'synced', 'put d/b', 'delete d/a']);
+  });
+
+  it("delivers a feed's events again after the database has lost their commits", async () => {
+    const member = await startServer({ dataDir: ':memory:' });
+    const client = await connect(member, { timeout: 60_000 });
+    onTestFinished(() => client.close().then(() => member.stop()));
+    await pool.query('CREATE SCHEMA restored');
+    const restored = open({ options: '-c search_path=restored' });
+    await createFeedCursors(restored);
+    await restored.query(CREATE_COPY);
+    const consuming = client.feed('copy', { prefix: 'd/' }).consume(postgresSink(restored, applyBatch));
+    const write = async (key: string): ReturnType<typeof readCopy> => {
+      const { revision } = await client.kv.put(key, '1');
+      await expect.poll(async () => (await readCopy(restored)).cursor).toBeGreaterThanOrEqual(revision);
+      return readCopy(restored);
+    };
+    const backup = await write('d/a');
+    await write('d/b');
+    // The statements of one query are one transaction, which locks the fence first, as the sink does.
+    await restored.query(`
+      SELECT FROM fences FOR UPDATE;
+      DELETE FROM entries WHERE key = 'd/b';
+      UPDATE feed_cursors SET revision = ${backup.cursor}`);
+    expect((await write('d/c')).entries).toEqual({ 'd/a': '1', 'd/b': '1', 'd/c': '1' });
+    await Promise.all([client.close(), consuming]);
+  });
+});

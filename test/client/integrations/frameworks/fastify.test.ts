@@ -1,0 +1,372 @@
+/** Tests `quorate/fastify` with real Fastify applications, against an in-process cluster on a virtual clock. */
+import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
+import { Readable } from 'node:stream';
+import {
+  fastify,
+  type FastifyInstance,
+  type FastifyRequest,
+  type FastifyServerOptions,
+  type InjectOptions,
+  type LightMyRequestResponse as Response,
+  type RouteHandlerMethod,
+} from 'fastify';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import {
+  fastifyQuorate,
+  type FastifyQuorateOptions,
+  type QuorateRouteConfig,
+} from '../../../../client/integrations/fastify/index.js';
+import type { Client } from '../../../../client/index.js';
+import { createDeferred } from '../../../../client/lib/deferred.js';
+import { startServer } from '../../../../server/index.js';
+import { DataCluster } from '../../recipes/data/data-cluster.js';
+import { SLOW_TICKS } from '../../sdk-cluster.js';
+
+let cluster: DataCluster;
+/** A client that `cluster.cutOff` disconnects. */
+let client: Client;
+let other: Client;
+let logged: string[];
+let runs: number;
+
+beforeEach(async () => {
+  ({ cluster, client, other } = await DataCluster.open(1, SLOW_TICKS));
+  logged = [];
+  runs = 0;
+});
+
+const scope = ({ headers }: FastifyRequest): string => headers['user'] as string;
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => cluster.clock.setTimer(resolve, ms));
+const count: RouteHandlerMethod = async () => ({ run: runs });
+
+async function create(options: FastifyQuorateOptions, server: FastifyServerOptions = {}): Promise<FastifyInstance> {
+  const stream = { write: (line: string): void => void logged.push(JSON.parse(line).msg) };
+  const app = fastify({ logger: { level: 'warn', stream }, ...server });
+  await app.register(fastifyQuorate, options);
+  return app;
+}
+
+/** Adds the route `POST /orders/:id`, whose calls `runs` counts. */
+function addRoute(app: FastifyInstance, quorate: QuorateRouteConfig, handler = count): FastifyInstance {
+  return app.post('/orders/:id', { config: { quorate } }, function (request, reply) {
+    runs += 1;
+    return handler.call(this, request, reply);
+  });
+}
+
+function inject(app: FastifyInstance, { headers, ...options }: InjectOptions = {}): Promise<Response> {
+  const all = Object.entries({ user: 'ann', 'idempotency-key': 'k', ...headers }).filter(
+    ([, value]) => value !== undefined,
+  );
+  return app.inject({ method: 'POST', url: '/orders/1', headers: Object.fromEntries(all), ...options });
+}
+
+const send = (app: FastifyInstance, options?: InjectOptions): Promise<Response> => cluster.run(inject(app, options));
+const refusalOf = (response: Response): unknown => [
+  response.statusCode,
+  response.json().code,
+  response.headers['retry-after'],
+];
+
+describe('fastifyQuorate', () => {
+  const connecting = (): FastifyQuorateOptions => ({
+    endpoints: cluster.addresses,
+    clock: cluster.clock,
+    transport: cluster.network,
+  });
+
+  it('closes its own client after the onClose hooks of later plugins, and leaves a given client open', async () => {
+    const app = await cluster.run(create(connecting()));
+    app.addHook('onClose', () => app.quorate.kv.put('app/last', 'words'));
+    await cluster.run(app.close());
+    expect(app.quorate.state).toBe('closed');
+    await (await create({ client })).close();
+    expect((await cluster.run(client.kv.get('last')))?.text()).toBe('words');
+  });
+
+  it('reports readiness, and serves other routes during an outage', async () => {
+    const app = (await create({ client, readiness: '/ready' })).get('/plain', () => 'ok');
+    const probe = async (): Promise<unknown> => {
+      const response = await app.inject('/ready');
+      return [response.statusCode, response.json()];
+    };
+    expect(await probe()).toEqual([200, { state: 'connected' }]);
+    cluster.crash(1n);
+    await cluster.clock.advance(100);
+    expect(await probe()).toEqual([503, { state: 'reconnecting' }]);
+    expect((await app.inject('/plain')).body).toBe('ok');
+  });
+
+  it("passes the client's messages to Fastify's logger as plain text", async () => {
+    const app = await cluster.run(create(connecting()));
+    await app.quorate.cron('100%s', { rule: '* * * * * *', timezone: 'UTC' }, () => Promise.reject(new Error('%o')));
+    await cluster.nodes.until(() => logged.length > 0);
+    expect(logged[0]).toMatch(/^schedule "100%s", .*: the job failed: Error: %o$/);
+  });
+
+  it('fails the startup while the cluster is down', async () => {
+    cluster.crash(1n);
+    expect(await cluster.errorOf(create(connecting()))).toMatchObject({ code: 'UNAVAILABLE' });
+  });
+
+  it('refuses to serve a route that was declared before the plugin was loaded', async () => {
+    const app = fastify();
+    void app.register(fastifyQuorate, { client });
+    const response = await send(addRoute(app, { idempotency: { scope } }));
+    expect([response.statusCode, runs]).toEqual([500, 0]);
+    expect(response.body).toContain('await app.register(fastifyQuorate) first');
+  });
+
+  it.each([
+    [{ endpoint: 'a:1' }, 'fastifyQuorate has no option "endpoint"'],
+    [{ readiness: true }, "readiness must be a path such as '/ready', not true"],
+    [{ connectTimeout: 60_000 }, "connectTimeout must be below Fastify's pluginTimeout of 10000 ms, not 60000"],
+  ])('rejects the options %o', async (options, message) => {
+    await expect(create(options as FastifyQuorateOptions)).rejects.toThrow(message);
+  });
+
+  it.each([
+    [{ idempotent: true }, 'config.quorate has no option "idempotent"'],
+    [{ idempotency: true }, 'idempotency.scope must be a function'],
+    [{ idempotency: { scope, ttl: -1 } }, 'ttl must be above 0'],
+    [{ rateLimit: { max: 1 } }, 'rateLimit has no option "max"'],
+    [{ rateLimit: { limit: 1, window: '1 minute' } }, 'window must be a whole number'],
+    [{ rateLimit: { limit: 1, window: 100, whenUnavailable: 'skip' } }, "whenUnavailable must be 'reject' or 'allow'"],
+  ])('rejects the route option %o', async (quorate, message) => {
+    const app = await create({ client });
+    expect(() => addRoute(app, quorate as QuorateRouteConfig)).toThrow(`POST /orders/:id: ${message}`);
+  });
+});
+
+describe('an idempotency key', () => {
+  const idempotent = async (handler = count, options = {}, own = client): Promise<FastifyInstance> =>
+    addRoute(await create({ client: own }), { idempotency: { scope, ...options } }, handler);
+  const visible = ({ statusCode, headers, rawPayload }: Response): unknown => ({
+    statusCode,
+    type: headers['content-type'],
+    location: headers['location'],
+    rawPayload,
+  });
+
+  it.each<[string, number, RouteHandlerMethod]>([
+    ['returned JSON', 200, async () => ({ text: 'ü' })],
+    ['text of a synchronous handler', 200, () => 'text'],
+    [
+      'bytes',
+      201,
+      (_, reply) =>
+        reply
+          .code(201)
+          .type('image/png')
+          .header('location', '/a')
+          .send(Buffer.from([255, 0])),
+    ],
+    ['an empty response', 202, async (_, reply) => void reply.code(202)],
+    ['a response that an async handler sends but does not return', 200, async (_, reply) => void reply.send('sent')],
+    ['a response from a callback', 200, (_, reply) => void sleep(50).then(() => void reply.send('late'))],
+    ['a thrown client error', 402, () => Promise.reject(Object.assign(new Error('no funds'), { statusCode: 402 }))],
+  ])('replays %s on another instance', async (_, status, handler) => {
+    const first = await send(await idempotent(handler));
+    const second = await send(await idempotent(handler, {}, other));
+    expect(visible(second)).toEqual(visible(first));
+    expect([first, second].map(({ headers }) => headers['idempotent-replayed'])).toEqual([undefined, 'true']);
+    expect([first.statusCode, runs, logged]).toEqual([status, 1, []]);
+  });
+
+  it('makes a concurrent request wait for the response, or get 409 after the timeout', async () => {
+    const app = await idempotent(() => sleep(15_000).then(() => 'done'));
+    const [first, second] = [inject(app), sleep(100).then(() => inject(app))];
+    const third = sleep(12_000).then(() => inject(app));
+    expect(refusalOf(await cluster.run(second))).toEqual([409, 'QUORATE_IDEMPOTENCY_IN_PROGRESS', '1']);
+    expect((await cluster.run(Promise.all([first, third]))).map(({ body }) => body)).toEqual(['done', 'done']);
+    expect(runs).toBe(1);
+  });
+
+  it('rejects the same key with another body or URL', async () => {
+    const app = await idempotent();
+    await send(app, { body: { cents: 1 } });
+    for (const request of [{ body: { cents: 2 } }, { body: { cents: 1 }, url: '/orders/2' }]) {
+      expect(refusalOf(await send(app, request))).toEqual([422, 'QUORATE_IDEMPOTENCY_KEY_REUSED', undefined]);
+    }
+    expect((await send(app, { body: { cents: 1 } })).json()).toEqual({ run: 1 });
+  });
+
+  it('compares only what fingerprint returns', async () => {
+    const app = await idempotent(count, { fingerprint: () => 'same' });
+    await send(app, { body: { sentAt: 1 } });
+    expect((await send(app, { body: { sentAt: 2 } })).json()).toEqual({ run: 1 });
+  });
+
+  it('is scoped by caller, whatever characters the caller and the key contain, and stored as a hash', async () => {
+    const app = await idempotent();
+    for (const [user, key] of [
+      ['a', 'b/c'],
+      ['a/b', 'c'],
+      ['a","b', 'c'],
+      ['a', 'b","c'],
+      ['a', '%s'.padEnd(255, '.')],
+    ]) {
+      await send(app, { headers: { user, 'idempotency-key': key } });
+    }
+    const { entries } = await cluster.run(client.kv.list({ prefix: '' }));
+    expect(entries.map(({ key }) => key)).toEqual(Array(5).fill(expect.stringMatching(/^once\/http\/[\da-f]{64}$/)));
+    expect((await send(app, { headers: { user: undefined } })).statusCode).toBe(500);
+    expect(runs).toBe(5);
+  });
+
+  it('must have 1 to 255 characters, and may be absent only if it is not required', async () => {
+    const app = await idempotent();
+    for (const key of [undefined, '', 'k'.repeat(256)]) {
+      const response = await send(app, { headers: { 'idempotency-key': key } });
+      expect(refusalOf(response)).toEqual([400, 'QUORATE_IDEMPOTENCY_KEY_INVALID', undefined]);
+    }
+    const optional = await idempotent(count, { required: false });
+    const without = { headers: { 'idempotency-key': undefined } };
+    expect([(await send(optional, without)).json(), (await send(optional, without)).json()]).toEqual([
+      { run: 1 },
+      { run: 2 },
+    ]);
+  });
+
+  it('expires after its ttl', async () => {
+    const app = await idempotent(count, { ttl: 5_000 });
+    await send(app);
+    await cluster.clock.advance(30_000);
+    expect((await send(app)).json()).toEqual({ run: 2 });
+  });
+
+  it('does not store a server error or a 429', async () => {
+    const app = await idempotent(async (_, reply) => {
+      if (runs === 1) throw new Error('no database');
+      return reply.code([503, 429][runs - 2] ?? 200).send('text');
+    });
+    const statuses: number[] = [];
+    for (let sent = 0; sent < 5; sent += 1) statuses.push((await send(app)).statusCode);
+    expect([statuses, runs]).toEqual([[500, 503, 429, 200, 200], 4]);
+  });
+
+  it.each<[string, RouteHandlerMethod]>([
+    ['a stream', async () => Readable.from(['text'])],
+    ['a body above 64 KiB', async () => 'x'.repeat(65_537)],
+    ['a hijacked response', (_, reply) => void reply.hijack().raw.end('text')],
+  ])('sends %s once, and responds to a retry with 409', async (_, handler) => {
+    const app = await idempotent(handler);
+    expect((await send(app)).body).toMatch(/^(text|x{65537})$/);
+    expect(refusalOf(await send(app))).toEqual([409, 'QUORATE_IDEMPOTENCY_NO_REPLAY', undefined]);
+    expect(runs).toBe(1);
+  });
+
+  it('authenticates a replay, and applies each onSend hook to it once', async () => {
+    const app = await create({ client });
+    app.addHook('onSend', async (_request, _reply, payload) => `global(${String(payload)})`);
+    app.post(
+      '/orders/:id',
+      {
+        config: { quorate: { idempotency: { scope } } },
+        preHandler: async ({ headers }) => {
+          if (headers['password'] === 'wrong') throw Object.assign(new Error('who?'), { statusCode: 401 });
+        },
+        onSend: async (_request, _reply, payload) => `route(${String(payload)})`,
+      },
+      async () => 'text',
+    );
+    expect([(await send(app)).body, (await send(app)).body]).toEqual(Array(2).fill('route(global(text))'));
+    expect((await send(app, { headers: { password: 'wrong' } })).statusCode).toBe(401);
+  });
+
+  it('responds with 503 during an outage, without running the handler', async () => {
+    const app = await idempotent();
+    cluster.crash(1n);
+    const response = await send(app);
+    expect([refusalOf(response), runs]).toEqual([[503, 'QUORATE_UNAVAILABLE', '1'], 0]);
+    expect(response.body).not.toContain('m1');
+  });
+
+  it('sends the response of a handler during which the outage began, and logs that it is not stored', async () => {
+    const app = await idempotent(async () => {
+      cluster.crash(1n);
+      return 'charged';
+    });
+    expect((await cluster.run(inject(app), 11_000)).body).toBe('charged');
+    await cluster.clock.advance(60_000);
+    expect(logged).toEqual(['the response may not be stored: a retry can run the handler again']);
+  });
+
+  describe('in real time', () => {
+    async function blocked(server: FastifyServerOptions = {}) {
+      const member = await startServer({ dataDir: ':memory:' });
+      const app = await create({ endpoints: member }, server);
+      const [entered, gate] = [createDeferred<FastifyRequest>(), createDeferred<void>()];
+      onTestFinished(() => app.close().then(() => member.stop()));
+      addRoute(app, { idempotency: { scope, timeout: 60_000 } }, async (request) => {
+        entered.resolve(request);
+        await gate.promise;
+        return 'charged';
+      });
+      return { app, entered: entered.promise, finish: gate.resolve };
+    }
+
+    it('stores the response for a caller that disconnected', async () => {
+      const { app, entered, finish } = await blocked();
+      const url = await app.listen({ host: '127.0.0.1', port: 0 });
+      const request = httpRequest(`${url}/orders/1`, {
+        method: 'POST',
+        headers: { user: 'ann', 'idempotency-key': 'k' },
+      });
+      request.on('error', () => undefined).end();
+      const { socket } = await entered;
+      request.destroy();
+      await once(socket, 'close');
+      const retry = inject(app);
+      finish();
+      expect([(await retry).body, runs]).toEqual(['charged', 1]);
+    });
+
+    it('holds the key while a handler outlives its handlerTimeout', async () => {
+      const { app, entered, finish } = await blocked({ handlerTimeout: 500 });
+      const first = inject(app);
+      await entered;
+      expect([(await first).statusCode, (await inject(app)).statusCode, runs]).toEqual([503, 503, 1]);
+      finish();
+      await expect.poll(async () => (await inject(app)).body).toBe('charged');
+    });
+  });
+});
+
+describe('a rate limit', () => {
+  const rateLimit = { limit: 2, window: 60_000, scope };
+
+  it('is shared by all instances, separate for each caller, and ends with its window', async () => {
+    const one = addRoute(await create({ client }), { rateLimit });
+    const two = addRoute(await create({ client: other }), { rateLimit });
+    expect([(await send(one)).statusCode, (await send(two)).statusCode]).toEqual([200, 200]);
+    const refused = await send(one);
+    const seconds = Math.ceil((60_000 - cluster.clock.now()) / 1_000);
+    expect(refusalOf(refused)).toEqual([429, 'QUORATE_RATE_LIMITED', String(seconds)]);
+    expect((await send(one, { headers: { user: 'bob' } })).statusCode).toBe(200);
+    await cluster.clock.advance(1_000 * seconds);
+    expect([(await send(one)).statusCode, runs]).toEqual([200, 4]);
+  });
+
+  it('counts by IP address and route by default, HEAD as GET, and routes of one name together', async () => {
+    const app = await create({ client });
+    const config = (name?: string) => ({ quorate: { rateLimit: { limit: 1, window: 60_000, ...(name && { name }) } } });
+    for (const url of ['/a', '/b']) app.get(url, { config: config() }, count);
+    for (const url of ['/c', '/d']) app.get(url, { config: config('shared') }, count);
+    const status = async (url: string, options: InjectOptions = {}): Promise<number> =>
+      (await send(app, { method: 'GET', url, ...options })).statusCode;
+    expect([await status('/a'), await status('/a', { method: 'HEAD' }), await status('/a?x')]).toEqual([200, 429, 429]);
+    expect([await status('/a', { remoteAddress: '127.0.0.2' }), await status('/b')]).toEqual([200, 200]);
+    expect([await status('/c'), await status('/d')]).toEqual([200, 429]);
+  });
+
+  it('rejects or allows requests during an outage', async () => {
+    const strict = addRoute(await create({ client }), { rateLimit });
+    const lenient = addRoute(await create({ client }), { rateLimit: { ...rateLimit, whenUnavailable: 'allow' } });
+    cluster.crash(1n);
+    expect(refusalOf(await cluster.run(inject(strict), 2_000))).toEqual([503, 'QUORATE_UNAVAILABLE', '1']);
+    expect((await cluster.run(inject(lenient), 2_000)).json()).toEqual({ run: 1 });
+    expect(logged.at(-1)).toBe('the rate limit is unavailable, so the request is allowed');
+  });
+});

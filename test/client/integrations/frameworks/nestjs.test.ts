@@ -1,0 +1,460 @@
+/** Tests `quorate/nestjs` with real Nest applications, against an in-process cluster on a virtual clock. */
+import {
+  type DynamicModule,
+  Get,
+  Global,
+  type INestApplicationContext,
+  Inject,
+  Injectable,
+  Logger,
+  type LoggerService,
+  Module,
+  type ModuleMetadata,
+  Scope,
+  SetMetadata,
+} from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { Client, type CronRun, type Term } from '../../../../client/index.js';
+import {
+  ClusterCron,
+  currentLock,
+  LeaderOnly,
+  QuorateHealthIndicator,
+  QuorateModule,
+  type QuorateModuleOptions,
+  WithLock,
+} from '../../../../client/integrations/nestjs/index.js';
+import { startServer } from '../../../../server/index.js';
+import { DataCluster } from '../../recipes/data/data-cluster.js';
+import { SLOW_TICKS } from '../../sdk-cluster.js';
+
+const EVERY_SECOND = { rule: '* * * * * *', timezone: 'UTC' } as const;
+const HOUR_MS = 3_600_000;
+
+let cluster: DataCluster;
+/** A client that `cluster.cutOff` disconnects. */
+let client: Client;
+let other: Client;
+let logged: string[];
+let events: string[];
+
+const log =
+  (level: string) =>
+  (...parts: unknown[]): void => {
+    if (parts.at(-1) === 'Quorate') logged.push(`${level} ${parts.slice(0, -1).join(' ')}`);
+  };
+const logger: LoggerService = { log: log('log'), warn: log('warn'), error: log('error'), debug: log('debug') };
+const errors = (): readonly string[] => logged.filter((line) => line.startsWith('error'));
+
+beforeEach(async () => {
+  ({ cluster, client, other } = await DataCluster.open(1, SLOW_TICKS));
+  logged = [];
+  events = [];
+});
+afterEach(() => Logger.overrideLogger(false));
+
+function create(metadata: ModuleMetadata): Promise<INestApplicationContext> {
+  const root: DynamicModule = { module: class AppModule {}, ...metadata };
+  return NestFactory.createApplicationContext(root, { logger, abortOnError: false });
+}
+
+function start(options: QuorateModuleOptions, ...providers: NonNullable<ModuleMetadata['providers']>) {
+  return cluster.run(create({ imports: [QuorateModule.forRoot(options)], providers }));
+}
+
+/** Returns the options with which the module opens its own client. */
+function connecting(): QuorateModuleOptions {
+  return { endpoints: cluster.addresses, clock: cluster.clock, transport: cluster.network };
+}
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => cluster.clock.setTimer(resolve, ms));
+const aborted = (signal: AbortSignal): Promise<unknown> =>
+  new Promise((resolve) => signal.addEventListener('abort', resolve));
+const until = (holds: () => boolean): Promise<void> => cluster.nodes.until(holds, 60_000);
+
+describe('QuorateModule', () => {
+  it('connects to an in-process member from forRootAsync, and closes its own client', async () => {
+    const server = await startServer({ dataDir: ':memory:' });
+    const config: DynamicModule = {
+      module: class ConfigModule {},
+      providers: [{ provide: 'prefix', useValue: 'orders/' }],
+      exports: ['prefix'],
+    };
+    const useFactory = async (namespace: string): Promise<QuorateModuleOptions> => ({ endpoints: server, namespace });
+    const app = await create({
+      imports: [QuorateModule.forRootAsync({ imports: [config], inject: ['prefix'], useFactory })],
+    });
+    await app.get(Client).kv.put('key', 'value');
+    const plain = await create({ imports: [QuorateModule.forRoot({ endpoints: server })] });
+    expect((await plain.get(Client).kv.get('orders/key'))?.text()).toBe('value');
+    await app.close();
+    expect([app.get(Client).state, plain.get(Client).state]).toEqual(['closed', 'connected']);
+    await plain.close();
+    await server.stop();
+  });
+
+  it('leaves a given client open', async () => {
+    const app = await start({ client });
+    expect(app.get(Client)).toBe(client);
+    await app.close();
+    expect(client.state).toBe('connected');
+  });
+
+  it('runs jobs inside all other hooks, and closes the client after all of them', async () => {
+    class Worker {
+      @LeaderOnly('leader')
+      async lead(term: Term): Promise<void> {
+        events.push('job starts');
+        await aborted(term.stopSignal);
+        await sleep(1_000);
+        events.push('job stops');
+      }
+      @ClusterCron('tick', EVERY_SECOND)
+      async tick(run: CronRun): Promise<void> {
+        events.push('job starts');
+        await aborted(run.stopSignal);
+        await sleep(2_000);
+        events.push('job stops');
+      }
+    }
+    class Hooks {
+      @Inject(Client) readonly client!: Client;
+      async onApplicationBootstrap(): Promise<void> {
+        await sleep(3_000);
+        events.push('bootstrap');
+      }
+      onModuleDestroy(): void {
+        events.push('destroy');
+      }
+      async onApplicationShutdown(): Promise<void> {
+        await this.client.kv.put('last', 'words');
+        events.push('shutdown');
+      }
+    }
+    // By default, Nest stops the root module first, and an earlier global module last.
+    @Global()
+    @Module({ providers: [Hooks] })
+    class Early {}
+    const imports = [Early, QuorateModule.forRoot(connecting())];
+    const app = await cluster.run(create({ imports, providers: [Hooks, Worker] }));
+    await until(() => events.length === 4);
+    await cluster.run(app.close());
+    const order = ['bootstrap', 'job starts', 'job stops', 'destroy', 'shutdown'];
+    expect(events).toEqual(order.flatMap((event) => [event, event]));
+    expect(app.get(Client).state).toBe('closed');
+  });
+
+  it('names a job that outlasts shutdownTimeout, and continues the shutdown', async () => {
+    class Stuck {
+      @LeaderOnly('leader')
+      async lead(): Promise<void> {
+        events.push('leads');
+        await sleep(HOUR_MS);
+      }
+    }
+    const app = await start({ ...connecting(), shutdownTimeout: 500 }, Stuck);
+    await until(() => events.length === 1);
+    await cluster.run(app.close(), 3_000);
+    expect(logged).toContain('warn @LeaderOnly Stuck.lead has not stopped within the shutdownTimeout of 500 ms');
+  });
+
+  it('fails the startup while the cluster is down, unless connectTimeout is Infinity', async () => {
+    cluster.crash(1n);
+    await expect(start(connecting())).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    const starting = create({ imports: [QuorateModule.forRoot({ ...connecting(), connectTimeout: Infinity })] });
+    await cluster.clock.advance(60_000);
+    await cluster.start(1n);
+    const app = await cluster.run(starting, 60_000);
+    await until(() => app.get(Client).state === 'connected');
+  });
+
+  it('reports an outage of an hour as down, logs little, and resumes all jobs afterwards', async () => {
+    class Worker {
+      @LeaderOnly('leader')
+      async lead(term: Term): Promise<void> {
+        events.push('leads');
+        await aborted(term.stopSignal);
+        events.push('stops');
+      }
+      @ClusterCron('tick', { rule: '30 * * * *', timezone: 'UTC' })
+      tick(): void {
+        events.push('tick');
+      }
+      @WithLock('lock')
+      async locked(): Promise<void> {
+        events.push('locked');
+      }
+    }
+    await cluster.run(Promise.all([client.close(), other.close()]));
+    const app = await start(connecting(), Worker);
+    const health = app.get(QuorateHealthIndicator);
+    await cluster.clock.advance(1_000);
+    expect(health.check()).toEqual({ quorate: { status: 'up', state: 'connected' } });
+    cluster.crash(1n);
+    const failure = app.get(Worker).locked();
+    failure.catch(() => undefined);
+    await cluster.clock.advance(HOUR_MS);
+    await expect(failure).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
+    expect(health.check('locks')).toEqual({ locks: { status: 'down', state: 'reconnecting' } });
+    expect(events).toEqual(['leads', 'stops']);
+    expect(logged.length).toBeLessThan(20);
+    await cluster.start(1n);
+    await until(() => events.length === 4);
+    expect(events.slice(2).toSorted()).toEqual(['leads', 'tick']);
+    expect(health.check()['quorate']?.status).toBe('up');
+  });
+
+  it.each([
+    [{ endpoint: 'a:1' }, 'QuorateModule has no option "endpoint"'],
+    [{ shutdownTimeout: -1 }, 'shutdownTimeout must be above 0, in milliseconds, not -1'],
+    [{ client: Promise.resolve() }, 'client must be the awaited result of connect'],
+    [{ client: { mutex: () => 1 }, namespace: 'a/' }, 'cannot combine client with namespace'],
+  ])('rejects the options %o', async (options, message) => {
+    await expect(start(options as QuorateModuleOptions)).rejects.toThrow(message);
+  });
+
+  it('rejects a second forRoot in one application', async () => {
+    const imports = [QuorateModule.forRoot({ client }), QuorateModule.forRoot({ client: other })];
+    await expect(create({ imports })).rejects.toThrow('call forRoot or forRootAsync only once');
+  });
+});
+
+describe('@ClusterCron', () => {
+  it('runs each tick in one of two applications, also as an inherited method of an aliased provider', async () => {
+    class Base {
+      @ClusterCron('tick', EVERY_SECOND)
+      tick({ scheduledAt }: CronRun): void {
+        events.push(`${this.constructor.name} ${scheduledAt.getTime()}`);
+      }
+    }
+    class A extends Base {}
+    class B extends Base {}
+    const a = await start({ client }, A, { provide: 'alias', useExisting: A });
+    await until(() => events.length === 1);
+    await start({ client: other }, B);
+    await until(() => events.length === 4);
+    await cluster.run(a.close());
+    await until(() => events.length === 8);
+    const times = events.map((event) => Number(event.slice(2)));
+    expect(times).toEqual(times.map((_, place) => (times[0] ?? 0) + 1_000 * place));
+    expect([events[0]?.[0], events[7]?.[0]]).toEqual(['A', 'B']);
+  });
+
+  it("logs a failed run with its stack trace through Nest's logger", async () => {
+    class Failing {
+      @ClusterCron('tick', EVERY_SECOND)
+      tick(): void {
+        throw new Error('no database');
+      }
+    }
+    await start(connecting(), Failing);
+    await until(() => errors().length > 0);
+    expect(errors()[0]).toMatch(/the job failed: Error: no database.*Failing\.tick/s);
+  });
+
+  it('fails the startup for an invalid rule, and stops the jobs that had started', async () => {
+    class Worker {
+      @ClusterCron('good', EVERY_SECOND)
+      good(): void {
+        events.push('tick');
+      }
+      @ClusterCron('bad', { rule: 'nightly', timezone: 'UTC' })
+      bad(): void {}
+    }
+    await expect(start({ client }, Worker)).rejects.toThrow('@ClusterCron on Worker.bad: rule "nightly"');
+    await cluster.clock.advance(3_000);
+    expect(events).toEqual([]);
+  });
+});
+
+describe('@LeaderOnly', () => {
+  class Subscriber {
+    term: Term | undefined;
+    @LeaderOnly('leader')
+    subscribe(term: Term): void {
+      this.term = term;
+      events.push('starts');
+      term.stopSignal.addEventListener('abort', () => events.push('stops'));
+    }
+  }
+
+  it('keeps the leadership after the method returns, and hands it over on shutdown', async () => {
+    const first = await start({ client }, Subscriber);
+    await until(() => events.length === 1);
+    const second = await start({ client: other }, Subscriber);
+    await cluster.clock.advance(30_000);
+    expect(events).toEqual(['starts']);
+    await cluster.run(first.close());
+    await cluster.clock.advance(100);
+    expect(events).toEqual(['starts', 'stops', 'starts']);
+    expect(second.get(Subscriber).term?.state).toBe('held');
+    expect(errors()).toEqual([]);
+  });
+
+  it('campaigns again after the application resigns', async () => {
+    const app = await start({ client }, Subscriber);
+    await until(() => events.length === 1);
+    await cluster.run(Promise.resolve(app.get(Subscriber).term?.resign()));
+    await until(() => events.length === 3);
+    expect(events).toEqual(['starts', 'stops', 'starts']);
+  });
+
+  it('ends the term of a method that throws, and campaigns again with a growing backoff', async () => {
+    const terms: { readonly at: number; readonly term: Term }[] = [];
+    class Failing {
+      @LeaderOnly('leader')
+      lead(term: Term): void {
+        terms.push({ at: cluster.clock.now(), term });
+        throw new Error('no database');
+      }
+    }
+    await start({ client }, Failing);
+    await cluster.clock.advance(100_000);
+    const pauses = terms.slice(1).map(({ at }, place) => Math.round((at - (terms[place]?.at ?? 0)) / 1_000));
+    expect(pauses).toEqual([1, 2, 4, 8, 16, 30, 30]);
+    expect(terms.map(({ term }) => [term.state, term.stopSignal.aborted])).toEqual(terms.map(() => ['released', true]));
+    expect(errors()).toHaveLength(terms.length);
+    expect(errors()[0]).toContain('@LeaderOnly Failing.lead failed: no database');
+  });
+
+  it('does not call a method again while it outlives its lost term', async () => {
+    class Slow {
+      @LeaderOnly('leader')
+      async lead(): Promise<void> {
+        events.push('starts');
+        await sleep(50_000);
+        events.push('returns');
+      }
+    }
+    await start({ client }, Slow);
+    await until(() => events.length === 1);
+    cluster.cutOff();
+    await until(() => errors().length === 1);
+    expect(errors()[0]).toContain('TERM_OVERRUN');
+    cluster.reconnect();
+    await until(() => events.length === 3);
+    expect(events).toEqual(['starts', 'returns', 'starts']);
+  });
+
+  it('stops without an error when a given client closes', async () => {
+    class Waiting {
+      @LeaderOnly('leader')
+      async lead({ stopSignal }: Term): Promise<void> {
+        events.push('leads');
+        await aborted(stopSignal);
+        stopSignal.throwIfAborted();
+      }
+    }
+    await start({ client }, Waiting);
+    await until(() => events.length === 1);
+    await cluster.run(client.close());
+    await cluster.clock.advance(5_000);
+    expect([events, errors()]).toEqual([['leads'], []]);
+  });
+});
+
+describe('a job that cannot run as declared', () => {
+  class Worker {
+    @LeaderOnly('leader')
+    lead(): void {}
+  }
+  class Dependent extends Worker {
+    @Inject('request') readonly request!: object;
+  }
+  class Scheduled {
+    @SetMetadata('SCHEDULER_TYPE', 1)
+    @LeaderOnly('leader')
+    lead(): void {}
+  }
+  const request = { provide: 'request', useFactory: (): object => ({}), scope: Scope.REQUEST };
+  const needsSingleton = /@LeaderOnly\("leader"\) on \w+\.lead needs a singleton/;
+
+  it.each([
+    ['request-scoped', [{ provide: Worker, useClass: Worker, scope: Scope.REQUEST }], needsSingleton],
+    ['transient', [{ provide: Worker, useClass: Worker, scope: Scope.TRANSIENT }], needsSingleton],
+    ['dependent on a request', [Dependent, request], needsSingleton],
+    ['provided twice', [Worker, { provide: 'again', useClass: Worker }], /is on both Worker.lead and Worker.lead/],
+    ['also scheduled by Nest', [Scheduled], /would call it on every instance/],
+  ])('fails the startup if it is %s', async (_, providers, message) => {
+    await expect(start({ client }, ...providers)).rejects.toThrow(message);
+  });
+
+  const descriptor = { value: async (): Promise<void> => undefined };
+  it.each([
+    [() => LeaderOnly(''), '@LeaderOnly needs a name, not ""'],
+    [() => LeaderOnly('a', { ttl: 0 }), 'ttl must be above 0'],
+    [() => LeaderOnly('a', { timeout: 1 } as never), '@LeaderOnly has no option "timeout"'],
+    [() => ClusterCron('* * * * *', undefined as never), '@ClusterCron needs { rule, timezone }'],
+    [() => ClusterCron('a', { timeZone: 'UTC' } as never), '@ClusterCron has no option "timeZone"'],
+    [() => ClusterCron('a', EVERY_SECOND)(Worker.prototype, 'lead', descriptor), 'Worker.lead can have only one'],
+    [() => LeaderOnly('a')(Worker, 'isStatic', descriptor), 'applies only to instance methods'],
+    [() => WithLock('a')(descriptor.value, { kind: 'method' } as never, {}), 'needs experimentalDecorators'],
+    [() => WithLock(''), '@WithLock needs a name'],
+  ])('is rejected by its decorator: %#', (decorate, message) => {
+    expect(decorate).toThrow(message);
+  });
+});
+
+describe('@WithLock', () => {
+  @Injectable()
+  class Accounts {
+    @WithLock((account: string) => `accounts/${account}`)
+    async change(account: string, inside?: () => Promise<unknown>): Promise<number> {
+      events.push(`enters ${account}`);
+      await (inside?.() ?? sleep(100));
+      events.push(`leaves ${account}`);
+      return currentLock().token;
+    }
+  }
+
+  it('serializes the calls of one name across applications and scopes, but not those of other names', async () => {
+    const one = (await start({ client }, Accounts)).get(Accounts);
+    const scoped = await start({ client: other }, { provide: Accounts, useClass: Accounts, scope: Scope.REQUEST });
+    const two = await scoped.resolve(Accounts);
+    const tokens = await cluster.run(Promise.all([one.change('a'), one.change('a'), two.change('a'), two.change('b')]));
+    expect(events.filter((event) => event.endsWith('a'))).toEqual([1, 2, 3].flatMap(() => ['enters a', 'leaves a']));
+    expect(events.indexOf('enters b')).toBeLessThan(events.indexOf('leaves a'));
+    expect(new Set(tokens.slice(0, 3)).size).toBe(3);
+  });
+
+  it("uses the client of the instance's own application", async () => {
+    const one = (await start({ client }, Accounts)).get(Accounts);
+    const two = (await start({ client: other }, Accounts)).get(Accounts);
+    await cluster.run(other.close());
+    await expect(cluster.run(two.change('a'))).rejects.toMatchObject({ code: 'CLOSED' });
+    expect(await cluster.run(one.change('a'))).toBeGreaterThan(0);
+  });
+
+  it('rejects a nested call of the same name, and releases the lock after that error', async () => {
+    const accounts = (await start({ client }, Accounts)).get(Accounts);
+    const nested = accounts.change('a', () => accounts.change('a'));
+    expect(await cluster.errorOf(nested)).toMatchObject({ code: 'GRANT_OWNED' });
+    expect(await cluster.run(other.mutex('accounts/a').tryAcquire())).not.toBeNull();
+  });
+
+  it('keeps the name, the length and the metadata of the method, whatever the order of the decorators', async () => {
+    class Controller {
+      @SetMetadata('above', 1)
+      @WithLock('lock')
+      @Get('path')
+      async route(_argument: string): Promise<void> {}
+      @WithLock('lock')
+      @ClusterCron('tick', EVERY_SECOND)
+      async tick(): Promise<void> {
+        events.push(currentLock().state);
+      }
+    }
+    const route = Reflect.get(Controller.prototype, 'route');
+    expect([route.name, route.length]).toEqual(['route', 1]);
+    expect(['above', 'path'].map((key) => Reflect.getMetadata(key, route))).toEqual([1, 'path']);
+    await start({ client }, Controller);
+    await until(() => events.length === 1);
+    expect(events).toEqual(['held']);
+  });
+
+  it('explains an instance that Nest did not create, and currentLock outside a locked method', async () => {
+    await expect(new Accounts().change('a')).rejects.toThrow('@WithLock on Accounts.change has no client');
+    expect(currentLock).toThrow('works only while a @WithLock method runs');
+  });
+});

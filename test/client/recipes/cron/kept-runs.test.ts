@@ -1,0 +1,80 @@
+/** Tests that a pending run is not displaced by another run, such as a triggered one. */
+import { beforeEach, expect, it } from 'vitest';
+import type { CronJob } from '../../../../client/index.js';
+import { Instances } from './instances.js';
+
+type Instance = Awaited<ReturnType<Instances['start']>>;
+let all: Instances;
+beforeEach(async () => {
+  all = new Instances();
+  await all.startCluster();
+});
+
+it('a run that was missed during a deploy is made up for, though the deploy changes an option', async () => {
+  const options = { rule: '*/20 * * * * *' };
+  const { client } = await all.start('a', options);
+  await all.until(35);
+  await all.cluster.run(client.close());
+  all.starts.length = 0;
+  await all.until(45);
+  await all.start('b', { ...options, keep: 60 });
+  await all.until(55);
+  expect(all.slots).toEqual(['00:00:40']);
+});
+
+it('a run that is asked for comes beside the one of the rule, which waits for its spread', async () => {
+  // The delay is a deterministic fraction of `spread`, and happens to be long for this slot.
+  const { client } = await all.start('a', { rule: '0 3 * * * *', spread: 60_000 });
+  await all.until(181);
+  expect(all.starts).toEqual([]);
+  await all.cluster.run(client.schedules.trigger('job'));
+  await all.until(245);
+  expect(all.slots).toHaveLength(2);
+});
+
+it('a run that has failed is tried again, also where missed ones are skipped', async () => {
+  await all.start('a', { rule: '0 * * * * *', retries: 1, missed: 'skip' }, async () => {
+    await new Promise<void>((done) => void all.cluster.clock.setTimer(done, 11_000));
+    throw new Error('broken');
+  });
+  await all.until(115);
+  expect(all.starts).toHaveLength(2);
+});
+
+it('a run that fails after the next one was left out for it is tried again', async () => {
+  let runs = 0;
+  const job = async (): Promise<void> => {
+    runs += 1;
+    if (runs > 1) return;
+    await new Promise<void>((done) => void all.cluster.clock.setTimer(done, 75_000));
+    throw new Error('broken');
+  };
+  await all.start('a', { rule: '0 * * * * *', retries: 1 }, job);
+  await all.until(170);
+  // The run for 00:02:00 was skipped.
+  expect(all.slots).toEqual(['00:01:00', '00:01:00']);
+  await all.until(185);
+  expect(all.slots.at(-1)).toBe('00:03:00');
+});
+
+it.each<[string, CronJob, (instance: Instance) => Promise<unknown> | void]>([
+  ['dies', () => new Promise<void>(() => undefined), ({ process }) => process.end()],
+  [
+    'closes',
+    () => new Promise<void>((done) => void all.cluster.clock.setTimer(done, 7_000)),
+    ({ client }) => all.cluster.run(client.close()),
+  ],
+])('missed runs that an instance has not begun when it %s are made up for by another one', async (_, job, end) => {
+  const options = { rule: '*/20 * * * * *', missed: { all: 3 } } as const;
+  const first = await all.start('a', options);
+  await all.until(25);
+  await all.cluster.run(first.client.close());
+  await all.until(81);
+  all.starts.length = 0;
+  const second = await all.start('b', options, job);
+  await all.until(83);
+  await end(second);
+  await all.start('c', options);
+  await all.until(99);
+  expect(all.slots).toEqual(['00:00:40', '00:01:00', '00:01:20']);
+});

@@ -1,0 +1,99 @@
+/** Tests rule changes, crontab syntax, and application keys under a schedule's prefix. */
+import { beforeEach, describe, expect, it } from 'vitest';
+import { portableRule, ruleSlots } from '../../../../client/recipes/cron/crontab.js';
+import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
+import { specFrom } from '../../../../client/recipes/cron/spec.js';
+import type { CronOptions } from '../../../../client/index.js';
+import { Instances } from './instances.js';
+
+let all: Instances;
+beforeEach(async () => {
+  all = new Instances();
+  await all.startCluster();
+});
+
+it.each<[CronOptions['missed'] & {}, string[]]>([
+  ['once', ['00:00:40']],
+  [{ all: 5 }, ['00:00:20', '00:00:40']],
+  ['skip', []],
+])('a rule change with missed %j runs the pending times that both rules name', async (missed, expected) => {
+  const { client } = await all.start('a', { rule: '*/20 * * * * *' });
+  await all.until(15);
+  await all.cluster.run(client.close());
+  await all.until(55);
+  const next = await all.start('b', { rule: '*/10 * * * * *', missed });
+  await all.until(59);
+  expect(all.slots).toEqual(expected);
+  const [newest] = await all.cluster.run(next.client.schedules.history('job'));
+  expect(newest?.state).toBe(missed === 'skip' ? 'missed' : 'succeeded');
+});
+
+describe('crontab compatibility', () => {
+  it('respells only rules that node-cron refuses', async () => {
+    const parse = await loadParser();
+    const rules = ['0\t3 * * 7\n', '0/5 ? * jan/3 mon/2', '0  3 * * *', '@daily'];
+    expect(rules.map((rule) => portableRule(rule, parse))).toEqual([
+      '0 3 * * 7',
+      '0-59/5 * * jan-12/3 mon-6/2',
+      '0  3 * * *',
+      '@daily',
+    ]);
+    expect(() => portableRule('CRON_TZ=UTC 0 3 * * *', parse)).toThrow('timezone option');
+    expect(() => portableRule('60/5 * * * *', parse)).toThrow('60/5');
+  });
+
+  it.each([
+    ['0 0 15 * 5', 'both', '1970-05-15'],
+    ['0 0 15 * 5', 'crontab', '1970-01-02'],
+    ['0 0 */2 * 5', 'crontab', '1970-01-09'],
+  ] as const)('%s with dayFields %s first runs on %s', async (rule, dayFields, day) => {
+    expect(ruleSlots(specFrom({ rule, timezone: 'UTC', dayFields }), await loadParser()).next(0)).toBe(Date.parse(day));
+  });
+
+  it('warns of a non-IANA zone, and of two day fields unless dayFields is set', async () => {
+    await all.start('a', { rule: '0 0 15 * 5', timezone: 'BST' });
+    await all.start('b', { rule: '0/5 0 15 * 5', timezone: 'CET', dayFields: 'both' });
+    expect(all.warnings.filter((text) => /IANA|day fields/.test(text))).toEqual([
+      expect.stringMatching(/^a: .*Asia\/Dhaka/),
+      expect.stringMatching(/^a: .*both day fields/),
+    ]);
+  });
+});
+
+describe("application keys under a recipe's prefix", () => {
+  it('survive history pruning and schedules.remove', async () => {
+    const { client, schedule } = await all.start('a', { keep: 2 });
+    const own = ['cron/a%z/x', 'cron/job/runs/0', 'cron/job/runs/z', 'cron/job/target'];
+    for (const key of own) await all.cluster.run(client.kv.put(key, 'mine'));
+    await all.until(10.5);
+    expect(await all.cluster.run(client.schedules.history('job'))).toHaveLength(2);
+    expect(await all.cluster.run(client.schedules.list())).toHaveLength(1);
+    await all.cluster.run(schedule.close());
+    await all.cluster.run(client.schedules.remove('job'));
+    const { entries } = await all.cluster.run(client.kv.list({ prefix: 'cron/' }));
+    expect(entries.map(({ key }) => key)).toEqual(own);
+  });
+
+  it('are not overwritten by a new schedule, barrier or latch', async () => {
+    const client = await all.cluster.connect();
+    const value = '1970-01-01T00:00:00.000Z';
+    const own = ['cron/job/last', 'barrier/b/ready', 'latch/l/web', 'latch/m'];
+    for (const key of own) await all.cluster.run(client.kv.put(key, value));
+    await all.start('a');
+    await all.until(10);
+    expect(all.warnings.join()).toContain('"cron/job/last" is not a schedule record');
+    await all.cluster.run(client.schedules.remove('job'));
+    await expect(all.cluster.run(client.barrier('b').enter({ count: 1 }))).rejects.toThrow('barrier/b/ready');
+    await expect(all.cluster.run(client.latch('l', ['web']).countDown('web'))).rejects.toThrow('latch/l/web');
+    await all.cluster.run(client.latch('m', ['web']).remove());
+    for (const key of own) expect((await all.cluster.run(client.kv.get(key)))?.text()).toBe(value);
+  });
+
+  it('do not count as participants of a barrier', async () => {
+    const client = await all.cluster.connect();
+    await all.cluster.run(client.kv.put('barrier/b/member/note', 'mine'));
+    const presence = await all.cluster.run(client.barrier('b').enter({ count: 1 }));
+    await all.cluster.run(presence.leave());
+    expect(await all.cluster.run(client.kv.count({ prefix: 'barrier/' }))).toBe(1);
+  });
+});

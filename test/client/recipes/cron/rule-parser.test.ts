@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest';
+import { loadNodeCron } from '../../../../client/recipes/cron/rule-parser.js';
+
+const failing = (message: string, code: string) => async () => {
+  throw Object.assign(new Error(message), { code });
+};
+
+it.each(['ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'])(
+  'says what to install where node-cron is missing: %s',
+  async (code) => {
+    const loading = loadNodeCron(failing('no such package', code));
+    await expect(loading).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      detail: expect.stringMatching(/: npm install node-cron@4$/),
+    });
+  },
+);
+
+it('says why a node-cron that is there does not load, as in a bundle of the CommonJS format', async () => {
+  const loading = loadNodeCron(failing('The "path" argument must be of type string', 'ERR_INVALID_ARG_TYPE'));
+  const detail = expect.stringMatching(
+    /^node-cron failed to load \(The "path" argument .*\): exclude it from your bundle/,
+  );
+  await expect(loading).rejects.toMatchObject({ code: 'UNSUPPORTED', detail });
+});

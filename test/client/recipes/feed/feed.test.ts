@@ -1,0 +1,211 @@
+import { describe, expect, it } from 'vitest';
+import { type Client, del, type FeedBatch, type FeedSink, put, QuorateError } from '../../../../client/index.js';
+import { FeedCursors } from '../../../../server/member/maintenance/feed-cursors.js';
+import { never, OUTAGE_MS, openCluster } from '../work-cluster.js';
+
+function textOf(batch: FeedBatch): string {
+  if (batch.kind === 'initial') return batch.entries.map(({ key }) => key).join('+');
+  if (batch.kind !== 'events') return batch.kind;
+  return batch.events.map((event) => (event.kind === 'put' ? `put ${event.kv.key}` : `del ${event.key}`)).join('+');
+}
+
+async function openFeed(prefix = 'd/') {
+  const opened = await openCluster();
+  const { cluster, other } = opened;
+  const seen: string[] = [];
+  const consume = (client: Client, then: (batch: FeedBatch) => unknown = () => undefined) => {
+    const stopping = new AbortController();
+    const take = (batch: FeedBatch) => seen.push(textOf(batch)) && then(batch);
+    const running = client.feed('f', { prefix }).consume(take, { signal: stopping.signal });
+    return { running, stop: () => (stopping.abort(), cluster.run(running)) };
+  };
+  return {
+    ...opened,
+    consume,
+    seenIn: async (ms: number) => (await cluster.clock.advance(ms), seen.splice(0)),
+    write: (key: string) => cluster.run(other.kv.put(key, '')),
+    compact: async () => cluster.run(other.kv.compact((await cluster.run(other.kv.list('any'))).revision)),
+  };
+}
+
+describe('a feed', () => {
+  it('delivers a snapshot and whole revisions to one consumer, and the next one continues after it', async () => {
+    const { cluster, client, other, consume, seenIn, write } = await openFeed();
+    await write('d/a');
+    const first = consume(client);
+    expect(await seenIn(100)).toEqual(['resync', 'd/a', 'synced']);
+    consume(other);
+    await cluster.run(other.txn().then(put('d/b', ''), del('d/a'), put('x', '')).commit());
+    expect(await seenIn(100)).toEqual(['put d/b+del d/a']);
+    await Promise.all([first.stop(), write('d/c')]);
+    expect(await seenIn(100)).toEqual(['put d/c']);
+  });
+
+  it('advances its cursor while the prefix is quiet, and takes a new snapshot only after missing events', async () => {
+    const { client, consume, seenIn, write, compact, commandsOf } = await openFeed();
+    const first = consume(client);
+    await seenIn(100);
+    for (const key of 'xyz') await write(key);
+    expect([await commandsOf(6_000), await commandsOf(60_000)]).toEqual([1, 0]);
+    await first.stop();
+    await compact();
+    const second = consume(client);
+    expect(await seenIn(100)).toEqual([]);
+    await second.stop();
+    for (const key of ['d/a', 'x']) await write(key);
+    await compact();
+    consume(client);
+    expect(await seenIn(100)).toEqual(['resync', 'd/a', 'synced']);
+  });
+
+  it.each(['initial', 'events'])('rejects with the error of its function, and repeats the %s', async (kind) => {
+    const { cluster, client, consume, seenIn, write } = await openFeed();
+    await write('d/a');
+    const failing = consume(client, (batch) => batch.kind === kind && Promise.reject(new Error('no'))).running.catch(
+      String,
+    );
+    await seenIn(100);
+    await write('d/b');
+    expect(await cluster.run(failing)).toBe('Error: no');
+    await seenIn(0);
+    consume(client);
+    expect(await seenIn(100)).toEqual(kind === 'events' ? ['put d/b'] : ['resync', 'd/a+d/b', 'synced']);
+  });
+
+  it.each(['GRANT_LOST', 'LEASE_LOST', 'LEASE_NOT_FOUND'] as const)(
+    'rejects if its function throws %s about another lock or lease',
+    async (code) => {
+      const { client, consume, seenIn } = await openFeed();
+      const thrown = new QuorateError(code);
+      let rejection: unknown;
+      consume(client, () => Promise.reject(thrown)).running.catch((error: unknown) => (rejection = error));
+      expect(await seenIn(5_000)).toEqual(['resync']);
+      expect(rejection).toBe(thrown);
+    },
+  );
+
+  it.each([
+    { method: 'store', code: 'GRANT_LOST', calls: 4 },
+    { method: 'store', code: 'LEASE_LOST', calls: 1 },
+    { method: 'load', code: 'GRANT_LOST', calls: 4 },
+    { method: 'load', code: 'LEASE_NOT_FOUND', calls: 1 },
+  ] as const)("rejects after $calls calls if a sink's $method always throws $code", async ({ method, code, calls }) => {
+    const { cluster, client, consume, seenIn } = await openFeed();
+    const first = consume(client);
+    await seenIn(100);
+    await first.stop();
+    const thrown = new QuorateError(code);
+    const outcome = { calls: 0, rejection: undefined as unknown };
+    const fail = () => ((outcome.calls += 1), Promise.reject(thrown));
+    const sink: FeedSink = {
+      load: async () => (method === 'load' ? fail() : 0),
+      store: async (_claim, _cursor, batch) => (batch?.kind === 'synced' ? fail() : undefined),
+    };
+    const running = client.feed('f', { prefix: 'd/' }).consume(sink);
+    running.catch((error: unknown) => (outcome.rejection = error));
+    await cluster.clock.advance(10_000);
+    expect(outcome).toEqual({ calls, rejection: thrown });
+  });
+
+  it('starts again each time that a sink requests it, if the cursor advances in between', async () => {
+    const { cluster, client, write } = await openFeed();
+    const stored = { cursor: 0, seen: [] as string[], attempts: 0 };
+    const sink: FeedSink = {
+      load: async () => stored.cursor,
+      async store(_claim, cursor, batch) {
+        if (batch?.kind === 'events' && ++stored.attempts % 2 === 1) throw new QuorateError('GRANT_LOST');
+        if (batch?.kind === 'events') stored.seen.push(textOf(batch));
+        stored.cursor = cursor;
+      },
+    };
+    void client.feed('f', { prefix: 'd/' }).consume(sink);
+    for (const key of 'abcdex') await cluster.clock.advance(3_000).then(() => write(`d/${key}`));
+    expect(stored.seen.slice(0, 5)).toEqual(['put d/a', 'put d/b', 'put d/c', 'put d/d', 'put d/e']);
+  });
+
+  it('starts again if its function fails because the commit found the feed reset', async () => {
+    const { cluster, client, other, consume, seenIn, write } = await openFeed();
+    consume(client, (batch) => batch.commit());
+    await seenIn(100);
+    await cluster.run(other.kv.delete('feed/f/cursor'));
+    await write('d/a');
+    expect(await seenIn(5_000)).toEqual(['put d/a', 'resync', 'd/a', 'synced']);
+  });
+
+  it('fences the commit of a consumer that was replaced, which resumes after a long outage', async () => {
+    const { cluster, client, other, consume, seenIn, write, sleep } = await openFeed();
+    let late: unknown;
+    consume(client, async (batch) => {
+      if (textOf(batch) === 'put d/a')
+        late = await sleep(60_000).then(() => batch.commit(put('late', '')).catch(String));
+    });
+    await seenIn(100);
+    await write('d/a');
+    const second = consume(other);
+    await seenIn(100);
+    cluster.cutOff();
+    expect([await seenIn(OUTAGE_MS), late]).toEqual([['put d/a'], expect.stringContaining('GRANT_LOST')]);
+    await second.stop();
+    await write('d/b');
+    cluster.reconnect();
+    expect([await seenIn(10_000), await cluster.run(other.kv.get('late'))]).toEqual([['put d/b'], null]);
+  });
+
+  it('commits operations with the cursor, and never delivers cursors', async () => {
+    const { client, consume, seenIn, write } = await openFeed('');
+    consume(client, (batch) => textOf(batch) === 'put outbox' && batch.commit(del('outbox')));
+    await seenIn(100);
+    await write('outbox');
+    expect(await seenIn(30_000)).toEqual(['put outbox', 'del outbox']);
+  });
+
+  it("stores a cursor that the leader's automatic compaction finds behind the namespace", async () => {
+    const { cluster, client, consume, seenIn, write } = await openFeed();
+    consume(client);
+    await seenIn(100);
+    const { revision } = await write('d/a');
+    await seenIn(100);
+    const { node } = await cluster.nodes.untilLeader();
+    const lowestFrom = (floor: number) => cluster.run(new FeedCursors().lowest(node, cluster.clock, floor));
+    expect([await lowestFrom(0), await lowestFrom(revision + 1)]).toEqual([revision, Infinity]);
+  });
+
+  it('delivers a key of the application whose name resembles a cursor', async () => {
+    const { client, consume, seenIn, write } = await openFeed();
+    await write('d/newsfeed/1/cursor');
+    consume(client);
+    expect(await seenIn(100)).toEqual(['resync', 'd/newsfeed/1/cursor', 'synced']);
+    await write('d/feed/2/cursor');
+    expect(await seenIn(100)).toEqual(['put d/feed/2/cursor']);
+  });
+
+  it('starts again with a snapshot after a reset, and rejects another prefix before that', async () => {
+    const { cluster, client, other, consume, seenIn } = await openFeed();
+    const first = consume(client);
+    await seenIn(100);
+    await cluster.run(other.kv.delete('feed/f/cursor'));
+    await cluster.run(other.kv.put('x', ''));
+    expect(await seenIn(7_000)).toEqual(['resync', 'synced']);
+    await first.stop();
+    expect(String(await cluster.errorOf(other.feed('f', { prefix: 'e/' }).consume(never)))).toContain('"d/", not "e/"');
+  });
+
+  it("continues at a sink's cursor, even if the consumer died before it could commit", async () => {
+    const { cluster, client, write } = await openFeed();
+    const stored = { cursor: 0, name: '', seen: [] as string[] };
+    const sink: FeedSink = {
+      load: async () => stored.cursor,
+      async store({ name }, cursor, batch) {
+        Object.assign(stored, { name, cursor, seen: [...stored.seen, ...(batch ? [textOf(batch)] : [])] });
+        if (batch !== undefined && textOf(batch) === 'put d/a') throw new Error('died');
+      },
+    };
+    const consume = () => client.feed('f', { prefix: 'd/' }).consume(sink);
+    void consume().catch(consume);
+    for (const key of ['x', 'd/a', 'd/b']) await cluster.clock.advance(100).then(() => write(key));
+    const { revision } = await write('x');
+    await cluster.clock.advance(6_000);
+    expect(stored).toMatchObject({ name: 'app/feed/f', seen: ['resync', 'synced', 'put d/a', 'put d/b'] });
+    expect(stored.cursor).toBeGreaterThanOrEqual(revision);
+  });
+});

@@ -1,0 +1,90 @@
+/** Starts, pauses, kills and replaces the worker processes, and collects their reports. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { compileProgram } from '../../../compile-program.js';
+import type { FromWorker, Register, WorkerOrder } from './messages.js';
+
+export type Tally = Record<'cycles' | 'failed', number>;
+/** The counts of writes to one register, as the workers reported them. */
+export type Writes = Record<'sent' | 'acknowledged' | 'refused', number>;
+
+export class Workers {
+  readonly tally: Tally = { cycles: 0, failed: 0 };
+  readonly writes: Readonly<Record<Register, Writes>> = { plain: noWrites(), fenced: noWrites(), guarded: noWrites() };
+  readonly #orders: readonly WorkerOrder[];
+  readonly #children: ChildProcess[];
+  readonly #errors: string[] = [];
+  /** One promise per child, which resolves once all its messages have been received. */
+  readonly #drained: Promise<unknown>[] = [];
+  #onHolding: ((place: number) => void) | undefined;
+  #hasEnded = false;
+
+  constructor(orders: readonly WorkerOrder[]) {
+    this.#orders = orders;
+    this.#children = orders.map((_, place) => this.#begin(place));
+  }
+
+  /** Errors inside worker processes. */
+  get errors(): readonly string[] {
+    return this.#errors;
+  }
+
+  /** Resolves with the index of the next worker that has read the counters and is about to write. */
+  untilHolding(): Promise<number> {
+    return new Promise((resolve) => {
+      this.#onHolding = resolve;
+    });
+  }
+
+  stop(place: number): void {
+    this.#children[place]?.kill('SIGSTOP');
+  }
+
+  resume(place: number): void {
+    this.#children[place]?.kill('SIGCONT');
+  }
+
+  /** Kills the worker at this index and starts a replacement. */
+  kill(place: number): void {
+    this.#children[place]?.kill('SIGKILL');
+    this.#children[place] = this.#begin(place);
+  }
+
+  /** Stops the workers and resolves once all their messages have been received. */
+  async end(): Promise<void> {
+    this.#hasEnded = true;
+    for (const child of this.#children) child.kill('SIGKILL');
+    await Promise.all(this.#drained);
+  }
+
+  #begin(place: number): ChildProcess {
+    const program = compileProgram(join(import.meta.dirname, 'worker.ts'));
+    const child = fork(program, [JSON.stringify(this.#orders[place])], { execArgv: [] });
+    this.#drained.push(once(child, 'close'));
+    child.on('message', (message) => this.#onMessage(place, message as FromWorker));
+    child.on('exit', (code, signal) => {
+      if (signal !== 'SIGKILL' && !this.#hasEnded) this.#errors.push(`worker ${place} ended with ${code ?? signal}`);
+    });
+    return child;
+  }
+
+  #onMessage(place: number, message: FromWorker): void {
+    if (message.kind === 'holding') {
+      const onHolding = this.#onHolding;
+      this.#onHolding = undefined;
+      onHolding?.(place);
+    } else if (message.kind === 'failed') this.tally.failed += 1;
+    else if (message.kind === 'cycle') this.tally.cycles += 1;
+    else {
+      const writes = this.writes[message.register];
+      if (message.kind === 'writing') writes.sent += 1;
+      else if (message.kind === 'wrote') writes.acknowledged += 1;
+      else writes.refused += 1;
+    }
+  }
+}
+
+function noWrites(): Writes {
+  return { sent: 0, acknowledged: 0, refused: 0 };
+}

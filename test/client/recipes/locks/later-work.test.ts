@@ -1,0 +1,23 @@
+/** Tests that async work which outlives the callback of `run` no longer counts as holding the lock. */
+import { AsyncResource } from 'node:async_hooks';
+import { expect, it } from 'vitest';
+import { SdkCluster } from '../../sdk-cluster.js';
+
+it('can take the lock itself once the body is over, and not sooner', async () => {
+  const cluster = new SdkCluster(1, { seed: 3 });
+  await cluster.startAll();
+  const client = await cluster.connect();
+  const takeAgain = (): Promise<string> =>
+    client
+      .mutex('m')
+      .run(() => 'taken')
+      .catch(({ code }) => String(code));
+  let later = takeAgain;
+  const during = await cluster.run(
+    client.mutex('m').run(() => {
+      later = AsyncResource.bind(takeAgain);
+      return takeAgain();
+    }),
+  );
+  expect([during, await cluster.run(later())]).toEqual(['GRANT_OWNED', 'taken']);
+});

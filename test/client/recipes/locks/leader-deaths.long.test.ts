@@ -1,0 +1,168 @@
+/**
+ * Tests SDK mutexes on real members in virtual time, while Raft leaders die, connections break and waiters' leases
+ * expire. It checks that holders never overlap, no lock gets stuck, and tokens rise.
+ */
+import { describe, expect, it } from 'vitest';
+import { type Client, type Grant, isQuorateError } from '../../../../client/index.js';
+import { type Random, seededRandom } from '../../../../server/lib/random.js';
+import { runs } from '../../../harness/seed.js';
+import { SdkCluster } from '../../sdk-cluster.js';
+
+/** The tests use virtual time. The long timeout only allows for a busy machine. */
+const longTimeout = { timeout: 300_000 };
+const CLIENTS = 3;
+const TTL_MS = 5_000;
+const SEEDS = runs({ always: 1, exploring: 10 });
+const DEATHS_PER_SEED = 30;
+const REVOCATIONS = runs({ always: 15, exploring: 200 });
+
+interface Rig {
+  readonly cluster: SdkCluster;
+  readonly clients: readonly Client[];
+  readonly random: Random;
+}
+
+async function rigged(seed: number): Promise<Rig> {
+  const cluster = new SdkCluster(3, { seed });
+  await cluster.startAll();
+  const clients: Client[] = [];
+  for (let place = 0; place < CLIENTS; place += 1) {
+    // Attempt IDs are random, so each client needs its own seed.
+    clients.push(await cluster.connect({ random: seededRandom(seed * 1_000 + place) }));
+  }
+  return { cluster, clients, random: seededRandom(seed) };
+}
+
+/** Records when the holders of one lock acquire and release it, and checks mutual exclusion and token order. */
+class Watchdog {
+  readonly tokens: number[] = [];
+  readonly complaints: string[] = [];
+  readonly #holders = new Set<Grant>();
+
+  enter(grant: Grant): void {
+    for (const other of this.#holders) {
+      if (other.state === 'held' || other.state === 'jeopardy')
+        this.complaints.push(`${other.token} beside ${grant.token}`);
+    }
+    if (grant.token <= (this.tokens.at(-1) ?? 0)) this.complaints.push(`${grant.token} after ${this.tokens.at(-1)}`);
+    this.tokens.push(grant.token);
+    this.#holders.add(grant);
+  }
+
+  leave(grant: Grant): void {
+    this.#holders.delete(grant);
+  }
+}
+
+function delay(cluster: SdkCluster, ms: number): Promise<void> {
+  return new Promise((resolve) => cluster.clock.setTimer(resolve, ms));
+}
+
+/** Acquires the lock, retrying if the lease is lost while waiting. */
+async function untilGranted(client: Client, name: string, onLoss: () => void): Promise<Grant> {
+  for (;;) {
+    try {
+      return await client.mutex(name).acquire({ ttl: TTL_MS, timeout: 60_000 });
+    } catch (error) {
+      if (!isQuorateError(error, 'LEASE_LOST') && !isQuorateError(error, 'GRANT_LOST')) throw error;
+      onLoss();
+    }
+  }
+}
+
+async function killTheLeader({ cluster, random }: Rig): Promise<void> {
+  let leader = cluster.nodes.leader();
+  for (; leader === undefined; leader = cluster.nodes.leader()) await delay(cluster, 10);
+  const { id } = leader.node;
+  cluster.crash(id);
+  await delay(cluster, 50 + random.below(400));
+  await cluster.start(id);
+}
+
+describe('a leader that dies', longTimeout, () => {
+  /** Runs trials. In each, all clients take the lock once and the leader dies at a random moment. */
+  const trialsOf = async (seed: number, trials: number): Promise<{ kills: number; grants: number; lost: number }> => {
+    const rig = await rigged(seed);
+    const { cluster, clients, random } = rig;
+    const sum = { kills: 0, grants: 0, lost: 0 };
+    for (let trial = 0; trial < trials; trial += 1) {
+      const name = `n${trial % 3}`;
+      const watchdog = new Watchdog();
+      const round = clients.map(async (client, place) => {
+        await delay(cluster, place * random.below(12));
+        const grant = await untilGranted(client, name, () => {
+          sum.lost += 1;
+        });
+        watchdog.enter(grant);
+        await delay(cluster, random.below(25));
+        watchdog.leave(grant);
+        if (grant.state === 'lost') sum.lost += 1;
+        else await grant.release().catch(() => undefined);
+        sum.grants += 1;
+      });
+      const death = delay(cluster, random.below(60)).then(async () => {
+        await killTheLeader(rig);
+        sum.kills += 1;
+      });
+      await cluster.run(Promise.all([...round, death]), 120_000);
+      expect(watchdog.complaints).toEqual([]);
+      expect(watchdog.tokens).toHaveLength(CLIENTS);
+    }
+    // Wait for the leases of releases with an unknown outcome to expire. No grant may remain after that.
+    await cluster.clock.advance(TTL_MS + 3_000);
+    const leader = await cluster.nodes.untilLeader();
+    const described = await cluster.run(leader.grants.describe(undefined, 100));
+    expect(described.queues).toEqual([]);
+    await cluster.run(Promise.all(clients.map((client) => client.close())));
+    return sum;
+  };
+
+  it('during any step of acquiring, waiting and releasing leaves no lock stuck and none held twice', async () => {
+    const sum = { kills: 0, grants: 0, lost: 0 };
+    for (let seed = 1; seed <= SEEDS; seed += 1) {
+      const { kills, grants, lost } = await trialsOf(seed, DEATHS_PER_SEED);
+      sum.kills += kills;
+      sum.grants += grants;
+      sum.lost += lost;
+    }
+    expect(sum.grants).toBe(SEEDS * DEATHS_PER_SEED * CLIENTS);
+    console.info(JSON.stringify(sum));
+    expect(sum.kills).toBe(SEEDS * DEATHS_PER_SEED);
+    // Few grants are lost, because a lease normally survives a leader election.
+    expect(sum.lost).toBeLessThan(sum.grants / 10);
+  });
+});
+
+describe('a lease that dies in the queue', longTimeout, () => {
+  it('takes its place along at once, and the next one that lives gets the lock', async () => {
+    const rig = await rigged(99);
+    const { cluster, clients, random } = rig;
+    const [one, two, three] = clients as [Client, Client, Client];
+    const codeOf = (work: Promise<unknown>): Promise<string> =>
+      work.then(
+        () => 'granted',
+        (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
+      );
+    for (let trial = 0; trial < REVOCATIONS; trial += 1) {
+      const name = `m${trial % 5}`;
+      const holder = await cluster.run(one.mutex(name).acquire());
+      const lease = await cluster.run(two.lease.grant({ ttl: 60_000 }));
+      let diedAt = Infinity;
+      const dead = codeOf(two.mutex(name).acquire({ lease })).then((code) => ({ code, at: cluster.clock.now() }));
+      await cluster.clock.advance(5);
+      const alive = three.mutex(name).acquire();
+      await cluster.clock.advance(5 + random.below(30));
+      // Revoke on the member, so that the client learns of it only from the cluster.
+      await cluster.run(cluster.nodes.member(1n).leases.revoke(BigInt.asIntN(64, BigInt(`0x${lease.id}`))));
+      diedAt = cluster.clock.now();
+      const { code, at } = await cluster.run(dead);
+      expect(code).toMatch(/^(GRANT_LOST|LEASE_LOST)$/);
+      expect(at - diedAt).toBeLessThan(50);
+      expect(await cluster.run(holder.release())).toBe(true);
+      const next = await cluster.run(alive);
+      expect(next.token).toBe(holder.token + 1);
+      await cluster.run(next.release());
+    }
+    await cluster.run(Promise.all(clients.map((client) => client.close())));
+  });
+});

@@ -1,0 +1,384 @@
+/** Tests that every recipe call without a timeout survives a long outage of the cluster. */
+import { beforeAll, describe, expect, it } from 'vitest';
+import { type Client, type Grant, type Presence, put, type Term, type TryRunResult } from '../../../../client/index.js';
+import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
+import type { Transport } from '../../../../client/transport/transport.js';
+import { seededRandom } from '../../../../server/lib/random.js';
+import { runs } from '../../../harness/seed.js';
+import { plain } from '../../plain-members.js';
+import { SdkCluster } from '../../sdk-cluster.js';
+
+const HOUR_MS = 3_600_000;
+/** At least twice the session TTL, and a multiple of the ten minutes between the runs of the schedule. */
+const OUTAGE_MS = runs({ always: 10, exploring: 60 }) * 60_000;
+/** The time allowed after the outage for old leases to expire and new ones to be granted. */
+const RECOVERY_MS = 60_000;
+
+type NoRecipe =
+  | 'cron'
+  | 'schedules'
+  | 'isExactlyOnce'
+  | 'clock'
+  | 'kv'
+  | 'lease'
+  | 'admin'
+  | 'txn'
+  | 'watch'
+  | 'keyspace'
+  | 'status'
+  | 'stats'
+  | 'state'
+  | 'abandon'
+  | 'close'
+  // These have rows in `more`.
+  | 'counter'
+  | 'ids'
+  | 'rateLimiter'
+  | 'once'
+  | 'transact'
+  | 'mirror'
+  | 'config'
+  // The tests of these recipes cover their outages.
+  | 'registry'
+  | 'partitions'
+  | 'queue'
+  | 'feed';
+type Recipes = {
+  [Name in Exclude<keyof Client, NoRecipe | symbol>]: ReturnType<Client[Name]>;
+} & {
+  readonly grant: Omit<Grant, 'handOver' | 'proclaim' | 'leave' | 'endTxn'>;
+  readonly presence: Presence;
+  readonly term: Omit<Term, 'leave'>;
+};
+type CallOf<Recipe> = {
+  [Name in keyof Recipe]: Recipe[Name] extends (...args: never[]) => PromiseLike<unknown> | AsyncIterable<unknown>
+    ? Exclude<Name, symbol>
+    : never;
+}[keyof Recipe];
+
+interface Trial {
+  /** The client that is cut off from the cluster. */
+  readonly client: Client;
+  /** A second client, which holds the lock and releases it after the outage. */
+  readonly rival: Client;
+  /** A lock name that is unique to this scenario. */
+  readonly name: string;
+  /** Resolves when the scenario should make its call. */
+  readonly begin: Promise<void>;
+  readonly outageOver: Promise<void>;
+}
+
+/** Runs the call under test and resolves with its result. */
+type Scenario = (trial: Trial) => Promise<unknown>;
+
+/** One scenario per recipe method. The mapped type makes a missing recipe or method a compile error. */
+const scenarios: { readonly [Name in keyof Recipes]: { readonly [Call in CallOf<Recipes[Name]>]: Scenario } } = {
+  mutex: {
+    acquire: contended((client, name) => client.mutex(name).acquire()),
+    tryAcquire: alone((client, name) => client.mutex(name).tryAcquire()),
+    run: contended((client, name) => client.mutex(name, { keepFor: 1_000 }).run((lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.mutex(name).tryRun((lock) => lock))),
+  },
+  multiLock: {
+    acquire: contended((client, name) => client.multiLock([name, `${name}/b`]).acquire()),
+    tryAcquire: alone((client, name) => client.multiLock([name, `${name}/b`]).tryAcquire()),
+    run: contended((client, name) => client.multiLock([name, `${name}/b`]).run((lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.multiLock([name, `${name}/b`]).tryRun((lock) => lock))),
+  },
+  rwLock: {
+    read: alone((client, name) => client.rwLock(name).read()),
+    write: alone((client, name) => client.rwLock(name).write()),
+    run: alone((client, name) => client.rwLock(name).run('write', (lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.rwLock(name).tryRun('read', (lock) => lock))),
+  },
+  semaphore: {
+    acquire: alone((client, name) => client.semaphore(name, { permits: 2 }).acquire({ weight: 2 })),
+    tryAcquire: alone((client, name) => client.semaphore(name, { permits: 2 }).tryAcquire()),
+    run: alone((client, name) => client.semaphore(name, { permits: 2 }).run((lock) => lock)),
+    tryRun: alone((client, name) => lockOf(client.semaphore(name, { permits: 2 }).tryRun((lock) => lock))),
+  },
+  election: {
+    async lead({ client, name, begin, outageOver }) {
+      await begin;
+      let isOver = false;
+      void outageOver.then(() => {
+        isOver = true;
+      });
+      return client.election(name).lead((term) => {
+        if (isOver) return term.token;
+        return new Promise((_, lost) => term.signal.addEventListener('abort', () => lost(term.signal.reason)));
+      });
+    },
+    async observe({ client, rival, name, begin, outageOver }) {
+      await begin;
+      const seen = new Moment();
+      void outageOver.then(() => rival.election(name).lead(() => seen.promise));
+      for await (const now of client.election(name).observe()) {
+        if (now === null) continue;
+        seen.come();
+        return now.term;
+      }
+      return undefined;
+    },
+  },
+  barrier: {
+    async enter({ client, rival, name, begin, outageOver }) {
+      await begin;
+      void outageOver.then(() => rival.barrier(name).enter({ count: 2 }));
+      return client.barrier(name).enter({ count: 2 });
+    },
+  },
+  latch: {
+    async countDown({ client, name, begin }) {
+      await begin;
+      return client.latch(name, ['a']).countDown('a');
+    },
+    async wait({ client, rival, name, begin, outageOver }) {
+      await begin;
+      void outageOver.then(() => rival.latch(name, ['a']).countDown('a'));
+      await client.latch(name, ['a']).wait();
+      return 'open';
+    },
+    async remove({ client, name, begin }) {
+      await client.latch(name, ['a']).countDown('a');
+      await begin;
+      await client.latch(name, ['a']).remove();
+      return client.latch(name, ['a']).countDown('a');
+    },
+  },
+  grant: {
+    async release({ client, name, begin }) {
+      const lock = await client.mutex(name).acquire({ ttl: 2 * HOUR_MS });
+      await begin;
+      return lock.release();
+    },
+  },
+  presence: {
+    async leave({ client, rival, name, begin, outageOver }) {
+      const enter = (one: Client): Promise<Presence> => one.barrier(name).enter({ count: 2, ttl: 2 * HOUR_MS });
+      const [own, other] = await Promise.all([enter(client), enter(rival)]);
+      void outageOver.then(() => other.leave());
+      await begin;
+      await own.leave();
+      return 'left';
+    },
+  },
+  term: {
+    async proclaim({ client, name, begin }) {
+      return client.election(name).lead(
+        async (term) => {
+          await begin;
+          await term.proclaim('news');
+          return 'proclaimed';
+        },
+        { ttl: 2 * HOUR_MS },
+      );
+    },
+    async resign({ client, name, begin }) {
+      return client.election(name).lead(
+        async (term) => {
+          await begin;
+          return term.resign();
+        },
+        { ttl: 2 * HOUR_MS },
+      );
+    },
+  },
+};
+
+function alone(call: (client: Client, name: string) => Promise<Grant | null>): Scenario {
+  return async ({ client, name, begin }) => {
+    await begin;
+    return (await call(client, name))?.token;
+  };
+}
+
+async function lockOf(running: Promise<TryRunResult<Grant>>): Promise<Grant | null> {
+  const result = await running;
+  return result.result ?? null;
+}
+
+function contended(call: (client: Client, name: string) => Promise<Grant | null>): Scenario {
+  return async (trial) => {
+    const lock = await trial.rival.mutex(trial.name).acquire();
+    void trial.outageOver.then(() => lock.release());
+    return alone(call)(trial);
+  };
+}
+
+const anything = { '~standard': { version: 1, vendor: 'test', validate: (value: unknown) => ({ value }) } } as const;
+const ENDLESS = { timeout: Infinity };
+
+/** Scenarios that combine several calls. */
+const more: Readonly<Record<string, Scenario>> = {
+  async 'counter.watch'({ client, rival, name, begin, outageOver }) {
+    await begin;
+    void outageOver.then(() =>
+      rival
+        .counter(name)
+        .add(7, ENDLESS)
+        .catch(() => rival.counter(name).add(7)),
+    );
+    for await (const value of client.counter(name).watch()) if (value > 0) return value;
+    return undefined;
+  },
+  async 'ids.next'({ client, name, begin }) {
+    await begin;
+    return client.ids(name).next(ENDLESS);
+  },
+  async 'rateLimiter.take'({ client, name, begin }) {
+    await begin;
+    return (await client.rateLimiter(name, { limit: 5, window: 1_000 }).take(1, ENDLESS)).ok;
+  },
+  async once({ client, name, begin }) {
+    await begin;
+    return client.once(name, () => 'result');
+  },
+  async 'mirror and config'({ client, rival, name, begin, outageOver }) {
+    await begin;
+    const config = await client.config(`${name}/a`, anything, { default: 0 });
+    const mirror = await client.mirror(`${name}/`, { value: anything });
+    const changed = new Promise((resolve) => config.onChange(resolve));
+    await outageOver;
+    const write = (): ReturnType<Client['kv']['put']> => rival.kv.put(`${name}/a`, '1', ENDLESS);
+    await Promise.all([changed, mirror.waitFor((await write().catch(write)).revision)]);
+    return mirror.get('a') === 1 && config.value === 1;
+  },
+  async 'a lock that a mutex keeps'({ client, name, begin }) {
+    const mutex = client.mutex(name, { keepFor: 2 * HOUR_MS });
+    await mutex.run(() => undefined);
+    await begin;
+    return mutex.run((lock) => lock.token);
+  },
+  async 'calls that queue at one mutex'({ client, name, begin }) {
+    const mutex = client.mutex(name, { queue: true });
+    await begin;
+    const tokens = await Promise.all([1, 2, 3].map(() => mutex.run((lock) => lock.token)));
+    return tokens.every((token, place) => place === 0 || token > (tokens[place - 1] ?? 0));
+  },
+  async 'a schedule'({ client, name, begin, outageOver }) {
+    let isOver = false;
+    void outageOver.then(() => {
+      isOver = true;
+    });
+    const ran = new Moment();
+    const schedule = await client.cron(name, { rule: '*/10 * * * *', timezone: 'UTC' }, () => {
+      if (isOver) ran.come();
+    });
+    await begin;
+    await ran.promise;
+    await schedule.close();
+    return 'it goes on';
+  },
+  async 'a leader whose writes wait for as long as its term'({ client, name, begin, outageOver }) {
+    let isOver = false;
+    void outageOver.then(() => {
+      isOver = true;
+    });
+    await begin;
+    return client.election(name).lead(async (term) => {
+      const write = client.txn().require(term).then(put(name, 'news'));
+      while (!isOver) await write.commit({ signal: term.signal, timeout: Infinity });
+      return term.token;
+    });
+  },
+  async 'a body that ends while the cluster is away'({ client, name, begin, outageOver }) {
+    let isOver = false;
+    void outageOver.then(() => {
+      isOver = true;
+    });
+    const result = await client.mutex(name).run(() => begin.then(() => 'mine'), { ttl: 2 * HOUR_MS });
+    return !isOver && result;
+  },
+};
+
+const rows = [
+  ...Object.entries(scenarios).flatMap(([recipe, calls]) =>
+    Object.entries(calls).map(([call, scenario]) => ({ title: `${recipe}.${call}`, scenario: scenario as Scenario })),
+  ),
+  ...Object.entries(more).map(([title, scenario]) => ({ title, scenario })),
+];
+/** The recipes that use only keys, and therefore also work on etcd. */
+const onPlainEtcd = rows.filter(({ title }) => /^(barrier|presence|latch)\./.test(title));
+
+class Moment {
+  come: () => void = () => undefined;
+  readonly promise = new Promise<void>((resolve) => {
+    this.come = resolve;
+  });
+}
+
+interface Outage {
+  readonly rows: typeof rows;
+  readonly over?: (network: Transport) => Transport;
+  begin(cluster: SdkCluster): void;
+  end(cluster: SdkCluster): Promise<void>;
+}
+
+const membersDown: Pick<Outage, 'begin' | 'end'> = {
+  begin: (cluster) => cluster.nodes.ids.forEach((id) => cluster.crash(id)),
+  async end(cluster) {
+    for (const id of cluster.nodes.ids) await cluster.start(id);
+  },
+};
+
+const outages: Readonly<Record<string, Outage>> = {
+  'every member is down': { ...membersDown, rows },
+  'every member of plain etcd is down': { ...membersDown, rows: onPlainEtcd, over: plain },
+  'the client alone is cut off': {
+    rows,
+    begin(cluster) {
+      cluster.network.fault = () => 'cutBefore';
+      for (const address of cluster.addresses) cluster.network.cut(address);
+    },
+    async end(cluster) {
+      cluster.network.fault = () => 'none';
+    },
+  },
+};
+
+describe.each(Object.entries(outages))(
+  'for a long time %s',
+  (_, { rows: own, over: through = (network) => network, ...outage }) => {
+    const results = new Map<string, unknown>();
+
+    beforeAll(async () => {
+      // Preload node-cron, because the import takes real time.
+      await loadParser();
+      // Long Raft timeouts keep the number of ticks during the outage low.
+      const cluster = new SdkCluster(1, { heartbeatMs: 1_000, electionMs: 10_000 });
+      await cluster.startAll();
+      const client = await cluster.connect({ transport: through(cluster.network) });
+      const rival = await cluster.connect({ transport: through(cluster.quiet), random: seededRandom(9) });
+      const [before, during, over] = [new Moment(), new Moment(), new Moment()];
+      for (const { title, scenario } of own) {
+        for (const [when, { promise: begin }] of Object.entries({ before, during })) {
+          const name = `${title}/${when}`;
+          scenario({ client, rival, name, begin, outageOver: over.promise }).then(
+            (result) => results.set(name, result),
+            (error: unknown) => results.set(name, error),
+          );
+        }
+      }
+      await cluster.clock.advance(1_000);
+      before.come();
+      await cluster.clock.advance(2);
+      outage.begin(cluster);
+      await cluster.clock.advance(RECOVERY_MS);
+      during.come();
+      await cluster.clock.advance(OUTAGE_MS - RECOVERY_MS);
+      await outage.end(cluster);
+      over.come();
+      await cluster.clock.advance(RECOVERY_MS);
+      await cluster.run(Promise.all([client.close(), rival.close()]));
+    }, 300_000);
+
+    it.each(own)('$title comes to its end', ({ title }) => {
+      for (const when of ['before', 'during']) {
+        const result = results.get(`${title}/${when}`);
+        expect(result, when).toBeTruthy();
+        expect(result, when).not.toBeInstanceOf(Error);
+      }
+    });
+  },
+);

@@ -1,0 +1,127 @@
+import { describe, expect, it } from 'vitest';
+import { type Client, type Partition, type PartitionsOptions, put } from '../../../../client/index.js';
+import { planFor } from '../../../../client/recipes/partitions/partition-plan.js';
+import { aborted, never, OUTAGE_MS, openCluster } from '../work-cluster.js';
+
+/** Workers that record what they own. */
+async function openWorkers(options: PartitionsOptions) {
+  const opened = await openCluster();
+  const workers: Set<Partition>[] = [];
+  const seen = { starts: 0, overlaps: 0 };
+  const join = (client: Client, work = (partition: Partition): Promise<unknown> => aborted(partition.signal)) => {
+    const owned = new Set<Partition>();
+    const stopping = new AbortController();
+    workers.push(owned);
+    const run = async (partition: Partition) => {
+      seen.starts += 1;
+      if (workers.some((others) => [...others].some(({ index }) => index === partition.index))) seen.overlaps += 1;
+      owned.add(partition);
+      await work(partition).finally(() => owned.delete(partition));
+    };
+    const running = client.partitions('work', options).run(run, { signal: stopping.signal });
+    return { owned, running, stop: () => stopping.abort() };
+  };
+  const startsIn = async (ms: number): Promise<number> => {
+    const before = seen.starts;
+    await opened.cluster.clock.advance(ms);
+    return seen.starts - before;
+  };
+  return { ...opened, join, seen, startsIn, shares: () => workers.map(({ size }) => size).sort((a, b) => a - b) };
+}
+
+describe('partitions', () => {
+  it('are split evenly, move as few as possible, and cost no log entries while idle', async () => {
+    const { other, join, seen, shares, startsIn, commandsOf } = await openWorkers({ count: 64 });
+    const [first] = [1, 2, 3, 4].map(() => join(other));
+    await startsIn(1_000);
+    expect(shares()).toEqual([16, 16, 16, 16]);
+    join(other);
+    expect([await startsIn(1_000), shares()]).toEqual([12, [12, 13, 13, 13, 13]]);
+    join(other);
+    expect([await startsIn(1_000), shares()]).toEqual([10, [10, 10, 11, 11, 11, 11]]);
+    const left = first?.owned.size;
+    first?.stop();
+    expect([await startsIn(1_000), shares()]).toEqual([left, [0, 12, 13, 13, 13, 13]]);
+    expect([await commandsOf(120_000), seen.overlaps]).toEqual([0, 0]);
+  });
+
+  it('settle on 32 workers that start together with at most 5 log entries per partition', async () => {
+    const { other, join, shares, commandsOf } = await openWorkers({ count: 1_024 });
+    const start = () => Array.from({ length: 32 }, () => join(other));
+    expect(await commandsOf(3_000, start)).toBeLessThanOrEqual(5 * 1_024);
+    expect(shares()).toEqual(Array(32).fill(32));
+  });
+
+  it('wait for the old function up to `handoverTimeout`, and then fence it', async () => {
+    const { cluster, client, other, join, startsIn, sleep } = await openWorkers({ count: 4, handoverTimeout: 5_000 });
+    const old = join(client, ({ index, signal }) => (index === 3 ? never() : aborted(signal).then(() => sleep(2_000))));
+    await startsIn(100);
+    const hung = [...old.owned].find(({ index }) => index === 3) as Partition;
+    const next = join(other);
+    expect([await startsIn(1_900), await startsIn(3_000)]).toEqual([0, 1]);
+    await cluster.run(client.txn().require(hung).then(put('last', '')).commit());
+    expect(await startsIn(1_000)).toBe(1);
+    expect(() => hung.assertHeld()).toThrow('GRANT_LOST');
+    const stale = { assertHeld: () => undefined, guards: hung.guards };
+    expect(await cluster.errorOf(client.txn().require(stale).then(put('late', '')).commit())).toMatchObject({
+      code: 'FENCED',
+    });
+    expect([...next.owned].every(({ token }) => token > hung.token)).toBe(true);
+  });
+
+  it.each([true, false])(
+    'move once in a rolling deploy with `rebalanceDelay`; new worker first: %s',
+    async (isSurge) => {
+      const { other, join, shares, startsIn } = await openWorkers({ count: 64, rebalanceDelay: 10_000 });
+      const workers = [1, 2, 3, 4, 5].map(() => join(other));
+      await startsIn(30_000);
+      for (const { owned, stop } of workers) {
+        const { size } = owned;
+        const [first, second] = isSurge ? [() => join(other), stop] : [stop, () => join(other)];
+        first();
+        expect(await startsIn(5_000)).toBe(0);
+        second();
+        expect(await startsIn(3_000)).toBe(size);
+      }
+      expect([await startsIn(30_000), shares().slice(5)]).toEqual([0, [12, 13, 13, 13, 13]]);
+    },
+  );
+
+  it('leave a worker that is cut off before another gets them, and come back after a long outage', async () => {
+    const { cluster, client, other, join, seen, shares, startsIn } = await openWorkers({ count: 4 });
+    for (const one of [client, other]) join(one);
+    await startsIn(100);
+    cluster.cutOff();
+    await startsIn(OUTAGE_MS);
+    expect(shares()).toEqual([0, 4]);
+    cluster.reconnect();
+    await startsIn(10_000);
+    expect([shares(), seen.overlaps]).toEqual([[2, 2], 0]);
+  });
+
+  it('start again after an error, and after an operator has released them', async () => {
+    const { cluster, client, join, startsIn } = await openWorkers({ count: 1 });
+    let calls = 0;
+    join(client, ({ signal }) => ((calls += 1) < 3 ? Promise.reject(new Error('no')) : aborted(signal)));
+    expect(await startsIn(1_000)).toBe(3);
+    await cluster.run(client.kv.delete('partitions/work/owners/0'));
+    expect(await startsIn(1_000)).toBe(1);
+  });
+
+  it('reject a worker with another count, without disturbing the others', async () => {
+    const { cluster, client, other, join, startsIn } = await openWorkers({ count: 4 });
+    join(client);
+    await startsIn(100);
+    const error = await cluster.errorOf(other.partitions('work', { count: 5 }).run(never));
+    expect(error).toMatchObject({ detail: 'count is 5, but the running workers of "work" use 4' });
+    expect(await startsIn(1_000)).toBe(0);
+    expect(() => client.partitions('work', { count: 0 })).toThrow('from 1 to 4096, not 0');
+  });
+});
+
+it('plans give each free partition to exactly one worker, also with more workers than partitions', () => {
+  const workers = ['a', 'b', 'c', 'd', 'e'];
+  const claims = (count: number) => workers.map((self) => planFor(self, workers, new Map([[1, 'd']]), count).claims);
+  expect(claims(3)).toEqual([[0], [2], [], [], []]);
+  expect(claims(7)).toEqual([[0, 2], [3, 4], [5], [], [6]]);
+});

@@ -1,0 +1,135 @@
+import { describe, expect, it } from 'vitest';
+import type { Client } from '../../../../client/index.js';
+import { aborted, never, OUTAGE_MS, openCluster } from '../work-cluster.js';
+
+async function listed(client: Client): Promise<string> {
+  const { ready, unavailable } = await client.registry('api').instances();
+  return [...ready, ...unavailable].map(({ id, address, state }) => `${id} ${address} ${state}`).join();
+}
+
+describe('a registry', () => {
+  it('lists an instance as its check, `drain` and `close` change it, and costs no log entries while idle', async () => {
+    const { cluster, client, other, commandsOf } = await openCluster();
+    let check: (signal: AbortSignal) => unknown = () => false;
+    const registration = await cluster.run(
+      client
+        .registry('api')
+        .register({ id: 'a', address: 'h:1', check: (signal) => check(signal), checkInterval: 1_000 }),
+    );
+    const after = async (next: typeof check): Promise<string> => {
+      check = next;
+      await cluster.clock.advance(2_100);
+      return cluster.run(listed(other));
+    };
+    expect(await cluster.run(listed(other))).toBe('a h:1 failing');
+    expect(await after(() => undefined)).toBe('a h:1 ready');
+    expect(await commandsOf(120_000)).toBe(0);
+    expect(await after(() => Promise.reject(new Error('no')))).toBe('a h:1 failing');
+    expect(await after(() => true)).toBe('a h:1 ready');
+    expect(await after(aborted)).toBe('a h:1 failing');
+    expect(await after(() => true)).toBe('a h:1 ready');
+    expect(await after(never)).toBe('a h:1 failing');
+    await cluster.run(registration.drain());
+    expect((await cluster.run(other.kv.get('registry/api/a')))?.text()).toContain('draining');
+    await cluster.run(registration.close());
+    expect(await after(never)).toBe('');
+  });
+
+  it('keeps the last list as stale during a long outage, and registers again afterward', async () => {
+    const { cluster, client, other } = await openCluster();
+    await cluster.run(client.registry('api').register({ id: 'a', address: 'h:1' }));
+    const lists: string[] = [];
+    void (async () => {
+      for await (const { ready, stale } of client.registry('api').watch())
+        lists.push(`${ready.length}${stale ? ' stale' : ''}`);
+    })();
+    await cluster.clock.advance(100);
+    cluster.cutOff();
+    await cluster.clock.advance(OUTAGE_MS);
+    expect([lists, await cluster.run(listed(other))]).toEqual([['1', '1 stale'], '']);
+    expect(await client.registry('api').pick()).toMatchObject({ id: 'a' });
+    cluster.reconnect();
+    await cluster.clock.advance(10_000);
+    expect([lists.at(-1), await cluster.run(listed(other))]).toEqual(['1', 'a h:1 ready']);
+  });
+
+  it('lets a newer registration replace one with the same ID, without a fight', async () => {
+    const { cluster, client, other, commandsOf } = await openCluster();
+    await cluster.run(client.registry('api').register({ id: 'a', address: 'old:1' }));
+    const newer = await cluster.run(other.registry('api').register({ id: 'a', address: 'new:1' }));
+    expect([await commandsOf(30_000), await cluster.run(listed(other))]).toEqual([0, 'a new:1 ready']);
+    await commandsOf(100, () => newer.close());
+    expect(await cluster.run(listed(other))).toBe('a old:1 ready');
+  });
+
+  it('gives the ID back to the newer registration when that returns from an outage', async () => {
+    const { cluster, client, other } = await openCluster();
+    await cluster.run(other.registry('api').register({ id: 'a', address: 'old:1' }));
+    await cluster.run(client.registry('api').register({ id: 'a', address: 'new:1' }));
+    cluster.cutOff();
+    await cluster.clock.advance(20_000);
+    cluster.reconnect();
+    await cluster.clock.advance(10_000);
+    expect(await cluster.run(listed(other))).toBe('a new:1 ready');
+  });
+
+  it('registers again after losing its lease during a CORRUPT alarm', async () => {
+    const { cluster, client, other, alarm } = await openCluster();
+    await cluster.run(client.registry('api').register({ id: 'a', address: 'h:1' }));
+    await alarm('raise', 'corrupt');
+    cluster.cutOff();
+    await cluster.clock.advance(20_000);
+    cluster.reconnect();
+    await cluster.clock.advance(10_000);
+    await alarm('clear', 'corrupt');
+    await cluster.clock.advance(30_000);
+    expect(await cluster.run(listed(other))).toBe('a h:1 ready');
+  });
+
+  it('picks in turns, or by key so that only the keys of a leaving instance move', async () => {
+    const { cluster, client, other } = await openCluster();
+    const registry = other.registry('api');
+    expect(await cluster.run(registry.pick())).toBeUndefined();
+    const registering = ['a', 'b', 'c', 'd', 'e'].map((id) => client.registry('api').register({ id, address: id }));
+    const [first] = await cluster.run(Promise.all(registering));
+    await cluster.clock.advance(100);
+    const picks = (keys: readonly (string | undefined)[]) =>
+      Promise.all(keys.map(async (key) => (await registry.pick(key))?.id));
+    expect((await picks(Array(10).fill(undefined))).map(String).sort().join('')).toBe('aabbccddee');
+    const keys = Array.from({ length: 2_000 }, (_, at) => `user${at}`);
+    const before = await picks(keys);
+    for (const id of 'abcde') expect(Math.abs(before.filter((one) => one === id).length - 400)).toBeLessThan(60);
+    await cluster.run(first?.drain() ?? never());
+    await cluster.clock.advance(100);
+    const after = await picks(keys);
+    expect(before.filter((id, at) => id !== after[at])).toEqual(before.filter((id) => id === 'a'));
+    // Clients of different releases must agree.
+    expect(before.slice(0, 8).join('')).toBe('bebeeaeb');
+  });
+
+  it('writes a CoreDNS record only while the instance is ready', async () => {
+    const { cluster } = await openCluster();
+    const client = await cluster.another({ namespace: '/app' });
+    const options = { id: 'a', address: '[::1]:8080', dns: { name: 'API.example.org.' } };
+    const registration = await cluster.run(client.registry('api').register(options));
+    const record = async () => (await cluster.run(client.kv.get('/skydns/org/example/api/a')))?.text();
+    expect(await record()).toBe('{"host":"::1","port":8080,"ttl":5}');
+    await cluster.run(registration.drain());
+    expect(await record()).toBeUndefined();
+  });
+
+  it.each([
+    [{}, 'address must be'],
+    [{ address: 'h:1', id: 'a/b' }, 'without "/"'],
+    [{ address: 'h:1', ttl: 0 }, 'ttl must be'],
+    [{ address: 'h:1', metadata: [] }, 'metadata must be an object'],
+    [{ address: 'h:1', metadata: { text: 'x'.repeat(20_000) } }, 'the limit is 16384'],
+    [{ address: 'http://h', dns: { name: 'a.b' } }, 'HOST:PORT'],
+    [{ address: 'h:1', dns: { name: 'a/b' } }, 'domain name'],
+    [{ id: 'a', address: 'h:1', dns: { name: 'b' } }, 'not "app//skydns/b/a"'],
+  ])('rejects invalid options, case %#', async (options, message) => {
+    const { cluster, client } = await openCluster();
+    expect(String(await cluster.errorOf(client.registry('api').register(options as never)))).toContain(message);
+    expect(await cluster.run(client.kv.count({ prefix: '' }))).toBe(0);
+  });
+});

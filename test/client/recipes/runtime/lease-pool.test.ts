@@ -1,0 +1,130 @@
+/** Tests the pool of leases that a client's grants share, on a manual clock. */
+import { describe, expect, it } from 'vitest';
+import type { Lease, Leases } from '../../../../client/api/lease.js';
+import { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
+import { isQuorateError, QuorateError } from '../../../../client/index.js';
+import { seededRandom } from '../../../../server/lib/random.js';
+import { VirtualClock } from '../../../server/node/virtual-clock.js';
+
+class Rig {
+  readonly clock = new VirtualClock();
+  readonly random = seededRandom(1);
+  readonly revoked: number[] = [];
+  /** The lease requests so far, each with its timeout and a function that completes it. */
+  readonly requests: {
+    readonly timeout: number | undefined;
+    readonly answer: (lease: Lease | QuorateError) => void;
+  }[] = [];
+  readonly pool: LeasePool;
+
+  constructor() {
+    const leases: Pick<Leases, 'grant'> = {
+      grant: ({ timeout }) =>
+        new Promise((resolve, reject) => {
+          const answer = (lease: Lease | QuorateError): void =>
+            lease instanceof QuorateError ? reject(lease) : resolve(lease);
+          this.requests.push({ timeout, answer });
+        }),
+    };
+    this.pool = new LeasePool(leases, this, 5_000);
+  }
+
+  readonly lease = (number: number): Lease => {
+    const revoke = async (): Promise<void> => void this.revoked.push(number);
+    return { state: 'held', assertAlive: () => undefined, revoke } as unknown as Lease;
+  };
+}
+
+const codeOf = (work: Promise<unknown>): Promise<string> =>
+  work.then(
+    () => 'ok',
+    (error: unknown) => (isQuorateError(error) ? error.code : String(error)),
+  );
+
+describe('a shared lease', () => {
+  it('is waited for by each for as long as it likes', async () => {
+    const rig = new Rig();
+    const { clock, pool, requests } = rig;
+    const hasty = codeOf(pool.take(10_000, 50, undefined));
+    const patient = codeOf(pool.take(10_000, 1_000, undefined));
+    await clock.advance(60);
+    expect(await hasty).toBe('DEADLINE_EXCEEDED');
+    requests[0]?.answer(rig.lease(1));
+    await clock.advance(1);
+    expect(await patient).toBe('ok');
+    expect(requests.map(({ timeout }) => timeout)).toEqual([5_000]);
+  });
+
+  it('is taken without a timer once it is granted', async () => {
+    const { clock, pool, requests, lease } = new Rig();
+    const first = pool.take(10_000, 50, undefined);
+    requests[0]?.answer(lease(1));
+    await first;
+    const second = pool.take(10_000, 50, undefined);
+    expect(clock.pendingTimers).toBe(0);
+    expect((await second).lease).toBe((await first).lease);
+  });
+
+  it('that was not granted is asked for anew, and leaves no timer behind', async () => {
+    const rig = new Rig();
+    const { clock, pool, requests } = rig;
+    const first = codeOf(pool.take(10_000, 1_000, undefined));
+    requests[0]?.answer(new QuorateError('LEASE_TTL_TOO_LARGE'));
+    await clock.advance(1);
+    expect(await first).toBe('LEASE_TTL_TOO_LARGE');
+    expect(clock.pendingTimers).toBe(0);
+    const second = codeOf(pool.take(10_000, 1_000, undefined));
+    requests[1]?.answer(rig.lease(2));
+    await clock.advance(1);
+    expect(await second).toBe('ok');
+  });
+
+  it('is asked for until it is granted in time, for as long as anybody waits', async () => {
+    const { clock, pool, requests, lease } = new Rig();
+    const taking = codeOf(pool.take(10_000, Infinity, undefined));
+    for (const code of ['NO_LEADER', 'SESSION_EXPIRED', 'LEASE_LOST'] as const) {
+      requests.at(-1)?.answer(new QuorateError(code));
+      await clock.advance(1_000);
+    }
+    requests[3]?.answer(lease(1));
+    await clock.advance(1);
+    expect(await taking).toBe('ok');
+    const hasty = codeOf(pool.take(5_000, 50, undefined));
+    await clock.advance(50);
+    expect(await hasty).toBe('DEADLINE_EXCEEDED');
+    requests[4]?.answer(new QuorateError('NO_LEADER'));
+    await clock.advance(60_000);
+    expect(requests).toHaveLength(5);
+  });
+
+  it('is revoked when nobody has used it for its ttl, and at once when something may hang on it', async () => {
+    const rig = new Rig();
+    const { clock, pool, requests, revoked } = rig;
+    const taking = pool.take(10_000, 1_000, undefined);
+    requests[0]?.answer(rig.lease(1));
+    const use = await taking;
+    use.end(true);
+    await clock.advance(9_999);
+    expect(revoked).toEqual([]);
+    await clock.advance(1);
+    expect(revoked).toEqual([1]);
+    const again = pool.take(10_000, 1_000, undefined);
+    requests[1]?.answer(rig.lease(2));
+    (await again).end(false);
+    await clock.advance(0);
+    expect(revoked).toEqual([1, 2]);
+  });
+
+  it('has so many users, and is revoked after them when others use another one: no timer is left at the end', async () => {
+    const rig = new Rig();
+    const { clock, pool, requests, revoked } = rig;
+    const takings = Array.from({ length: 901 }, () => pool.take(10_000, 1_000, undefined));
+    expect(requests.length).toBe(2);
+    for (const [place, { answer }] of requests.entries()) answer(rig.lease(place + 1));
+    for (const use of await Promise.all(takings)) use.end(true);
+    await clock.advance(0);
+    expect(revoked).toEqual([1]);
+    pool.close();
+    expect(clock.pendingTimers).toBe(0);
+  });
+});

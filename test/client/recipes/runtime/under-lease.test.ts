@@ -1,0 +1,29 @@
+import { expect, it } from 'vitest';
+import type { LeasePool } from '../../../../client/recipes/runtime/lease-pool.js';
+import { underLease, underSharedLease } from '../../../../client/recipes/runtime/under-lease.js';
+import { isQuorateError, QuorateError } from '../../../../client/index.js';
+import { seededRandom } from '../../../../server/lib/random.js';
+import { VirtualClock } from '../../../server/node/virtual-clock.js';
+
+it('creates no AbortSignal for a call that has no signal of its own', async () => {
+  const { signal } = new AbortController();
+  expect(await underLease({ signal }, undefined, async (passed) => passed)).toBe(signal);
+});
+
+it('gives up at its deadline while the shared lease stays at risk', async () => {
+  const clock = new VirtualClock();
+  let attempts = 0;
+  const take: LeasePool['take'] = async () => {
+    attempts += 1;
+    // Guard against a retry loop without backoff, which would keep the virtual clock from advancing.
+    if (attempts > 1_000) throw new Error('it asks without end');
+    throw new QuorateError('LEASE_AT_RISK');
+  };
+  const ports = { pool: { take } as unknown as LeasePool, clock, random: seededRandom(1) };
+  const ended = underSharedLease(ports, { ttl: 10_000, timeout: 400 }, async () => 'done').catch(
+    (error: unknown) => error,
+  );
+  await clock.advance(400);
+  const error = await ended;
+  expect(isQuorateError(error, 'DEADLINE_EXCEEDED') && error.outcome).toBe('notApplied');
+});

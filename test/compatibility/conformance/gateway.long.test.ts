@@ -1,0 +1,188 @@
+/**
+ * Sends the same requests to the JSON gateways of Quorate and etcd. Status, content type and JSON must be equal, except
+ * for IDs, terms and the JSON parsers' own error texts. Quorate differs where it keeps the released behavior, which is
+ * that of etcd 3.4: in the form of errors, for unknown routes, and for unknown enum names.
+ */
+import { request } from 'node:http';
+import { text } from 'node:stream/consumers';
+import { describe, expect, it } from 'vitest';
+import { requirePeer, useMembers } from '../../harness/etcd.js';
+
+interface Heard {
+  readonly status: number | undefined;
+  readonly type: string | undefined;
+  readonly body: unknown;
+}
+
+interface Asked {
+  readonly path: string;
+  readonly body: string;
+  /** Of a stream that does not end: after so many messages the client has heard enough. */
+  readonly lines?: number;
+  readonly method?: string;
+}
+
+function ask(endpoint: string, { path, body, lines = Infinity, method = 'POST' }: Asked): Promise<Heard> {
+  return new Promise((resolve, reject) => {
+    const asking = request(`http://${endpoint}${path}`, { method, agent: false }, (answer) => {
+      const hear = (said: string): void =>
+        resolve({ status: answer.statusCode, type: answer.headers['content-type'], body: comparable(said) });
+      if (lines === Infinity) {
+        text(answer).then(hear, reject);
+        return;
+      }
+      let said = '';
+      answer.on('data', (chunk: Buffer) => {
+        said += chunk.toString();
+        if (said.split('\n').length <= lines) return;
+        hear(said);
+        asking.destroy();
+      });
+    });
+    asking.on('error', reject);
+    asking.end(method === 'POST' ? body : undefined);
+  });
+}
+
+/** Each line by itself; without what no two members have in common. */
+function comparable(said: string): unknown {
+  const own = new Set(['cluster_id', 'member_id', 'raft_term', 'delete_cause']);
+  return said
+    .trim()
+    .split('\n')
+    .map((line) => {
+      try {
+        return JSON.parse(line, (key, value: unknown) => (own.has(key) ? undefined : value)) as unknown;
+      } catch {
+        return line;
+      }
+    });
+}
+
+const base64 = (plain: string): string => Buffer.from(plain).toString('base64');
+const [a, b, c] = ['a', 'b', 'c'].map(base64);
+
+function post(path: string, body: unknown = {}, lines?: number): Asked {
+  const said = typeof body === 'string' ? body : JSON.stringify(body);
+  return { path, body: said, ...(lines !== undefined && { lines }) };
+}
+
+const requests: readonly Asked[] = [
+  post('/v3/kv/put', { key: a, value: b }),
+  post('/v3beta/kv/put', { key: a, value: c, prevKv: true }),
+  post('/v3/kv/put', { key: b, value: '', lease: 9 }),
+  post('/v3/kv/put', { key: b, ignore_value: true }),
+  post('/v3/kv/range', { key: a }),
+  post('/v3/kv/range', { key: a, range_end: c, keys_only: true, sort_order: 'DESCEND', sort_target: 'KEY', no: [1] }),
+  post('/v3/kv/range', { key: a, range_end: c, count_only: true }),
+  post('/v3/kv/range', { key: c }),
+  post('/v3/kv/range', { key: a, revision: '2' }),
+  post('/v3/kv/range', { key: a, revision: 99 }),
+  post('/v3/kv/range', ''),
+  post('/v3/kv/txn', {
+    compare: [{ key: a, target: 'VERSION', result: 'GREATER', version: '1' }],
+    success: [{ requestPut: { key: a, value: a } }, { request_range: { key: a } }, { request_txn: {} }],
+    failure: [],
+  }),
+  post('/v3/kv/txn', {
+    compare: [{ key: a, target: 'CREATE', result: 'EQUAL', create_revision: 0 }],
+    failure: [{ request_delete_range: { key: a, prev_kv: true } }],
+  }),
+  post('/v3/kv/deleterange', { key: a, range_end: 'AA==' }),
+  post('/v3/kv/compaction', { revision: 2 }),
+  post('/v3/kv/compaction', { revision: 2 }),
+  post('/v3/kv/range', { key: a, revision: 1 }),
+  post('/v3/lease/grant', '{"TTL":600,"ID":7587862094584023171}'),
+  post('/v3/lease/grant', { TTL: 600, ID: '7587862094584023171' }),
+  post('/v3/kv/put', { key: b, lease: '7587862094584023171' }),
+  post('/v3/lease/keepalive', '{"ID":7587862094584023171}{"ID":"6"}'),
+  post('/v3/lease/leases'),
+  post('/v3/kv/lease/leases'),
+  post('/v3/watch', { create_request: { key: b } }, 1),
+  post('/v3/watch', '{"create_request":{"key":"Yg=="}}{"cancel_request":{"watch_id":0}}', 2),
+  post('/v3/lease/revoke', { ID: '7587862094584023171' }),
+  post('/v3/kv/lease/revoke', { ID: '7587862094584023171' }),
+  post('/v3/lease/grant', { TTL: 99_999_999_999 }),
+  post('/v3/election/leader', { name: a }),
+  post('/v3/election/resign', {}),
+  post('/v3/lock/unlock', { key: a }),
+  post('/v3/maintenance/transfer-leadership', { targetID: 5 }),
+  post('/v3/cluster/member/remove', { ID: 5 }),
+  post('/v3/auth/authenticate', { name: 'a', password: 'b' }),
+  post('/v3/auth/user/add', { name: 'u', password: 'p' }),
+  post('/v3/auth/user/add', { name: 'u', password: 'p' }),
+  post('/v3/auth/role/add', { name: 'r' }),
+  post('/v3/auth/role/grant', { name: 'r', perm: { permType: 'READWRITE', key: a, range_end: b } }),
+  post('/v3/auth/role/grant', { name: 'r', perm: { key: c } }),
+  post('/v3/auth/role/get', { role: 'r' }),
+  post('/v3/auth/role/list'),
+  post('/v3/auth/user/grant', { user: 'u', role: 'r' }),
+  post('/v3/auth/user/get', { name: 'u' }),
+  post('/v3/auth/user/list'),
+  post('/v3/auth/enable'),
+];
+
+/** Requests that match no route. etcd responds in JSON, and Quorate in plain text. */
+const unrouted: readonly (readonly [asked: Asked, etcdStatus: number, quorateStatus: number, message: string])[] = [
+  [post('/v3/kv/nothing'), 404, 404, 'Not Found'],
+  [{ path: '/v3/kv/put', body: '', method: 'PUT' }, 501, 405, 'Method Not Allowed'],
+  [{ path: '/v3/kv/put', body: '', method: 'GET' }, 501, 405, 'Method Not Allowed'],
+];
+
+/** Converts an error of etcd to Quorate's form, which repeats the text in `error` and has status 412 for code 9. */
+function withQuorateError(heard: Heard): Heard {
+  if (heard.status === 200) return heard;
+  const [failure] = heard.body as { readonly code: number; readonly message: string }[];
+  const status = failure?.code === 9 ? 412 : heard.status;
+  return { ...heard, status, body: [{ ...failure, error: failure?.message }] };
+}
+
+const senseless: readonly Asked[] = [
+  post('/v3/kv/range', '{"key":"!"}'),
+  post('/v3/kv/range', '{"key":12}'),
+  post('/v3/kv/range', '{"key":"YQ==","limit":"x"}'),
+  post('/v3/kv/range', '{"key":"YQ==","limit":1.5}'),
+  post('/v3/kv/range', '{"key":"YQ==","limit":99999999999999999999}'),
+  post('/v3/kv/range', '{"key":"YQ=="'),
+  post('/v3/kv/range', 'hello'),
+  post('/v3/kv/range', '[]'),
+];
+
+describe.skipIf(!requirePeer('etcd', 'quorate'))('the JSON gateway', () => {
+  const etcd = useMembers('etcd', 1);
+  const quorate = useMembers('quorate', 1);
+  const both = (asked: Asked): Promise<readonly Heard[]> =>
+    Promise.all([etcd(), quorate()].map(({ endpoints }) => ask(endpoints[0] ?? '', asked)));
+
+  it('answers as that of etcd', async () => {
+    const heard: (readonly [theirs: object, ours: object])[] = [];
+    for (const asked of requests) {
+      const [theirs, ours] = await both(asked);
+      heard.push([
+        { asked, ...(theirs && withQuorateError(theirs)) },
+        { asked, ...ours },
+      ]);
+    }
+    expect(heard.map(([, ours]) => ours)).toEqual(heard.map(([theirs]) => theirs));
+  });
+
+  it('refuses what makes no sense with the same numbers', async () => {
+    const numbers = ({ status, body }: Heard): unknown => [status, (body as { code: number }[])[0]?.code];
+    for (const asked of senseless) {
+      const [theirs, ours] = (await both(asked)).map(numbers);
+      expect.soft([asked.body, ours]).toEqual([asked.body, theirs]);
+    }
+  });
+
+  it('rejects an unknown enum name, which etcd ignores', async () => {
+    const responses = await both(post('/v3/kv/range', { key: a, sort_order: 'UP' }));
+    expect(responses.map(({ status }) => status)).toEqual([200, 400]);
+  });
+
+  it.each(unrouted)('rejects %j in plain text', async (asked, etcdStatus, quorateStatus, message) => {
+    expect(await both(asked)).toMatchObject([
+      { status: etcdStatus, type: 'application/json', body: [{ message }] },
+      { status: quorateStatus, type: 'text/plain; charset=utf-8', body: [message] },
+    ]);
+  });
+});

@@ -1,0 +1,119 @@
+/**
+ * Sends random key requests from random users. Quorate must allow the same ones as etcd, except where etcd omits a
+ * check.
+ */
+import { KVDefinition } from '@quorate/proto/etcd/kv.js';
+import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { bytesFrom } from '../../../server/lib/bytes.js';
+import { type Method, pathOf } from '../../integration/auth/call-rules.js';
+import { type Cast, drawCast } from '../../integration/auth/cast.js';
+import { callOf, castCalls, type EncodedCall, loginCall, tokenIn } from '../../integration/auth/cast-calls.js';
+import { Draw } from '../../integration/auth/draw.js';
+import { OPEN_END, type Span } from '../../integration/auth/key-space.js';
+import * as kv from '../../integration/auth/kv-requests.js';
+import { requirePeer, targetProgram, useMembers } from '../../harness/etcd.js';
+import { RawClient } from '../../harness/raw-client.js';
+import { firstSeed, runs } from '../../harness/seed.js';
+import { pick, streamOf } from '../../../testing/virtual/draws.js';
+import { printable } from './printable.js';
+
+const KV = KVDefinition.methods;
+
+/** What both understand. */
+class EtcdDraw extends Draw {
+  /** A range that ends before it begins has no keys to protect, and etcd's rule for it is an accident. */
+  override span(): Span {
+    for (;;) {
+      const span = super.span();
+      if (span.rangeEnd === '' || span.rangeEnd === OPEN_END || span.rangeEnd > span.key) return span;
+    }
+  }
+}
+
+interface Request extends EncodedCall {
+  readonly text: string;
+}
+
+const requests: readonly ((draw: Draw) => Request)[] = [
+  (draw) => requestOf(KV.range, kv.range(draw)),
+  (draw) => requestOf(KV.put, kv.put(draw)),
+  (draw) => requestOf(KV.deleteRange, kv.deletion(draw)),
+  (draw) => requestOf(KV.txn, kv.txn(draw)),
+];
+
+function requestOf<Message>(method: Method<Message>, message: Message): Request {
+  const request = method.requestType.encode(message).finish();
+  return { path: pathOf(KVDefinition, method), request, text: `${method.name} ${printable(message)}` };
+}
+
+/** Fences and comparisons of grants are Quorate's own. */
+const OWN_WORDS = /request(?:Fence|Add|Append|Enqueue|Claim)|target: 100[01]/;
+/** In a transaction, etcd checks only the outermost operations, and only the key of a put. */
+const FORGOTTEN = /requestTxn|requestPut.*(prevKv: true|lease: )/;
+
+class Member {
+  readonly #client: RawClient;
+  readonly #tokens = new Map<string, string>();
+
+  constructor(endpoint = '') {
+    this.#client = new RawClient(endpoint);
+  }
+
+  async set(cast: Cast): Promise<void> {
+    for (const call of castCalls(cast)) await this.#done('', call);
+    for (const actor of cast.actors) {
+      if (actor.login === 'valid') this.#tokens.set(actor.name, tokenIn(await this.#done('', loginCall(actor))));
+    }
+  }
+
+  /** With what the request refers to. */
+  async isDenied({ actor, leases }: Draw, { path, request }: EncodedCall): Promise<boolean> {
+    for (const [ID, { keys }] of leases) {
+      await this.#done('root', callOf(LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL: 1_000n }));
+      for (const key of keys)
+        await this.#done('root', callOf(KVDefinition, KV.put, { key: bytesFrom(key), lease: ID }));
+    }
+    const answer = await this.#client.call(path, request, 30_000, this.#tokens.get(actor.name));
+    return !answer.ok && answer.code === 7 && answer.text === 'etcdserver: permission denied';
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+
+  async #done(who: string, { path, request }: EncodedCall): Promise<Buffer> {
+    const answer = await this.#client.call(path, request, 30_000, this.#tokens.get(who));
+    if (!answer.ok) throw new Error(`${path}: ${answer.text}`);
+    return answer.bytes;
+  }
+}
+
+describe.skipIf(!requirePeer('etcd', targetProgram))('the rights of users', () => {
+  const random = streamOf(firstSeed(), 'rights');
+  const cast = drawCast(random);
+  const reference = useMembers('etcd', 1, ['--bcrypt-cost=4']);
+  const subject = useMembers(targetProgram, 1);
+  let members: readonly Member[] = [];
+
+  beforeAll(async () => {
+    members = [reference(), subject()].map(({ endpoints }) => new Member(endpoints[0]));
+    for (const member of members) await member.set(cast);
+  });
+  afterAll(() => members.forEach((member) => member.close()));
+
+  it('are the same as in etcd', { timeout: 600_000 }, async () => {
+    const actors = cast.actors.filter(({ login }) => login === 'valid');
+    const counts = { allowed: 0, denied: 0, forgotten: 0 };
+    for (let number = 0; number < runs({ always: 2_000, exploring: 20_000 }); number += 1) {
+      const draw = new EtcdDraw(random, pick(random, actors), number);
+      const request = draw.pick(requests)(draw);
+      if (OWN_WORDS.test(request.text) || [...draw.leases.values()].some(({ names }) => names.length > 0)) continue;
+      const [expected, actual] = await Promise.all(members.map((member) => member.isDenied(draw, request)));
+      if (actual === true && expected === false && FORGOTTEN.test(request.text)) counts.forgotten += 1;
+      else expect(actual, `${draw.actor.name} asks for ${request.text}`).toBe(expected);
+      counts[actual === true ? 'denied' : 'allowed'] += 1;
+    }
+    for (const count of Object.values(counts)) expect(count).toBeGreaterThan(50);
+  });
+});

@@ -1,0 +1,139 @@
+/**
+ * The workload of the rolling update test: writers, clients that contend for a lock, a long-held lock, and a watcher.
+ * No call may fail, and `check` compares the clients' results with the store.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { type Client, connect, fence, type Grant, put, revision, type Watch } from '@quorate/client';
+import { expect } from 'vitest';
+import { until } from '../../harness/cluster.js';
+import { isExploring } from '../../harness/seed.js';
+
+const WRITERS = 3;
+const LOCKERS = 2;
+const WRITER = 'writer/';
+/** Long enough that no call times out on a busy machine. */
+const waitTimeoutMs = 120_000;
+/** The pause of each client between its operations in `throttledDuring`. */
+const throttleMs = 200;
+
+export class Load {
+  readonly #clients: readonly Client[];
+  readonly #kept: Grant;
+  /** The last acknowledged value of each writer. */
+  readonly #written: number[] = [];
+  /** The fencing tokens, in the order in which the lock was held. */
+  readonly #tokens: number[] = [];
+  readonly #watch: Watch;
+  /** The last value of each writer that the watch has delivered. */
+  readonly #seen: number[] = [];
+  readonly #work: readonly Promise<void>[];
+  #isOver = false;
+  #isThrottled = false;
+
+  private constructor(clients: readonly Client[], kept: Grant, watch: Watch) {
+    this.#clients = clients;
+    this.#kept = kept;
+    this.#watch = watch;
+    const client = (place: number): Client => {
+      const found = clients[place % clients.length];
+      if (found === undefined) throw new Error('a load without clients');
+      return found;
+    };
+    this.#work = [
+      ...Array.from({ length: WRITERS }, (_, writer) => this.#write(client(writer), writer)),
+      ...Array.from({ length: LOCKERS }, (_, locker) => this.#incrementUnderLock(client(locker))),
+      this.#follow(),
+    ];
+  }
+
+  static async start(endpoints: readonly string[]): Promise<Load> {
+    const options = { timeout: waitTimeoutMs, connectTimeout: waitTimeoutMs };
+    const clients = await Promise.all(endpoints.map(() => connect(endpoints, options)));
+    const [first] = clients;
+    if (first === undefined) throw new Error('a load needs endpoints');
+    const watch = first.watch({ prefix: WRITER }, { from: revision(1) });
+    return new Load(clients, await first.mutex('kept').acquire({ ttl: waitTimeoutMs }), watch);
+  }
+
+  /** Resolves once every writer has written `writes` more values and the lock was acquired `turns` more times. */
+  async more(writes: number, turns: number): Promise<void> {
+    const goals = Array.from({ length: WRITERS }, (_, writer) => (this.#written[writer] ?? 0) + writes);
+    const tokens = this.#tokens.length + turns;
+    const isReached = (): boolean =>
+      goals.every((goal, writer) => (this.#written[writer] ?? 0) >= goal) && this.#tokens.length >= tokens;
+    const reached = until('the workload to make progress', waitTimeoutMs, async () => isReached() || undefined);
+    await Promise.race([reached, Promise.all(this.#work)]);
+  }
+
+  /** Slows the workload down while `work` runs, so that starting processes get the CPU. Exploration keeps the full speed. */
+  async throttledDuring<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.#isThrottled = !isExploring;
+    try {
+      return await work();
+    } finally {
+      this.#isThrottled = false;
+    }
+  }
+
+  /** Stops the workload and checks its results against the store. */
+  async check(): Promise<void> {
+    this.#isOver = true;
+    const { length } = this.#work;
+    await Promise.all(this.#work.slice(0, length - 1));
+    const isSeen = (): boolean => this.#written.every((value, writer) => value === this.#seen[writer]);
+    await until('the watch to see the last values', waitTimeoutMs, async () => isSeen() || undefined);
+    this.#watch.close();
+    await Promise.all(this.#work);
+    const [client] = this.#clients;
+    for (const [writer, last] of this.#written.entries()) {
+      const kv = await client?.kv.get(`${WRITER}${writer}`);
+      expect(kv?.text()).toBe(String(last));
+      // Each value was written exactly once.
+      expect(kv?.version).toBe(last);
+    }
+    this.#kept.assertHeld();
+    for (const [turn, token] of this.#tokens.entries()) expect(token).toBeGreaterThan(this.#tokens[turn - 1] ?? 0);
+    expect((await client?.kv.get('turns'))?.text()).toBe(String(this.#tokens.length));
+    await Promise.all(this.#clients.map((one) => one.close()));
+  }
+
+  async #write(client: Client, writer: number): Promise<void> {
+    for (let value = 1; !this.#isOver; value += 1) {
+      await client.kv.put(`${WRITER}${writer}`, String(value));
+      this.#written[writer] = value;
+      if (this.#isThrottled) await delay(throttleMs);
+    }
+  }
+
+  /** Increments a counter under the lock. Two simultaneous holders would lose an increment. */
+  async #incrementUnderLock(client: Client): Promise<void> {
+    while (!this.#isOver) {
+      await client.mutex('turns').run(
+        async (lock) => {
+          const turns = Number((await client.kv.get('turns'))?.text() ?? 0) + 1;
+          await client
+            .txn()
+            .require(lock)
+            .then(put('turns', String(turns)), fence('mark', lock))
+            .commit();
+          this.#tokens.push(lock.token);
+        },
+        { ttl: waitTimeoutMs },
+      );
+      if (this.#isThrottled) await delay(throttleMs);
+    }
+  }
+
+  /** Checks that the watch delivers every value of every writer, in order. */
+  async #follow(): Promise<void> {
+    for await (const batch of this.#watch) {
+      if (batch.kind !== 'events') continue;
+      for (const event of batch.events) {
+        if (event.kind !== 'put') throw new Error('unexpected delete event');
+        const writer = Number(event.kv.key.toString().slice(WRITER.length));
+        expect(event.kv.text()).toBe(String((this.#seen[writer] ?? 0) + 1));
+        this.#seen[writer] = Number(event.kv.text());
+      }
+    }
+  }
+}

@@ -1,0 +1,56 @@
+/**
+ * Extracts and builds earlier releases from this repository's Git history. Builds are cached in the user's cache directory,
+ * outside the checkout, so that tools that scan the checkout do not find a second project.
+ */
+import { execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { homedir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { cacheFolder } from '../../harness/cached-folder.js';
+import { npmEnvironment } from '../../harness/package.js';
+import { needsInstalled } from '../../harness/requirements.js';
+
+const run = promisify(execFile);
+const repository = resolve(import.meta.dirname, '../../..');
+const cache = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate-released');
+
+/** The commit of every release, oldest first. docs/operations/upgrades.md has their version numbers. */
+export const RELEASES = ['ab26b6b', 'febb792a', '66fa5c96'] as const;
+export type Release = (typeof RELEASES)[number];
+
+/** Returns whether this clone has the commits of all releases, for `describe.runIf`. */
+export function needsHistory(): boolean {
+  const isPresent = (commit: Release): boolean =>
+    spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repository }).status === 0;
+  return needsInstalled('the full Git history (git fetch --unshallow)', RELEASES.every(isPresent));
+}
+
+/** Returns a folder with the tracked files of a release. Tests share the folder, so they must not write to it. */
+export async function releaseSources(commit: Release): Promise<string> {
+  const place = join(cache, `${commit}-sources`);
+  await cacheFolder(place, (folder) => checkOut(commit, folder));
+  return place;
+}
+
+/** Builds the release if it is not cached, and returns the path of its `main.js`. */
+export async function buildRelease(commit: Release): Promise<string> {
+  // Native modules are specific to one Node.js ABI version.
+  const place = join(cache, `${commit}-node${process.versions.modules}`);
+  await cacheFolder(place, async (folder) => {
+    await checkOut(commit, folder);
+    const workspaces = ['--workspace', 'server', '--workspace', 'proto'];
+    const options = ['--omit=dev', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
+    await run('npm', ['ci', ...options, ...workspaces], { cwd: folder, env: npmEnvironment() });
+    // The release runs with its own dependencies. Its development tools are large, so this checkout's compiler builds it.
+    await run(join(repository, 'node_modules/.bin/tsc'), ['-b', '--noCheck', 'server'], { cwd: folder });
+  });
+  return join(place, 'server/dist/main.js');
+}
+
+async function checkOut(commit: Release, folder: string): Promise<void> {
+  const archive = spawn('git', ['archive', commit], { cwd: repository, stdio: ['ignore', 'pipe', 'inherit'] });
+  const tar = spawn('tar', ['-x', '-C', folder], { stdio: [archive.stdout, 'inherit', 'inherit'] });
+  const [[archived], [unpacked]] = await Promise.all([once(archive, 'exit'), once(tar, 'exit')]);
+  if (archived !== 0 || unpacked !== 0) throw new Error(`commit ${commit} is not in the history of this clone`);
+}

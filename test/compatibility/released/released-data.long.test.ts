@@ -1,0 +1,172 @@
+/**
+ * Tests compatibility with each release's recorded data directories and sample program. The current server must open
+ * the data, return the same responses as that release, and serve the program.
+ */
+import { execFile } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { connect } from '@quorate/client';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { rocksdbRefusal, thisHost } from '../../../server/storage/choose-engine.js';
+import { until } from '../../harness/cluster.js';
+import {
+  type MemberSpec,
+  planMembers,
+  quorateMain,
+  requirePeer,
+  startMember,
+  untilServing,
+} from '../../harness/etcd.js';
+import type { RunningProcess } from '../../harness/process.js';
+import { RELEASES } from './old-release.js';
+import { recordedStore, releasedFile, runReleasedProgram, unpackMembers } from './released-data.js';
+import { StoreView } from './store-view.js';
+
+const run = promisify(execFile);
+const timeoutMs = 180_000;
+/** The data archives. The released program first reads the archived data, then runs from scratch in each of `modes`. */
+const stores = [
+  { archive: 'one-rocksdb', members: 1, modes: ['write', 'read'] },
+  { archive: 'one-classic', members: 1, modes: [] },
+  { archive: 'three-rocksdb', members: 3, modes: ['both'] },
+] as const;
+
+let root = '';
+let started: RunningProcess[] = [];
+
+beforeEach(async () => {
+  root = await mkdtemp(join(tmpdir(), 'quorate-released-'));
+  started = [];
+});
+
+afterEach(async () => {
+  await Promise.all(started.map((process) => process.stop()));
+  await rm(root, { recursive: true });
+});
+
+/** Starts a member, and retries while its port is taken: the data fixes the peer ports, so parallel runs collide. */
+async function start(spec: MemberSpec, isServing = untilServing): Promise<RunningProcess> {
+  return until(`the peer port of ${spec.name}`, timeoutMs, async () => {
+    const member = await startMember('quorate', spec);
+    started.push(member);
+    await Promise.race([isServing(member, spec.endpoint).catch(() => undefined), member.exited]);
+    const exitCodeOfTakenPort = 6;
+    const exit = member.exit();
+    if (exit !== undefined && exit.code !== exitCodeOfTakenPort) throw new Error(member.logTail());
+    return exit === undefined ? member : undefined;
+  });
+}
+
+describe.runIf(requirePeer('quorate'))('the data of ab26b6b', () => {
+  it.for(stores)('$archive', { timeout: timeoutMs }, async ({ archive, members, modes }, { skip }) => {
+    skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+    const specs = await unpackMembers(archive, members, root);
+    await Promise.all(specs.map((spec) => start(spec)));
+    const expected = await recordedStore(archive);
+    const keysOnLease = expected.keys.filter(({ lease }) => lease !== '0');
+    expect(keysOnLease).toHaveLength(20);
+    for (const { endpoint } of specs) {
+      const view = new StoreView(endpoint);
+      expect(await view.store(expected.revision)).toEqual(expected);
+      expect(await view.leases()).toEqual([
+        { grantedTtl: 36_000, keys: keysOnLease.map(({ key }) => Buffer.from(key, 'base64').toString()) },
+      ]);
+      const [mutex, semaphore, ...others] = await view.grants();
+      expect(others).toEqual([]);
+      const attempt = expect.any(String);
+      const held = { attempt, token: 2, weight: 1, capacity: 0 };
+      expect(mutex).toEqual({ name: 'left/mutex/held', granted: [held], waiting: [attempt] });
+      const permits = { attempt, token: 3, weight: 2, capacity: 3 };
+      expect(semaphore).toEqual({ name: 'left/semaphore/pool', granted: [permits], waiting: [] });
+      view.close();
+    }
+    const endpoints = specs.map(({ endpoint }) => endpoint);
+    await passTheLockOn(endpoints[0] ?? '');
+    expect(await runReleasedProgram(endpoints, 'read')).toBe('released program: read, live as promised');
+    const client = await connect(endpoints);
+    await client.kv.delete({ prefix: 'released/' });
+    await client.close();
+    for (const mode of modes) expect(await runReleasedProgram(endpoints, mode)).toContain('as promised');
+  });
+});
+
+describe.runIf(requirePeer('quorate', 'etcdctl')).each(RELEASES.slice(1))(
+  'the data of %s',
+  { timeout: timeoutMs },
+  (release) => {
+    /** Replaces `untilServing`, which reads without logging in, because these stores have authentication enabled. */
+    const untilLeaderKnown = async (member: RunningProcess): Promise<void> => {
+      const isKnown = async () => member.exit() !== undefined || member.logTail().includes('leader known') || undefined;
+      await until('a leader', timeoutMs, isKnown);
+    };
+
+    async function contentOf({ endpoint }: MemberSpec) {
+      const login = [
+        `--endpoints=${endpoint}`,
+        '--user=root:sample-root',
+        '--dial-timeout=60s',
+        '--command-timeout=60s',
+      ];
+      const { header, kvs } = JSON.parse((await run('etcdctl', [...login, 'get', '', '--from-key', '-w=json'])).stdout);
+      const kvsSha256 = createHash('sha256').update(JSON.stringify(kvs)).digest('hex');
+      return { keys: kvs.length, revision: header.revision, kvsSha256 };
+    }
+
+    const recorded = async (archive: string) =>
+      JSON.parse(await readFile(releasedFile(release, `${archive}.json`), 'utf8'));
+
+    async function runProgram(specs: readonly MemberSpec[], mode: 'write' | 'read'): Promise<void> {
+      const endpoints = specs.map(({ endpoint }) => endpoint);
+      expect(await runReleasedProgram(endpoints, mode, release)).toContain(`program of ${release}: ${mode} holds`);
+    }
+
+    it.for([
+      { archive: 'one-rocksdb', members: 1 },
+      { archive: 'one-classic', members: 1 },
+      { archive: 'three-classic', members: 3 },
+    ])('$archive opens whole, and the released program reads it', async ({ archive, members }, { skip }) => {
+      skip(archive.endsWith('rocksdb') && rocksdbRefusal(thisHost()) !== undefined, 'RocksDB does not load here');
+      const specs = await unpackMembers(archive, members, root, release);
+      await Promise.all(specs.map((spec) => start(spec, untilLeaderKnown)));
+      for (const spec of specs) expect(await contentOf(spec)).toEqual(await recorded(archive));
+      await runProgram(specs, 'read');
+    });
+
+    it('the backup is restored with all keys and users', async () => {
+      const specs = await planMembers(1, root);
+      for (const spec of specs) {
+        const flags = ['--name', spec.name, '--data-dir', spec.dataDir, '--initial-advertise-peer-urls', spec.peerUrl];
+        await run(process.execPath, [quorateMain, 'restore', releasedFile(release, 'backup.db.gz'), ...flags]);
+        await start(spec, untilLeaderKnown);
+        const [{ revision, ...content }, { revision: saved, ...expected }] = [
+          await contentOf(spec),
+          await recorded('one-classic'),
+        ];
+        expect(content).toEqual(expected);
+        expect(revision).toBeGreaterThanOrEqual(saved);
+      }
+      await runProgram(specs, 'read');
+    });
+
+    it('the released program fills a new cluster and reads it', async () => {
+      const specs = await planMembers(1, root);
+      await Promise.all(specs.map((spec) => start(spec)));
+      await runProgram(specs, 'write');
+      await runProgram(specs, 'read');
+    });
+  },
+);
+
+/** Releases the archived lock, and checks that the archived waiter acquires it with a higher fencing token. */
+async function passTheLockOn(endpoint: string): Promise<void> {
+  const view = new StoreView(endpoint);
+  const [before] = await view.grants();
+  await view.release(before?.granted[0]?.attempt ?? '');
+  const [after] = await view.grants();
+  expect(after?.granted[0]?.attempt).toBe(before?.waiting[0]);
+  expect(after?.granted[0]?.token).toBeGreaterThan(3);
+  view.close();
+}

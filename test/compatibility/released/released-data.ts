@@ -1,0 +1,102 @@
+/**
+ * Loads the data directories and recorded responses of earlier releases. test/testdata/released/README.md describes the
+ * files.
+ */
+import { execFile } from 'node:child_process';
+import { mkdir, readFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import type { MemberSpec } from '../../harness/etcd.js';
+import { freePort } from '../../harness/ports.js';
+import type { Release } from './old-release.js';
+
+const run = promisify(execFile);
+const repository = resolve(import.meta.dirname, '../../..');
+
+export const releasedFile = (release: Release, name: string): string =>
+  join(repository, 'test/testdata/released', release, name);
+
+/** The base peer port of each release's data. The ports are fixed, because member IDs are derived from peer URLs. */
+const PEER_PORTS: Readonly<Record<Release, number>> = { ab26b6b: 26_310, febb792a: 31_310, '66fa5c96': 31_410 };
+
+/** Unpacks an archive under `root`. A single member has no peers, so it can listen on any free port. */
+export async function unpackMembers(
+  archive: string,
+  count: number,
+  root: string,
+  release: Release = 'ab26b6b',
+): Promise<readonly MemberSpec[]> {
+  const peerUrl = (number: number): string => `http://127.0.0.1:${PEER_PORTS[release] + number}`;
+  await mkdir(root, { recursive: true });
+  await run('tar', ['-xzf', releasedFile(release, `${archive}.tgz`), '-C', root]);
+  const numbers = Array.from({ length: count }, (_, place) => place + 1);
+  const initialCluster = numbers.map((number) => `m${number}=${peerUrl(number)}`).join(',');
+  return Promise.all(
+    numbers.map(async (number) => {
+      const endpoint = `127.0.0.1:${await freePort()}`;
+      return {
+        name: `m${number}`,
+        dataDir: join(root, `m${number}`),
+        logFile: join(root, `m${number}.log`),
+        endpoint,
+        advertised: endpoint,
+        peerListenUrl: count === 1 ? `http://127.0.0.1:${await freePort()}` : peerUrl(number),
+        peerUrl: peerUrl(number),
+        initialCluster,
+      };
+    }),
+  );
+}
+
+/** A key as `etcdctl -w json` prints it. Omitted numbers are 0. */
+export interface RecordedKey {
+  readonly key: string;
+  readonly value: string;
+  readonly createRevision: string;
+  readonly modRevision: string;
+  readonly version: string;
+  readonly lease: string;
+}
+
+export interface RecordedStore {
+  readonly revision: number;
+  readonly keys: readonly RecordedKey[];
+  readonly hash: number;
+  readonly compactRevision: number;
+}
+
+/** Reads a recorded JSON file with all numbers as strings, because 64-bit IDs do not fit a JavaScript number. */
+async function readJson(name: string) {
+  const text = await readFile(releasedFile('ab26b6b', name), 'utf8');
+  return JSON.parse(text.replaceAll(/:(\d+)(?=[,}])/g, ':"$1"'));
+}
+
+export async function recordedStore(archive: string): Promise<RecordedStore> {
+  const { header, kvs } = await readJson(`${archive}.json`);
+  const [{ HashKV }] = await readJson(`${archive}.hashkv.json`);
+  return {
+    revision: Number(header.revision),
+    keys: kvs.map((kv: Readonly<Record<string, string>>) => ({
+      key: kv['key'],
+      value: kv['value'] ?? '',
+      createRevision: kv['create_revision'],
+      modRevision: kv['mod_revision'],
+      version: kv['version'],
+      lease: kv['lease'] ?? '0',
+    })),
+    hash: Number(HashKV.hash),
+    compactRevision: Number(HashKV.compact_revision),
+  };
+}
+
+/** Runs a release's sample program, unchanged, with the current client. Returns the line that it prints. */
+export async function runReleasedProgram(
+  endpoints: readonly string[],
+  mode: 'write' | 'read' | 'both',
+  release: Release = 'ab26b6b',
+): Promise<string> {
+  const { stdout } = await run(process.execPath, [releasedFile(release, 'program.mjs'), endpoints.join(','), mode], {
+    cwd: repository,
+  });
+  return stdout.trim();
+}

@@ -1,0 +1,81 @@
+/** Adapts a grpc-js client to the SDK's `Connection` interface, including server-streaming calls. */
+import { type Client, type ClientDuplexStream, type ClientReadableStream, Metadata, status } from '@grpc/grpc-js';
+import type {
+  CallStatus,
+  Connection,
+  Metadata as Values,
+  Stream,
+  StreamHandler,
+  UnaryDone,
+  UnaryOptions,
+} from '../../../client/transport/transport.js';
+import { servedServices } from '../../../server/rpc/client-services.js';
+import { pathOf } from './call-rules.js';
+
+/** The paths of the server-streaming RPCs. */
+const ONE_WAY = new Set(
+  servedServices.flatMap((service) =>
+    Object.values(service.methods)
+      .filter(({ requestStream, responseStream }) => responseStream && !requestStream)
+      .map((method) => pathOf(service, method)),
+  ),
+);
+
+type AnyStream = ClientReadableStream<Buffer> | ClientDuplexStream<Buffer, Buffer>;
+
+const pass = (bytes: Buffer): Buffer => bytes;
+
+export class GrpcLine implements Connection {
+  readonly #client: Client;
+
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  unary(method: string, request: Uint8Array, { metadata }: UnaryOptions, done: UnaryDone): () => void {
+    const headers = headersOf(metadata);
+    const call = this.#client.makeUnaryRequest(method, pass, pass, Buffer.from(request), headers, (error, answer) =>
+      done(error === null ? statusOf({ code: status.OK, details: '' }) : statusOf(error), answer),
+    );
+    return () => call.cancel();
+  }
+
+  stream(method: string, metadata: Values, handler: StreamHandler): Stream {
+    const headers = headersOf(metadata);
+    const heard = <S extends AnyStream>(stream: S): S => {
+      stream.on('data', (bytes: Buffer) => handler.onMessage(bytes));
+      stream.on('error', () => undefined);
+      stream.on('status', (end: { code: number; details: string }) => handler.onEnd(statusOf(end)));
+      return stream;
+    };
+    const duplex = ONE_WAY.has(method)
+      ? undefined
+      : heard(this.#client.makeBidiStreamRequest(method, pass, pass, headers));
+    let stream: AnyStream | undefined = duplex;
+    return {
+      send: (bytes) => {
+        const request = Buffer.from(bytes);
+        if (duplex === undefined)
+          stream = heard(this.#client.makeServerStreamRequest(method, pass, pass, request, headers));
+        else duplex.write(request);
+      },
+      pause: () => stream?.pause(),
+      resume: () => stream?.resume(),
+      cancel: () => stream?.cancel(),
+    };
+  }
+
+  close(): void {
+    this.#client.close();
+  }
+}
+
+function headersOf(values: Values = {}): Metadata {
+  const headers = new Metadata();
+  for (const [name, value] of Object.entries(values)) headers.set(name, value);
+  return headers;
+}
+
+function statusOf({ code, details }: { readonly code: number; readonly details: string }): CallStatus {
+  return { name: status[code] as CallStatus['name'], text: details, wasSent: true };
+}

@@ -1,0 +1,133 @@
+/** A user cannot disturb the locks of another user through a lease. */
+import { expect, it } from 'vitest';
+import { QuorateError } from '../../../server/lib/quorate-error.js';
+import { putOf } from '../../../server/member/concurrency/key-queue.js';
+import { acquireFrom } from '../../../server/rpc/coordination/grant-request.js';
+import { GrantAcquireRequest } from '@quorate/proto/quorate/v1/coordination.js';
+import { MEMBER } from '../../../server/state/model/caller.js';
+import type { AuthChange, TxnOp } from '../../../server/state/model/command.js';
+import { hashTermOfRecord, hashTermOfWrite } from '../../../server/storage/codec/write-term.js';
+import { decodeLease, encodeLease } from '../../../server/storage/codec/codec.js';
+import { stateOp } from '../../../server/storage/codec/record-ops.js';
+import { SdkCluster } from '../../client/sdk-cluster.js';
+
+const DENIED = 'PERMISSION_DENIED';
+const LEASE = 7n;
+/** The first letters of the keys that each user may read and write. */
+const USERS = { root: '', alice: 'as', colleague: 'asc', bob: 'bs' };
+type User = keyof typeof USERS;
+
+async function started() {
+  const cluster = new SdkCluster(3);
+  await cluster.startAll();
+  const leader = await cluster.nodes.untilLeader();
+  const change = (one: AuthChange) => cluster.run(leader.auth.change(one, { caller: MEMBER }));
+  for (const [name, letters] of Object.entries(USERS)) {
+    await change({ kind: 'addUser', name, password: '' });
+    await change({ kind: 'addRole', name });
+    await change({ kind: 'grantRole', user: name, role: name });
+    for (const key of letters) {
+      await change({
+        kind: 'grantPermission',
+        role: name,
+        permission: { key, rangeEnd: `${key}~`, right: 'readWrite' },
+      });
+    }
+  }
+  await change({ kind: 'enable', tokenKey: 'key' });
+  await cluster.clock.advance(100);
+  const codeOf = (work: Promise<unknown>): Promise<string> =>
+    work.then(
+      () => 'OK',
+      (error: unknown) => (error instanceof QuorateError ? error.code : String(error)),
+    );
+  const as = (user: User, { kv, leases, grants } = leader) => {
+    const options = { caller: leader.node.machine.auth.user(user)?.login ?? 0 };
+    const run = (work: Promise<unknown>) => cluster.run(codeOf(work));
+    const wish = (names: string[]) =>
+      GrantAcquireRequest.fromPartial({
+        attempt: names.join(''),
+        names: names.map((name) => Buffer.from(name)),
+        lease: LEASE,
+      });
+    return {
+      grant: () => run(leases.grant({ id: LEASE, ttl: 600n }, options)),
+      revoke: () => run(leases.revoke(LEASE, options)),
+      put: (key: string) => run(kv.put(putOf(key, '', LEASE), options)),
+      startTxn: (key: string) =>
+        codeOf(kv.txn({ kind: 'txn', compares: [], success: [putOf(key, '', LEASE)], failure: [] }, options)),
+      txn: (success: TxnOp[], failure: TxnOp[]) =>
+        run(kv.txn({ kind: 'txn', compares: [], success, failure }, options)),
+      acquire: (...names: string[]) => run(grants.acquire(acquireFrom(wish(names)), options)),
+    };
+  };
+  return { cluster, leader, as };
+}
+
+it('refuses another user every use of an idle lease', async () => {
+  const { as } = await started();
+  const [alice, bob] = [as('alice'), as('bob')];
+  await alice.grant();
+  for (const key of ['b', 's']) expect([await bob.put(key), await bob.acquire(key)]).toEqual([DENIED, DENIED]);
+  expect(await bob.revoke()).toBe(DENIED);
+  expect([await alice.acquire('a'), await alice.revoke()]).toEqual(['OK', 'OK']);
+});
+
+it('lets users share a lease for keys that its owner may write', async () => {
+  const { as } = await started();
+  const [bob, colleague] = [as('bob'), as('colleague')];
+  await as('alice').grant();
+  expect([await colleague.put('c'), await colleague.put('s')]).toEqual([DENIED, 'OK']);
+  expect([await bob.put('b'), await bob.acquire('s')]).toEqual([DENIED, DENIED]);
+  expect([await bob.put('s2'), await bob.revoke()]).toEqual(['OK', 'OK']);
+  await as('root').grant();
+  expect([await bob.put('b'), await bob.revoke()]).toEqual(['OK', 'OK']);
+});
+
+it('checks the else branch of a transaction, and nested transactions', async () => {
+  const { as } = await started();
+  await as('alice').grant();
+  const puts = [putOf('s', '', LEASE)];
+  const nested: TxnOp = { kind: 'txn', compares: [], success: puts, failure: [] };
+  expect([await as('bob').txn([], puts), await as('bob').txn([nested], [])]).toEqual([DENIED, DENIED]);
+  expect([await as('alice').txn([], puts), await as('alice').txn([nested], [])]).toEqual(['OK', 'OK']);
+});
+
+it('requires that the owner may write every name of a lock on its lease', async () => {
+  const { as } = await started();
+  await as('alice').grant();
+  const colleague = as('colleague');
+  expect([await colleague.acquire('a', 'c'), await colleague.acquire('a', 's')]).toEqual([DENIED, 'OK']);
+});
+
+it('does not restrict root', async () => {
+  const { as } = await started();
+  await as('alice').grant();
+  expect(await as('root').put('b')).toBe('OK');
+});
+
+it('lets every user use a lease without an owner', async () => {
+  const { cluster, leader, as } = await started();
+  await cluster.run(leader.leases.grant({ id: LEASE, ttl: 600n }, { caller: MEMBER }));
+  expect([await as('bob').acquire('b'), await as('bob').revoke()]).toEqual(['OK', 'OK']);
+});
+
+it('refuses another user on a member that has not applied the grant yet', async () => {
+  const { cluster, leader, as } = await started();
+  const behind = cluster.nodes.member(cluster.nodes.ids.find((id) => id !== leader.node.id) ?? 0n);
+  cluster.nodes.cutOneWay(leader.node.id, behind.node.id);
+  await as('alice').grant();
+  expect(behind.node.machine.leases.get(LEASE)).toBeUndefined();
+  const attached = as('bob', behind).startTxn('b');
+  cluster.nodes.heal();
+  expect(await cluster.run(attached)).toBe(DENIED);
+});
+
+it('stores the owner, and computes the same state sum as a release that does not', () => {
+  const lease = { id: LEASE, ttlMs: 9_000, remainingMs: 0, grantedIndex: 4 };
+  const owned = { ...lease, owner: 12 };
+  expect(decodeLease(Buffer.from(encodeLease(owned)))).toEqual(owned);
+  expect(hashTermOfWrite({ kind: 'putLease', lease: owned })).toBe(
+    hashTermOfRecord(stateOp(3, { kind: 'putLease', lease })),
+  );
+});

@@ -1,0 +1,15 @@
+/** Runs the authorization matrix: every kind of user makes every request on each member of three-member clusters. */
+import { expect, it } from 'vitest';
+import { firstSeed, runs } from '../../harness/seed.js';
+import { Matrix } from './matrix.js';
+
+it('lets everybody do what the rules say, and nothing else', async () => {
+  const cases = runs({ always: 2_000, exploring: 60_000 });
+  const mismatches: string[] = [];
+  const { verdicts, notServed } = await new Matrix(firstSeed(), (one) => mismatches.push(one)).run(cases);
+  expect(mismatches.slice(0, 10)).toEqual([]);
+  for (const verdict of ['allowed', 'denied', 'unauthenticated', 'invalid token'] as const) {
+    expect(verdicts.get(verdict)).toBeGreaterThan(cases / 10);
+  }
+  expect([...notServed]).toEqual([]);
+}, 600_000);

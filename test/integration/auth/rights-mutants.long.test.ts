@@ -1,0 +1,32 @@
+/** Mutation tests: the authorization matrix must fail on a bundle of the sources with one permission check removed. */
+import { execFile } from 'node:child_process';
+import { expect, it } from 'vitest';
+import { fastNodeEnvironment } from '../../harness/node-release.js';
+import { firstSeed, isExploring, runs } from '../../harness/seed.js';
+import { checkCompiles, ROOT } from '../../verification/sim/mutants/mutant-copy.js';
+import { editsOf } from '../../verification/sim/mutants/run-mutant.js';
+import { bundle } from '../../verification/sim/runner/bundle.js';
+import { RIGHTS_MUTANTS } from './rights-mutants.js';
+
+const env = await fastNodeEnvironment();
+const CASES_MAX = 10_000;
+/** Only a few mutants run by default, because each needs its own compilation and cluster. */
+const MUTANTS = RIGHTS_MUTANTS.slice(0, runs({ always: 3, exploring: RIGHTS_MUTANTS.length }));
+
+/** Runs a bundle of main.ts and returns its output. */
+function run(script: string): Promise<string> {
+  const args = ['-', `${firstSeed()}`, `${CASES_MAX}`];
+  return new Promise((resolve, reject) => {
+    const child = execFile('node', args, { cwd: ROOT, env, maxBuffer: 1e9 }, (error, stdout, stderr) => {
+      if (error === null || (error.code === 1 && stdout !== '')) resolve(stdout);
+      else reject(new Error(stderr, { cause: error }));
+    });
+    child.stdin?.on('error', reject).end(script);
+  });
+}
+
+it.each(MUTANTS)('finds: $name', async (mutant) => {
+  if (isExploring) await checkCompiles(mutant);
+  const script = await bundle(new URL('main.ts', import.meta.url), editsOf(mutant));
+  expect(await run(script)).toMatch(/^case \d+, .* asks member \d for /);
+});

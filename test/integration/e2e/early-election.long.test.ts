@@ -1,0 +1,87 @@
+/** Leader changes of real processes that must not wait for the election timeout, which is 50 s here. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { connect } from '../../../client/index.js';
+import { type Cluster, withCluster } from '../../harness/cluster.js';
+import { quorateMain, requirePeer } from '../../harness/etcd.js';
+import { FaultProxy } from '../../harness/fault-proxy.js';
+import { buildRelease, needsHistory } from '../../compatibility/released/old-release.js';
+
+const SLOW_ELECTION = '--election-timeout=50000';
+const BEFORE_ELECTION = { timeout: 30_000 };
+
+async function clientOf({ members }: Cluster) {
+  const client = await connect(members.map(({ spec }) => spec.endpoint));
+  onTestFinished(() => client.close({ timeout: 0 }));
+  return client;
+}
+
+describe.runIf(requirePeer('quorate'))('an early election', () => {
+  it.each(['builtin', 'grpc-js'])('follows each kill of the leader with --grpc-server=%s', async (server) => {
+    await withCluster(
+      { program: 'quorate', extraArgs: [SLOW_ELECTION, `--grpc-server=${server}`] },
+      async (cluster) => {
+        const client = await clientOf(cluster);
+        for (let round = 1; round <= 2; round += 1) {
+          const { leader, followers } = await cluster.untilSettled();
+          leader.kill();
+          await client.kv.put('key', 'value', BEFORE_ELECTION);
+          expect(followers).toContain((await cluster.untilLeadership()).leader);
+          await leader.exited();
+          await leader.start();
+        }
+        expect((await client.kv.get('key'))?.version).toBe(2);
+      },
+    );
+  });
+
+  it('does not follow the faults of proxies, but follows a kill behind them', async () => {
+    const proxies: FaultProxy[] = [];
+    const forPeers = async (endpoint: string) => {
+      const proxy = await FaultProxy.start(endpoint);
+      onTestFinished(() => proxy.refuse());
+      proxies.push(proxy);
+      return proxy.endpoint;
+    };
+    await withCluster({ program: 'quorate', extraArgs: [SLOW_ELECTION], detours: { forPeers } }, async (cluster) => {
+      const client = await clientOf(cluster);
+      const { leader, followers, term } = await cluster.untilSettled();
+      const proxyOf = (member: unknown) => proxies[cluster.members.findIndex((one) => one === member)] as FaultProxy;
+      const expectSameLeader = async () => {
+        await leader.client.put('key', 'value', BEFORE_ELECTION.timeout);
+        expect((await cluster.untilSettled()).term).toBe(term);
+      };
+
+      for (const proxy of proxies) proxy.cut();
+      await expectSameLeader();
+
+      // The leader's port refuses both followers, and the first follower also loses the leader's connections.
+      const failing = [proxyOf(leader), proxyOf(followers[0])];
+      for (const proxy of failing) await proxy.refuse();
+      await expect.poll(async () => (await followers[0]?.status())?.leader).toBe(0n);
+      expect((await followers[1]?.status())?.leader).not.toBe(0n);
+      for (const proxy of failing) await proxy.listen();
+      await expectSameLeader();
+
+      leader.kill();
+      await client.kv.put('key', 'value', BEFORE_ELECTION);
+    });
+  });
+
+  it.runIf(needsHistory())('replaces a leader of an older release, which then follows', async () => {
+    const main = await buildRelease('66fa5c96');
+    await withCluster({ program: 'quorate', main, extraArgs: [SLOW_ELECTION] }, async (cluster) => {
+      const { leader, followers } = await cluster.untilSettled();
+      for (const member of followers) {
+        await member.stop();
+        await member.start(quorateMain);
+        await cluster.untilSettled();
+      }
+      const client = await clientOf(cluster);
+      leader.kill();
+      await client.kv.put('key', 'value', BEFORE_ELECTION);
+      await leader.exited();
+      await leader.start();
+      expect((await cluster.untilSettled()).followers).toContain(leader);
+    });
+  });
+});

@@ -1,0 +1,41 @@
+/** The subject of the `auth` benchmark: a cluster with authentication. */
+import { Client, credentials } from '@grpc/grpc-js';
+import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
+import { Permission_Type } from '@quorate/proto/etcd/permission.js';
+import { callOn } from '../../server/rpc/call-on.js';
+import type { Contender } from './contender.js';
+import { startCluster } from './lineup.js';
+
+/** Number of roles of the benchmark user, like an employee in several teams with one key prefix each. */
+const ROLES = 20;
+
+export async function startWithAuth(nodeArgs: readonly string[]): Promise<Contender> {
+  const contender = await startCluster('authentication', true, { program: 'quorate', nodeArgs });
+  await addUsers(contender.target.endpoint);
+  return { ...contender, target: { ...contender.target, auth: { user: 'alice', password: 'alice' } } };
+}
+
+async function addUsers(endpoint: string): Promise<void> {
+  const client = new Client(endpoint, credentials.createInsecure());
+  const { userAdd, userGrantRole, roleAdd, roleGrantPermission, authEnable } = AuthDefinition.methods;
+  const options = { noPassword: false };
+  for (const name of ['root', 'alice']) {
+    await callOn(client, AuthDefinition, userAdd, { name, password: name, options, hashedPassword: '' });
+  }
+  await callOn(client, AuthDefinition, userGrantRole, { user: 'root', role: 'root' });
+  for (let number = 0; number < ROLES; number += 1) {
+    const name = `team ${number}`;
+    await callOn(client, AuthDefinition, roleAdd, { name });
+    // The first role covers the keys that the load uses.
+    const prefix = number === 0 ? 'bench' : `team${number}`;
+    const perm = {
+      permType: Permission_Type.READWRITE,
+      key: Buffer.from(`${prefix}/`),
+      rangeEnd: Buffer.from(`${prefix}0`),
+    };
+    await callOn(client, AuthDefinition, roleGrantPermission, { name, perm });
+    await callOn(client, AuthDefinition, userGrantRole, { user: 'alice', role: name });
+  }
+  await callOn(client, AuthDefinition, authEnable, {});
+  client.close();
+}

@@ -1,0 +1,58 @@
+/** The benchmark's operations on etcd, through `etcd3` and etcd's Lock service. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { LockRequest, LockResponse } from '@quorate/proto/etcd/lock.js';
+import { Etcd3, EtcdLockFailedError, type Lease } from 'etcd3';
+import { RawClient } from '../../harness/raw-client.js';
+import { type BenchClient, LOCK_RETRY_MS, type Target, TTL_SECONDS } from './contender.js';
+
+export function openEtcd({ endpoint }: Target): BenchClient {
+  const client = new Etcd3({ hosts: endpoint });
+  const lockService = new RawClient(endpoint);
+  let lease: Lease | undefined;
+  /** Waits in the server's queue and returns the lock's key. All locks of this client share one lease. */
+  const lockOnServer = async (name: string, ttlSeconds: number): Promise<Buffer> => {
+    lease ??= client.lease(ttlSeconds);
+    const request = LockRequest.encode({ name: Buffer.from(name), lease: BigInt(await lease.grant()) }).finish();
+    const response = await lockService.call('/v3lockpb.Lock/Lock', request);
+    if (!response.ok) throw new Error(response.text);
+    return Buffer.from(LockResponse.decode(response.bytes).key);
+  };
+  const read = async (name: string): Promise<number> => (await client.get(name).number()) ?? 0;
+  return {
+    kv: {
+      put: (key, value) => client.put(key).value(value).exec(),
+      get: (key) => client.get(key).buffer(),
+      version: async (key) => Number((await client.get(key).exec()).kvs[0]?.version),
+    },
+    counters: {
+      read,
+      async increment(name) {
+        const key = await lockOnServer(name, TTL_SECONDS);
+        const write = client.put(name).value((await read(name)) + 1);
+        const { succeeded } = await client.if(key, 'Create', '>', 0).then(write, client.delete().key(key)).commit();
+        if (!succeeded) throw new Error(`${name} was lost`);
+      },
+    },
+    async lock(name, { ttlSeconds, usesLockService = false }) {
+      if (usesLockService) {
+        const key = await lockOnServer(name, ttlSeconds);
+        return () => client.delete().key(key).exec();
+      }
+      for (;;) {
+        const lock = client.lock(name).ttl(ttlSeconds);
+        try {
+          await lock.acquire();
+          return () => lock.release();
+        } catch (error) {
+          if (!(error instanceof EtcdLockFailedError)) throw error;
+          await delay(LOCK_RETRY_MS);
+        }
+      }
+    },
+    async close() {
+      await lease?.revoke();
+      lockService.close();
+      client.close();
+    },
+  };
+}

@@ -1,0 +1,233 @@
+/**
+ * npm run bench -- sdk [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512] [SYSTEMS]
+ * npm run bench -- unary [--seconds 1.5] [--rounds 5] [--operation put|get] [--in-flight 1|64|1024] [SYSTEMS]
+ * npm run bench -- lock [--seconds 0.5] [--rounds 5] [--part plain,guarded,release-op] [SYSTEMS]
+ * npm run bench -- failover [--rounds 10, for holder 5] [--part kill,freeze,stop,holder] [--only rocksdb,etcd,zookeeper]
+ *                           [--baseline CHECKOUT]
+ * npm run bench -- recipes [--seconds 0.5] [--rounds 9] [--part primitives,queue,depth,partitions] [--depth 100000]
+ *                          [--workers 32]
+ * npm run bench -- expiry [--keys 1000000]
+ * npm run bench -- history [--heap 512]
+ * npm run bench -- crash [--only rocksdb|etcd]
+ * npm run bench -- tls|auth [--seconds 0.5] [--rounds 9] [--operation put|get] [--in-flight 1|64|512]
+ * npm run bench -- watch [--rounds 3] [--only quorate|etcd]
+ * npm run bench -- lease [--seconds 5] [--rounds 3] [--only quorate|etcd]
+ * npm run bench -- restart [--rounds 3] [--only quorate|etcd] [--keys 1000000]
+ * npm run bench -- backup [--rounds 3] [--only quorate|etcd] [--keys 100000]
+ * npm run bench -- scan [--rounds 3] [--keys 1000000]
+ * npm run bench -- wan [--rounds 1]
+ * npm run bench -- testing [--rounds 9]
+ * npm run bench -- console [--minutes 10] [--rounds 15] [--part heap,puts]
+ * npm run bench -- counting
+ *
+ * SYSTEMS are `--only rocksdb,classic-level,etcd,zookeeper,redis`, or some of them, and `--baseline CHECKOUT`, which
+ * adds another built checkout on the selected engines. `--beside N` adds N busy processes to those benchmarks.
+ *
+ * Prints the results and exits with 0, or with 1 if a result would be invalid. With `--profile FOLDER`, every Quorate
+ * process writes a .cpuprofile for DevTools. The file name contains the PID, and the leader's PID is printed.
+ */
+import { mkdir } from 'node:fs/promises';
+import { getPriority, setPriority } from 'node:os';
+import { delimiter, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { newerEtcdFolder, type Program, requirePeer } from '../../harness/etcd.js';
+import { startWithAuth } from './auth.js';
+import { runBackups } from './backup.js';
+import { withBusyProcesses } from './busy-processes.js';
+import { compare, type Load, type Schedule } from './compare.js';
+import { runConsole } from './console.js';
+import type { Contender } from './contender.js';
+import { ENGINES, startCluster, startersOf, type System, withContenders } from './lineup.js';
+import { countingReport } from './counting.js';
+import { runExpiry } from './expiry.js';
+import { holderReport, leaderReport } from './failover.js';
+import { runHistory } from './history.js';
+import { runLeases } from './lease.js';
+import { crashReport, LOCK_LOADS } from './lock.js';
+import { measureLogins } from './logins.js';
+import { runPartitions } from './partitions.js';
+import { runQueue, runQueueDepths } from './queue.js';
+import { leaseTableOf, watchTablesOf } from './report.js';
+import { runRecipes } from './recipes.js';
+import { runRestarts } from './restart.js';
+import { runScans } from './scan.js';
+import { type KeyLoads, sdkLoads } from './sdk.js';
+import { runTestCluster } from './test-cluster.js';
+import { startWithTls } from './tls.js';
+import { unaryLoads } from './unary.js';
+import { ROUND_TRIP_MS, runWan } from './wan.js';
+import { measureAudience, runWatch } from './watch.js';
+
+const { positionals, values } = parseArgs({
+  allowPositionals: true,
+  options: {
+    seconds: { type: 'string' },
+    minutes: { type: 'string' },
+    rounds: { type: 'string' },
+    only: { type: 'string' },
+    operation: { type: 'string' },
+    'in-flight': { type: 'string' },
+    keys: { type: 'string' },
+    heap: { type: 'string' },
+    part: { type: 'string' },
+    depth: { type: 'string' },
+    workers: { type: 'string' },
+    baseline: { type: 'string' },
+    beside: { type: 'string' },
+    profile: { type: 'string' },
+  },
+});
+
+const baseline = values.baseline === undefined ? undefined : resolve(values.baseline);
+const profileFolder = values.profile === undefined ? undefined : resolve(values.profile);
+const nodeArgs = profileFolder === undefined ? [] : ['--cpu-prof', '--cpu-prof-dir', profileFolder];
+
+const benchmarks: Readonly<Record<string, () => Promise<void>>> = {
+  sdk: () => compareSystems([...ENGINES, 'etcd', 'zookeeper'], sdkLoads(keyLoads(512), nodeArgs), schedule(0.5, 9)),
+  unary: () => compareSystems([...ENGINES, 'etcd'], unaryLoads(keyLoads(1024)), schedule(1.5, 5)),
+  lock() {
+    const loads = chosen('part', values.part, Object.keys(LOCK_LOADS)).flatMap((part) => LOCK_LOADS[part] ?? []);
+    return compareSystems([...ENGINES, 'etcd', 'zookeeper', 'redis'], loads, schedule(0.5, 5));
+  },
+  async failover() {
+    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd', 'zookeeper']));
+    const parts = chosen('part', values.part, ['kill', 'freeze', 'stop', 'holder']);
+    const faults = { kill: 'SIGKILL', freeze: 'SIGSTOP', stop: 'SIGTERM' } as const;
+    await withContenders(startersOf({ systems, baseline, extraArgs: [], nodeArgs }), async (all) => {
+      for (const part of parts) {
+        const report = part === 'holder' ? holderReport(all, rounds(5)) : leaderReport(all, faults[part], rounds(10));
+        console.log(`\n${await report}`);
+      }
+    });
+  },
+  async recipes() {
+    const times = schedule(0.5, 9);
+    const depth = positive('depth', values.depth ?? '100000');
+    const workers = positive('workers', values.workers ?? '32');
+    const parts = {
+      primitives: () => reportOn(['rocksdb', 'etcd'], (ours, etcd) => runRecipes(ours, etcd, times)),
+      queue: () => reportOn(['rocksdb', 'zookeeper'], (ours, zookeeper) => runQueue(ours, zookeeper, times)),
+      depth: () => reportOn(['rocksdb', 'rocksdb'], (shallow, deep) => runQueueDepths(shallow, deep, depth, times)),
+      partitions: () => reportOn(['rocksdb'], (ours) => runPartitions(ours, workers, times.rounds)),
+    };
+    for (const part of chosen('part', values.part, Object.keys(parts) as (keyof typeof parts)[])) await parts[part]();
+  },
+  expiry: async () => console.log(await runExpiry(positive('keys', values.keys ?? '1000000'), nodeArgs)),
+  history: async () => console.log(await runHistory(positive('heap', values.heap ?? '512'), nodeArgs)),
+  async crash() {
+    const systems = withEtcdInstalled(chosen<System>('only', values.only, ['rocksdb', 'etcd']));
+    await withContenders(startersOf({ systems, baseline: undefined, extraArgs: [], nodeArgs }), async (contenders) => {
+      for (const contender of contenders) console.log(await crashReport(contender));
+    });
+  },
+  tls: () => compareWithPlain(startWithTls),
+  async auth() {
+    await compareWithPlain(startWithAuth);
+    console.log(await measureLogins());
+  },
+  async watch() {
+    console.log('3 members each; one writer, 1,000 watchers of its key over 50 streams, all at the leader; medians');
+    const audience = (await measureAudience()).toFixed(0);
+    console.log(`the watch client alone can receive ${audience} events/s, each in a message of its own`);
+    console.log(watchTablesOf(await runWatch({ programs: programs(), rounds: rounds(3), nodeArgs })));
+  },
+  async lease() {
+    console.log('3 members each; 100,000 leases, renewed on one stream at the leader; then 4,000 expire; medians');
+    console.log(leaseTableOf(await runLeases({ programs: programs(), ...schedule(5, 3), nodeArgs })));
+  },
+  async restart() {
+    console.log('one member, then three, on loopback and one disk; values of 100 bytes; medians');
+    const keyCounts = values.keys === undefined ? [100_000, 1_000_000] : [positive('keys', values.keys)];
+    console.log(await runRestarts({ programs: programs(), rounds: rounds(3), keyCounts, nodeArgs }));
+  },
+  async backup() {
+    const keys = positive('keys', values.keys ?? '100000');
+    console.log(`one member with ${keys} keys of 10,000 bytes each, and 1,000 puts a second; medians`);
+    console.log(await runBackups({ programs: programs(), rounds: rounds(3), keys, nodeArgs }));
+  },
+  async scan() {
+    const keys = positive('keys', values.keys ?? '1000000');
+    console.log(`one member with ${keys} keys; values of 100 bytes; medians`);
+    console.log(await runScans({ rounds: rounds(3), keys, nodeArgs }));
+  },
+  async wan() {
+    console.log(`3 members; a proxy delays traffic to the remote side by ${ROUND_TRIP_MS} ms; medians`);
+    console.log(await runWan(rounds(1)));
+  },
+  testing: async () => console.log(await runTestCluster(rounds(9))),
+  async console() {
+    const parts = chosen('part', values.part, ['heap', 'puts']);
+    console.log(await runConsole(positive('minutes', values.minutes ?? '10'), rounds(15), parts));
+  },
+  counting: async () => console.log(countingReport()),
+};
+
+const benchmark = benchmarks[positionals.join()];
+if (benchmark === undefined) throw new Error(`name one benchmark: ${Object.keys(benchmarks).join(', ')}`);
+if (profileFolder !== undefined) await mkdir(profileFolder, { recursive: true });
+// All processes inherit this nice value. A member raises its own priority only if it starts with the default of 0.
+if (getPriority() === 0) setPriority(1);
+process.env['PATH'] = `${newerEtcdFolder}${delimiter}${process.env['PATH']}`;
+await benchmark();
+
+async function compareSystems(known: readonly System[], loads: readonly Load[], times: Schedule): Promise<void> {
+  const systems = withEtcdInstalled(chosen('only', values.only, known));
+  const busy = values.beside === undefined ? 0 : positive('beside', values.beside);
+  await withContenders(startersOf({ systems, baseline, nodeArgs }), (contenders) =>
+    withBusyProcesses(busy, () => compare(contenders, loads, times)),
+  );
+}
+
+/** Starts a new cluster of each system, and prints the report that `run` returns. */
+function reportOn(systems: readonly System[], run: (...contenders: Contender[]) => Promise<string>): Promise<void> {
+  const starters = startersOf({ systems: withEtcdInstalled(systems), baseline: undefined, nodeArgs });
+  return withContenders(starters, async (contenders) => console.log(`${await run(...contenders)}\n`));
+}
+
+/** Measures the cost of a feature: compares a cluster that uses it with one that does not. */
+function compareWithPlain(start: (nodeArgs: readonly string[]) => Promise<Contender>): Promise<void> {
+  const starters = [() => start(nodeArgs), () => startCluster('plain', false, { program: 'quorate', nodeArgs })];
+  const loads = sdkLoads(keyLoads(512), nodeArgs);
+  return withContenders(starters, (contenders) => compare(contenders, loads, schedule(0.5, 9)));
+}
+
+function programs(): readonly Program[] {
+  return withEtcdInstalled(chosen<Program>('only', values.only, ['etcd', 'quorate']));
+}
+
+function withEtcdInstalled<Name extends string>(names: readonly Name[]): readonly Name[] {
+  if (names.some((name) => name === 'etcd') && !requirePeer('etcd 3.5')) {
+    throw new Error('etcd 3.5 is missing: run scripts/newer-etcd.sh');
+  }
+  return names;
+}
+
+function keyLoads(inFlightMax: number): KeyLoads {
+  return {
+    operations: chosen('operation', values.operation, ['put', 'get']),
+    inFlights: chosen('in-flight', values['in-flight'], ['1', '64', String(inFlightMax)]).map(Number),
+  };
+}
+
+function schedule(defaultSeconds: number, defaultRounds: number): Schedule {
+  return { seconds: positive('seconds', values.seconds ?? String(defaultSeconds)), rounds: rounds(defaultRounds) };
+}
+
+function rounds(defaultRounds: number): number {
+  return positive('rounds', values.rounds ?? String(defaultRounds));
+}
+
+/** Returns the values that a flag lists, or all `known` values if the flag is absent. Throws for an unknown value. */
+function chosen<T extends string>(flag: string, list: string | undefined, known: readonly T[]): readonly T[] {
+  return (list?.split(',') ?? known).map((name) => {
+    const found = known.find((each) => each === name);
+    if (found === undefined) throw new Error(`--${flag}: ${name} is not one of ${known.join(', ')}`);
+    return found;
+  });
+}
+
+function positive(name: string, text: string): number {
+  const value = Number(text);
+  if (!(value > 0)) throw new Error(`--${name}: ${text} is not a positive number`);
+  return value;
+}

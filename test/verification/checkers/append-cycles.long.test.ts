@@ -1,0 +1,19 @@
+import { expect, test } from 'vitest';
+import { seededRandom } from '../../../server/lib/random.js';
+import { runs } from '../../harness/seed.js';
+import { checkAppendCycles } from './append-cycles.js';
+import { generatedHistory } from './append-cycles-generated.js';
+
+const records = runs({ always: 10_000, exploring: 100_000 });
+
+test('a large valid history passes, and one stale read in it is found', () => {
+  const history = generatedHistory(seededRandom(1), { records, clients: 10, keys: 20, lengthMax: 100 });
+  expect(checkAppendCycles(history)).toEqual([]);
+
+  const stale = { client: 99, outcome: 'ok', startMs: 1_000_000_000, endMs: 1_000_000_001 } as const;
+  const found = checkAppendCycles([...history, { ...stale, ops: [{ kind: 'read', key: 'k0', list: [] }] }]);
+  // The stale read also makes appends that no earlier read observed look lost.
+  expect(found.filter((message) => !/^(lost append|partial write)/.test(message))).toEqual([
+    expect.stringMatching(/^G-single in real time: T1 -rw k0 e\d+-> T2 -clock-> T1;/),
+  ]);
+});

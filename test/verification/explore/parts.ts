@@ -1,0 +1,101 @@
+/** The parts of `npm run explore`, and each part's share of the time. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { DRILLS } from '../drills/drills.js';
+import { FULL_STORE_SEEDS } from '../sim/plan/draw-full-store.js';
+import { RECIPE_SEEDS } from '../sim/plan/draw-recipes.js';
+import { REFUSAL_SEEDS } from '../sim/plan/draw-refusals.js';
+import { RELEASE_OP_SEEDS } from '../sim/plan/draw-release-ops.js';
+import { shuffled, streamOf } from '../../../testing/virtual/draws.js';
+import { WATCH_PARTS_SEEDS } from '../sim/plan/draw-watch-limits.js';
+import { readKnownSeeds } from '../sim/mutants/known-seeds.js';
+import {
+  benchStep,
+  drillStep,
+  kubernetesStep,
+  mutantStep,
+  simulatorStep,
+  soakStep,
+  type Step,
+  testStep,
+} from './steps.js';
+
+interface Part {
+  readonly name: string;
+  /** The part's weight when the total time is divided. */
+  readonly share: number;
+  readonly steps: (options: { readonly seed: number; readonly minutes: number }) => readonly Step[];
+}
+
+/** Seeds with every kind of client, with only key-value clients and disk loss, and the ranges of single features. */
+const SEED_RANGES = [
+  { from: 4_000_000_000, to: 4_250_000_000, share: 0.3 },
+  { from: 4_250_000_000, to: RECIPE_SEEDS.from, share: 0.15 },
+  { ...RECIPE_SEEDS, share: 0.2 },
+  { ...FULL_STORE_SEEDS, share: 0.15 },
+  { ...REFUSAL_SEEDS, share: 0.1 },
+  { ...RELEASE_OP_SEEDS, share: 0.05 },
+  { ...WATCH_PARTS_SEEDS, share: 0.05 },
+] as const;
+
+/** A shorter soak does not write enough history on two cores. */
+const SOAK_MINUTES_MIN = 20;
+
+const WORK_TESTS = [
+  'test/client/recipes/feed/postgres-feed.long.test.ts',
+  'test/client/recipes/registry/rolling-restart.long.test.ts',
+];
+
+export const PARTS: readonly Part[] = [
+  {
+    name: 'properties',
+    share: 6,
+    steps: ({ seed }) => [testStep(seed, 'unit', []), testStep(seed, 'integration', [])],
+  },
+  {
+    name: 'simulator',
+    share: 24,
+    steps: ({ seed, minutes }) =>
+      SEED_RANGES.map(({ from, to, share }) => simulatorStep(from + (seed % (to - from)), minutes * share)),
+  },
+  { name: 'mutants', share: 8, steps: ({ seed }) => mutantSteps(seed) },
+  { name: 'processes', share: 16, steps: ({ seed }) => processSteps(seed) },
+  { name: 'work', share: 10, steps: ({ seed }) => [testStep(seed, 'long', WORK_TESTS)] },
+  { name: 'soak', share: 20, steps: ({ minutes }) => [soakStep(Math.max(SOAK_MINUTES_MIN, Math.round(minutes)))] },
+  {
+    name: 'drills',
+    share: 10,
+    steps: ({ seed }) => shuffled(streamOf(seed, 'drills'), DRILLS).map(({ name }) => drillStep(name)),
+  },
+  {
+    name: 'gateway-clients',
+    share: 4,
+    steps: ({ seed }) => [testStep(seed, 'long', ['test/compatibility/conformance/gateway-clients.long.test.ts'])],
+  },
+  { name: 'kubernetes', share: 20, steps: () => [kubernetesStep()] },
+  { name: 'grpc-js', share: 4, steps: ({ seed }) => [testStep(seed, 'grpc-js', [])] },
+  { name: 'benches', share: 6, steps: () => [benchStep('sdk', '3'), benchStep('lock', '3'), benchStep('crash', '1')] },
+  { name: 'failover', share: 3, steps: () => [benchStep('failover', '3')] },
+];
+
+const MUTANTS_PER_STEP = 6;
+
+function mutantSteps(seed: number): readonly Step[] {
+  const names = shuffled(streamOf(seed, 'planted bugs'), Object.keys(readKnownSeeds()));
+  const steps = Math.ceil(names.length / MUTANTS_PER_STEP);
+  return Array.from({ length: steps }, (_, place) =>
+    mutantStep(names.slice(place * MUTANTS_PER_STEP, (place + 1) * MUTANTS_PER_STEP)),
+  );
+}
+
+/** Returns one step for each long test file outside the simulator and the part `work`, and one for the recorded seeds, shuffled by the seed. */
+function processSteps(seed: number): readonly Step[] {
+  const files = readdirSync('test', { recursive: true, encoding: 'utf8' })
+    .filter(
+      (file) =>
+        file.endsWith('.long.test.ts') && (!file.startsWith('verification/sim') || file.endsWith('sim.long.test.ts')),
+    )
+    .map((file) => join('test', file))
+    .filter((file) => !WORK_TESTS.includes(file));
+  return shuffled(streamOf(seed, 'processes'), files.sort()).map((file) => testStep(seed, 'long', [file]));
+}

@@ -1,0 +1,62 @@
+/** The shape of a scenario, and the steps that several scenarios share. */
+import assert from 'node:assert/strict';
+import { resolve } from 'node:path';
+import type { Installation } from './installation.js';
+
+export interface Step {
+  readonly name: string;
+  /** The cluster is down during the step, so calls may fail and locks may expire. */
+  readonly isOutage?: boolean;
+  /** Whether the step times the startup of members. The installations then take turns, because they share the cores. */
+  readonly isTimed?: boolean;
+  /** Resolves with a measurement to print, if it has one. */
+  run(installation: Installation): Promise<string | undefined | void>;
+}
+
+export interface Scenario {
+  /** One entry for each installation: whether it uses TLS. */
+  readonly tls: readonly boolean[];
+  readonly steps: readonly Step[];
+}
+
+export const PODS = ['quorate-0', 'quorate-1', 'quorate-2'] as const;
+/** Lets ten members fit on a node with two cores. */
+export const SMALL_REQUESTS = 'resources:\n  requests: { cpu: 100m, memory: 256Mi }\n';
+const quoratectl = resolve(import.meta.dirname, '../../../dist/ctl/quoratectl.cjs');
+
+/** Runs `status` and `doctor` from outside the namespace. Both exit with 1 if they take the cluster for broken. */
+export async function diagnoseFromOutside(installation: Installation, overrides = ''): Promise<void> {
+  const variables = Object.entries(await installation.clientEnvironment()).map((pair) => pair.join('='));
+  const output = await installation.shell(`
+    export ${variables.join(' ')} ${overrides}
+    node ${quoratectl} status
+    node ${quoratectl} doctor`);
+  for (const pod of PODS) assert.match(output, new RegExp(`${pod} .*(leader|follower)`));
+}
+
+export async function replaceVolume(installation: Installation, pod: string): Promise<void> {
+  const before = await installation.voters();
+  await installation.guide('replace-volume', { POD: pod });
+  await installation.expectMembers(3);
+  assert.notEqual((await installation.voters())[pod], before[pod], 'the member has a new ID');
+}
+
+/** Takes a backup, then restores it. Asserts that a write from between the two is gone. */
+export async function backUpAndRestore(
+  installation: Installation,
+  backUp: () => Promise<unknown>,
+  restore: () => Promise<unknown>,
+): Promise<void> {
+  const { workload } = installation;
+  assert.ok(workload !== undefined);
+  const { position } = workload;
+  await backUp();
+  await installation.shell('kubectl exec quorate-0 -- quoratectl put after-backup value');
+  await restore();
+  workload.discardAfter(position);
+  await installation.expectMembers(3);
+  await assert.rejects(
+    installation.shell('kubectl exec quorate-2 -- quoratectl get after-backup'),
+    /not exist|not found|no key/,
+  );
+}

@@ -1,0 +1,88 @@
+import { describe, expect, it } from 'vitest';
+import { type Question, verdictOf } from '../../../../server/bootstrap/rules/bootstrap-rules.js';
+import { areSameDisks, type BootstrapDisks } from '../../../../server/storage/data-dir/bootstrap-disks.js';
+import { type BootstrapOptions, realRounds, type Rounds, runBootstrap } from './run.js';
+import { runs } from '../../../harness/seed.js';
+
+const SEEDS = runs({ always: 4_000, exploring: 20_000 });
+/** The search for a seed that catches a broken protocol ends after this many seeds. */
+const SEARCHED_SEEDS_MAX = 20_000;
+
+function isFound(text: string, options: BootstrapOptions, from: number): boolean {
+  for (let seed = from; seed < from + SEARCHED_SEEDS_MAX; seed += 1) {
+    if (runBootstrap(seed, options).violation?.includes(text) === true) return true;
+  }
+  return false;
+}
+
+const own = ({ memberId, disk }: Question): BootstrapDisks => new Map([[memberId, disk]]);
+
+/** A broken protocol: it waits for two equal rounds, but does not check which disks its peers have seen. */
+function disagreeing(question: Question): Rounds {
+  let before: BootstrapDisks = new Map();
+  return {
+    founders: own(question),
+    evaluate(answers) {
+      const verdict = verdictOf(question, answers);
+      const founders = verdict.kind === 'ready' ? verdict.founders : new Map();
+      const isConfirmed = areSameDisks(before, founders);
+      before = founders;
+      return verdict.kind === 'ready' && !isConfirmed ? { kind: 'wait', reasons: [] } : verdict;
+    },
+  };
+}
+
+describe('bootstrap in any order, while members crash and lose their disks', () => {
+  it(`has no violation in ${SEEDS} seeds`, () => {
+    const counts = { withoutLoss: 0, afterLoss: 0, stranded: 0 };
+    for (let seed = 1; seed <= SEEDS; seed += 1) {
+      const { violation, disksLost, voting, members } = runBootstrap(seed);
+      expect(violation, `seed ${seed}`).toBeUndefined();
+      if (disksLost === 0) counts.withoutLoss += 1;
+      else if (voting > members / 2) counts.afterLoss += 1;
+      else counts.stranded += 1;
+    }
+    expect(Math.min(...Object.values(counts))).toBeGreaterThan(SEEDS / 20);
+  });
+
+  it.each<[string, string, BootstrapOptions['roundsOf'], number?]>([
+    [
+      'silence is taken for an empty disk',
+      'may have seen it vote',
+      (question) => ({
+        founders: own(question),
+        evaluate: (answers) => {
+          const others = question.others.filter(({ name }) => typeof answers.get(name) !== 'string');
+          return verdictOf({ ...question, others }, answers);
+        },
+      }),
+    ],
+    [
+      'a member votes with what it has forgotten',
+      'may have seen it vote',
+      (question) => {
+        const rounds = realRounds(question);
+        const founders = own(question);
+        return {
+          get founders() {
+            return rounds.founders;
+          },
+          evaluate: (answers) => {
+            const verdict = rounds.evaluate(answers);
+            return verdict.kind === 'lost' ? { kind: 'bootstrapped', founders } : verdict;
+          },
+        };
+      },
+    ],
+    // Only about one seed in 80,000 catches this mutant, so the search starts near such a seed.
+    [
+      'one round of answers is enough',
+      'may have seen it vote',
+      (question) => ({ founders: own(question), evaluate: (answers) => verdictOf(question, answers) }),
+      25_000,
+    ],
+    ['members need not agree on the disks', 'begins at', disagreeing],
+  ])('finds it when %s', (_, violation, roundsOf, from = 1) => {
+    expect(isFound(violation, { roundsOf }, from)).toBe(true);
+  });
+});

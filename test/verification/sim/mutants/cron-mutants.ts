@@ -1,0 +1,91 @@
+/** Mutants of the SDK's cron scheduler. */
+import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
+
+const CLAIM = 'client/recipes/cron/claim.ts';
+const SCHEDULE = 'client/recipes/cron/schedule.ts';
+
+export const CRON_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'slot guarded only by its lock',
+    hazard: 'A short job releases the lock before a late instance claims the same slot, so the slot runs twice.',
+    replacements: [
+      { file: CLAIM, find: 'last.value.lessThan(slotText(oldest))', replace: "last.value.greaterThan('')" },
+    ],
+  },
+  {
+    name: 'missed slots counted from instance start',
+    hazard: 'Slots that were due while no instance was running are silently lost.',
+    replacements: [
+      {
+        file: SCHEDULE,
+        find: "  #claimDelay = { what: '', at: 0 };\n",
+        replace: "  #claimDelay = { what: '', at: 0 };\n  #beganAt: number | undefined;\n",
+      },
+      {
+        file: SCHEDULE,
+        find: 'decided: last.slot, retries,',
+        replace: 'decided: Math.max(last.slot, (this.#beganAt ??= now)), retries,',
+      },
+    ],
+  },
+  {
+    name: 'rule change drops pending slots',
+    hazard: 'A slot that matches both the old and the new rule is lost during a deploy.',
+    replacements: [{ file: 'client/recipes/cron/rule-change.ts', find: 'return common;', replace: 'return [];' }],
+  },
+  {
+    name: 'claim outlives its instance',
+    hazard: 'The claim has no lease, so the death of the instance goes unnoticed and its run is never retried.',
+    replacements: [
+      { file: CLAIM, find: 'put(keys.liveAt(slot), this.id, { lease })', replace: 'put(keys.liveAt(slot), this.id)' },
+    ],
+  },
+  {
+    name: 'multi-slot claim checks only the newest slot',
+    focus: NARROW.MISSED_SLOTS,
+    hazard: 'An instance with a stale view repeats slots that other instances have already run.',
+    replacements: [{ file: CLAIM, find: 'slotText(oldest)', replace: 'slotText(this.#parts.slot)' }],
+  },
+  {
+    name: 'old slot runs after a newer one',
+    focus: NARROW.QUEUED_SLOTS,
+    hazard: 'An instance that pauses between claiming a slot and acquiring the lock runs the slot out of order.',
+    replacements: [
+      {
+        file: 'client/recipes/cron/run-lock.ts',
+        find: 'isPassed = await hasNewerRun(parts);',
+        replace: 'isPassed = false;',
+      },
+    ],
+  },
+  {
+    name: 'retry reuses the attempt number',
+    hazard: 'A failing job is retried forever, and its attempts cannot be told apart.',
+    replacements: [
+      {
+        file: 'client/recipes/cron/schedule-state.ts',
+        find: 'return [{ slot, attempt: run.attempt + 1, at, recordRevision }];',
+        replace: 'return [{ slot, attempt: run.attempt, at, recordRevision }];',
+      },
+    ],
+  },
+  {
+    name: 'manual run stays due',
+    hazard: 'After a manually triggered run, the schedule never advances.',
+    replacements: [
+      {
+        file: 'client/recipes/cron/calendar.ts',
+        find: 'this.#triggered > decided && this.#triggered <= now',
+        replace: 'this.#triggered <= now',
+      },
+    ],
+  },
+  {
+    name: 'slots due by the local clock',
+    hazard: "An instance whose clock is a day ahead runs tomorrow's slots today, so they do not run tomorrow.",
+    replacements: [
+      { file: 'client/recipes/cron/trusted-time.ts', find: 'return Math.min(own, member);', replace: 'return own;' },
+    ],
+  },
+];

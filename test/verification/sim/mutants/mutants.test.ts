@@ -1,0 +1,157 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { type MutantResult } from './run-mutant.js';
+import { resultLine, resultTable, resultTotals } from './report.js';
+import { LEASES, REPLICATION, SLICES_WITH_LEASES } from './focus.js';
+import { plansFor } from './mutant-plans.js';
+import { readKnownSeeds, withResult } from './known-seeds.js';
+import { applied, type FocusedMutant, pathOf } from './mutant.js';
+import { RIGHTS_MUTANTS } from '../../../integration/auth/rights-mutants.js';
+import { ROOT } from './mutant-copy.js';
+import { MUTANTS } from './mutants.js';
+import { type MutantsOptions, parseMutantsOptions } from './mutants-options.js';
+
+const mutantOf = (name: string, focus = REPLICATION): FocusedMutant => ({
+  name,
+  focus,
+  hazard: 'none',
+  replacements: [{ file: 'x.ts', find: 'good', replace: 'bad $& $1' }],
+});
+
+const resultOf = (name: string, seeds: number, isFound = true): MutantResult => ({
+  mutant: mutantOf(name),
+  seeds,
+  found: isFound ? { seed: seeds, violation: { checker: 'check', message: 'wrong\nat all', atMs: 1 } } : undefined,
+});
+
+describe('the mutants', () => {
+  it.each([...MUTANTS, ...RIGHTS_MUTANTS])('apply to the current sources: $name', (mutant) => {
+    expect(mutant.replacements.length).toBeGreaterThan(0);
+    for (const replacement of mutant.replacements) {
+      const text = readFileSync(join(ROOT, pathOf(replacement)), 'utf8');
+      expect(applied(mutant, replacement, text)).not.toBe(text);
+    }
+  });
+
+  it('have unique names and a hazard sentence', () => {
+    expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
+    for (const { hazard } of MUTANTS) expect(hazard).toMatch(/^[A-Z].{20,}\.$/);
+  });
+
+  it('are refused by name when their text does not occur exactly once', () => {
+    const mutant = mutantOf('a bug');
+    const [replacement] = mutant.replacements;
+    if (replacement === undefined) throw new Error('nothing to replace');
+    expect(applied(mutant, replacement, 'all good.')).toBe('all bad $& $1.');
+    expect(() => applied(mutant, replacement, 'all fine')).toThrow('"a bug": its text occurs 0 times in server/x.ts');
+    expect(() => applied(mutant, replacement, 'good good')).toThrow('"a bug": its text occurs 2 times');
+  });
+
+  it('are the only ones with a known seed', () => {
+    const names = MUTANTS.map(({ name }) => name);
+    expect(Object.keys(readKnownSeeds()).filter((name) => !names.includes(name))).toEqual([]);
+  });
+});
+
+describe('the search for a seed', () => {
+  const mutant = mutantOf('a', LEASES);
+  const search = { all: [], known: {}, from: 1, seeds: 8 };
+
+  it('tries the known seed, then the seeds that caught most mutants of the same focus, then new seeds', () => {
+    const all = [mutant, ...['b', 'c', 'd'].map((name) => mutantOf(name, LEASES)), mutantOf('e')];
+    const known = { a: 5, b: 6, c: 7, d: 7, e: 8 };
+    const seeds = [...plansFor(mutant, { all, known, from: 1000, seeds: 3 })].map(({ seed }) => seed);
+    expect(seeds.slice(0, 3)).toEqual([5, 7, 6]);
+    expect(seeds.slice(3).map((seed) => seed >= 1000)).toEqual([true]);
+    expect([...plansFor(mutant, { all, known, from: 1, seeds: 0 })].map(({ seed }) => seed)).toEqual([5]);
+  });
+
+  it('runs only plans with the feature, and most of them without other features', () => {
+    const plans = [...plansFor(mutant, search)];
+    expect(plans.filter(({ leaseClients }) => leaseClients > 0)).toHaveLength(8);
+    expect(plans.filter((plan) => plan.watchClients + plan.sessionClients === 0).length).toBeGreaterThanOrEqual(6);
+  });
+
+  it.each([...new Set(MUTANTS.map(({ focus }) => focus))])('finds plans for focus %#', (focus) => {
+    expect(new Set([...plansFor(mutantOf('a', focus), search)].map(({ seed }) => seed)).size).toBe(8);
+  });
+
+  it('ends when the remaining seeds lack the feature', () => {
+    expect([...plansFor(mutantOf('a', SLICES_WITH_LEASES), { ...search, from: 4_250_000_000 })]).toEqual([]);
+  });
+
+  it('keeps the seed that caught a mutant, and forgets a seed that missed it', () => {
+    expect(withResult({ a: 1, b: 2 }, resultOf('a', 7))).toEqual({ a: 7, b: 2 });
+    expect(withResult({ a: 1, b: 2 }, resultOf('a', 7, false))).toEqual({ b: 2 });
+  });
+});
+
+describe('the mutant report', () => {
+  const results = [resultOf('a', 7), resultOf('b', 2000, false), resultOf('long name', 30)];
+
+  it('has a table and totals', () => {
+    expect(resultTable(results).split('\n')).toEqual([
+      '| mutant    | seeds        | found by |',
+      '| --------- | ------------ | -------- |',
+      '| a         | 7            | check    |',
+      '| b         | none of 2000 |          |',
+      '| long name | 30           | check    |',
+    ]);
+    expect(resultTotals(results)).toBe('found 2 of 3, median 30 seeds');
+    expect(resultTotals([resultOf('b', 2000, false)])).toBe('found 0 of 1, median unknown seeds');
+    expect(resultTotals([resultOf('a', 1), resultOf('b', 3), resultOf('c', 5), resultOf('d', 9)])).toBe(
+      'found 4 of 4, median 3 seeds',
+    );
+  });
+
+  it('has one line per mutant', () => {
+    expect(results.map(resultLine)).toEqual([
+      'found by seed 7: a: check: wrong',
+      'NOT FOUND in 2000 seeds: b',
+      'found by seed 30: long name: check: wrong',
+    ]);
+  });
+});
+
+describe('the command line of sim:mutants', () => {
+  const all = [mutantOf('vote early'), mutantOf('read early'), mutantOf('read late')];
+  const parse = (...args: string[]): MutantsOptions => {
+    const options = parseMutantsOptions(args, all);
+    if (options === 'help') throw new Error('only helps');
+    return options;
+  };
+
+  it('takes every flag', () => {
+    expect(parse()).toMatchObject({ mutants: all, from: 1, seeds: 2000, known: false, record: false });
+    expect(parse('--only', 'read', '--seeds', '5', '--from', '3', '--workers', '1', '--known')).toEqual({
+      mutants: all.slice(1),
+      from: 3,
+      seeds: 5,
+      workers: 1,
+      known: true,
+      missing: false,
+      types: false,
+      record: false,
+    });
+    expect(parse('--missing', '--types', '--record')).toMatchObject({ missing: true, types: true, record: true });
+    expect(parse('--only', 'vote', '--only', 'late').mutants.map(({ name }) => name)).toEqual([
+      'vote early',
+      'read late',
+    ]);
+  });
+
+  it('helps', () => {
+    expect(parseMutantsOptions(['--help', '--seeds', 'x'], all)).toBe('help');
+  });
+
+  it.each([
+    [['--only', 'write'], '--only: no name contains "write"'],
+    [['--seeds', 'x'], '--seeds: "x" is not an integer from 0 to'],
+    [['--workers', 'two'], '--workers: "two"'],
+    [['--known', '--missing'], '--known and --missing: use only one of them'],
+    [['--nothing'], "Unknown option '--nothing'"],
+  ])('refuses %j', (args, problem) => {
+    expect(() => parse(...args)).toThrow(problem);
+  });
+});

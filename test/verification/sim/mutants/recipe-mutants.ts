@@ -1,0 +1,110 @@
+/** Mutants of the primitives and the data recipes. */
+import { FAULTY_RECIPES, MIRRORS } from './focus.js';
+import type { Mutant } from './mutant.js';
+
+const LIMITER = 'client/recipes/data/rate-limiter.ts';
+const MIRROR = 'client/recipes/data/mirror.ts';
+const ONCE = 'client/recipes/data/once.ts';
+
+export const RECIPE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'addition repeated after an unknown outcome',
+    focus: FAULTY_RECIPES,
+    hazard: 'The compare-and-swap fallback adds a second time after a timeout.',
+    replacements: [
+      {
+        file: 'client/api/kv.ts',
+        find: "!isQuorateError(error, 'UNSUPPORTED') || error.outcome !== 'notApplied'",
+        replace: '!isQuorateError(error)',
+      },
+    ],
+  },
+  {
+    name: 'blocks of IDs overlap',
+    hazard: 'The first ID of a block is the last ID of the block before.',
+    replacements: [
+      { file: 'client/recipes/data/ids.ts', find: 'last - this.#size + 1', replace: 'Math.max(1, last - this.#size)' },
+    ],
+  },
+  {
+    name: 'result of once stored unconditionally',
+    hazard: 'A runner that lost its lock overwrites the result that other callers have received.',
+    replacements: [
+      { file: ONCE, find: '.require(grant).if(cmp(key).absent())', replace: '.if(cmp(key).version.lessThan(9))' },
+    ],
+  },
+  {
+    name: 'result of once not read under the lock',
+    hazard: 'A caller that waited for the runner runs the function again.',
+    replacements: [{ file: ONCE, find: '    if (stored !== undefined) return;\n', replace: '' }],
+  },
+  {
+    name: 'chunk of permits not cut at the limit',
+    hazard: 'The last chunk of a window exceeds the limit.',
+    replacements: [
+      {
+        file: LIMITER,
+        find: 'Math.min(chunk, this.#limit - (value - chunk))',
+        replace: 'Math.min(chunk, this.#limit + 1 - (value - chunk))',
+      },
+    ],
+  },
+  {
+    name: 'permits timed from their arrival',
+    focus: FAULTY_RECIPES,
+    hazard: 'A client that was paused, or got a slow response, uses its permits in a later window.',
+    replacements: [
+      { file: LIMITER, find: '        sent,\n', replace: '        sent: { ...sent, ...momentOf(clock) },\n' },
+    ],
+  },
+  {
+    name: 'mirror keeps deleted keys after a resync',
+    focus: MIRRORS,
+    hazard: 'A key that was deleted and compacted during an outage stays in the mirror.',
+    replacements: [{ file: MIRROR, find: 'if (!snapshot.items.has(key))', replace: "if (key === '')" }],
+  },
+  {
+    name: 'mirror advances past a pending change',
+    focus: MIRRORS,
+    hazard: 'A call of `waitFor` resolves although the event of an earlier write has not arrived.',
+    replacements: [
+      { file: MIRROR, find: ' && (entries[0]?.modRevision ?? 0) <= this.revision', replace: ' && entries.length >= 0' },
+    ],
+  },
+  {
+    name: 'expiring key shares a lease that ends too soon',
+    hazard: 'A key expires before its TTL.',
+    replacements: [
+      { file: 'client/calls/expiring-writes.ts', find: 'remainingMs >= ttl &&', replace: 'remainingMs > 0 &&' },
+    ],
+  },
+  {
+    name: 'count comparison stops one key early',
+    hazard: 'A full prefix seems to have room.',
+    replacements: [
+      {
+        file: 'state/txn/txn.ts',
+        find: 'store.countLive(compare) - ',
+        replace: 'Math.min(store.countLive(compare), compare.operand - 1) - ',
+      },
+    ],
+  },
+  {
+    name: 'appended key not padded',
+    hazard: 'The key of revision 100 sorts before the key of revision 99.',
+    replacements: [
+      {
+        file: 'state/txn/append.ts',
+        find: "String(revision).padStart(REVISION_DIGITS, '0')",
+        replace: 'revision + 0 * REVISION_DIGITS',
+      },
+    ],
+  },
+  {
+    name: 'transact commits without its comparisons',
+    hazard: 'Concurrent transfers overwrite each other.',
+    replacements: [
+      { file: 'client/recipes/data/transact.ts', find: '.if(...unchanged)', replace: '.if(...unchanged.slice(9))' },
+    ],
+  },
+];

@@ -1,0 +1,284 @@
+/** Mutants of the SDK's leases and grants: when the client considers them held, and how it releases them. */
+import type { Mutant } from './mutant.js';
+import * as NARROW from './narrow-focus.js';
+
+const LEASE = 'client/api/lease.ts';
+const KEEPER = 'client/calls/stream/lease-keeper.ts';
+const KEPT_LEASE = 'client/calls/stream/kept-lease.ts';
+const DEADLINE = 'client/core/lease-deadline.ts';
+const ACQUIRE = 'client/recipes/locks/acquire.ts';
+const GRANT = 'client/recipes/locks/grant.ts';
+const ELECTION = 'client/recipes/locks/election.ts';
+const RUN_UNDER = 'client/recipes/locks/run-under.ts';
+const KEPT = 'client/recipes/locks/kept-lock.ts';
+
+export const SDK_GRANT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'cached lock reuses its token',
+    focus: NARROW.CACHED_LOCKS,
+    hazard: 'A fence cannot distinguish writes of the previous use of the lock from writes of the current use.',
+    replacements: [{ file: KEPT, find: 'token: grant.token + 1 };', replace: 'token: grant.token };' }],
+  },
+  {
+    name: 'cached lock kept despite a waiter',
+    focus: NARROW.CACHED_LOCKS,
+    hazard: 'An idle cached lock is never released, so other clients wait forever.',
+    replacements: [{ file: KEPT, find: '        if (isWanted) break;\n', replace: '        void isWanted;\n' }],
+  },
+  {
+    name: 'cached lock released while in use',
+    focus: NARROW.CACHED_LOCKS,
+    hazard: 'A second client gets the lock while the first still considers it held.',
+    replacements: [
+      {
+        file: KEPT,
+        find: '    entry.idle = undefined;\n    return grant;',
+        replace: '    return grant;',
+      },
+    ],
+  },
+  {
+    name: 'TTL counted from the keepalive response',
+    focus: NARROW.LATE_LEASE_RESPONSES,
+    hazard: 'The response can be delayed arbitrarily while the TTL runs on the server.',
+    replacements: [
+      {
+        file: KEPT_LEASE,
+        find: '    this.#deadline.renewed(sent, ttlMs);',
+        replace: '    this.#deadline.renewed(momentOf(this.#clock), ttlMs);',
+      },
+    ],
+  },
+  {
+    name: 'TTL counted from the grant response',
+    focus: NARROW.LATE_LEASE_RESPONSES,
+    hazard: 'A delayed grant response makes the client overestimate the TTL until the first renewal.',
+    replacements: [
+      {
+        file: LEASE,
+        find: 'this.#keeper.keep(granted, {',
+        replace: 'this.#keeper.keep({ ...granted, sent: momentOf(this.#clock) }, {',
+      },
+    ],
+  },
+  {
+    name: 'lease renewed on send',
+    hazard: 'An unacknowledged keepalive counts as a renewal.',
+    replacements: [
+      {
+        file: KEPT_LEASE,
+        find: '    this.#unanswered.push(momentOf(this.#clock));\n',
+        replace:
+          '    this.#unanswered.push(momentOf(this.#clock));\n    this.#deadline.renewed(momentOf(this.#clock), this.ttlMs);\n',
+      },
+    ],
+  },
+  {
+    name: 'drift margin left out',
+    focus: NARROW.LATE_LEASE_RESPONSES,
+    hazard: "The client overestimates the TTL when the server's clock runs faster than its own.",
+    replacements: [{ file: DEADLINE, find: 'CLOCK_DRIFT = 0.01;', replace: 'CLOCK_DRIFT = 0;' }],
+  },
+  {
+    name: 'wall clock ignored',
+    focus: NARROW.PAUSED_HOLDERS,
+    hazard: 'The monotonic clock stops while the machine is suspended, so the client misses the expiry of its lease.',
+    replacements: [{ file: DEADLINE, find: 'at.wall - this.#sent.wall);', replace: '0);' }],
+  },
+  {
+    name: 'assertHeld relies on a timer',
+    focus: NARROW.PAUSED_HOLDERS,
+    hazard: 'After a process pause the expiry timer has not fired yet, so an expired lease passes as held.',
+    replacements: [
+      {
+        file: LEASE,
+        find: '    const { state } = this;\n',
+        replace:
+          "    const state = this.#ended.signal.aborted ? 'lost' : this.#kept.remainingMs < 0 ? 'atRisk' : 'held';\n",
+      },
+    ],
+  },
+  {
+    name: 'broken stream reported as a loss',
+    hazard: 'The client reports a loss although the lease and its lock are still alive.',
+    replacements: [
+      {
+        file: KEEPER,
+        find: '    this.#options.rotation.failed(this.#member);\n',
+        replace:
+          '    this.#options.rotation.failed(this.#member);\n    for (const lease of this.leases) lease.lose();\n',
+      },
+    ],
+  },
+  {
+    name: 'force release never reported',
+    hazard: 'The lease stays alive, so the holder never learns that its grant was force-released.',
+    replacements: [
+      {
+        file: GRANT,
+        find: '() => void this.#watchLoss(), WATCH_AFTER_MS',
+        replace: '() => undefined, WATCH_AFTER_MS',
+      },
+    ],
+  },
+  {
+    name: 'grant considered held during release',
+    hazard: 'Another client may get the lock before the release response arrives.',
+    replacements: [
+      {
+        file: GRANT,
+        find: 'return this.#releasing !== undefined ||',
+        replace: 'return (this.#releasing !== undefined && this.#isReleased) ||',
+      },
+    ],
+  },
+  {
+    name: 'release reported as a loss',
+    hazard: "The holder's own release triggers its loss notification.",
+    replacements: [
+      {
+        file: GRANT,
+        find: 'if (!this.#isLeaving) return this.#lose(',
+        replace: 'if (!this.#isReleased) return this.#lose(',
+      },
+    ],
+  },
+  {
+    name: 'release of a lost grant reports success',
+    hazard: 'The caller does not learn that the grant was lost earlier and that another client may have held the lock.',
+    replacements: [
+      { file: GRANT, find: '      return wasHeld;\n', replace: '      return wasHeld || this.#isReleased;\n' },
+    ],
+  },
+  {
+    name: 'abandoned attempt not released',
+    hazard: "The attempt's shared lease stays alive, so the attempt blocks the queue forever.",
+    replacements: [{ file: ACQUIRE, find: 'void releaseAbandoned(ports, id, use);', replace: 'use.end(true);' }],
+  },
+  {
+    name: 'unconfirmed release left to lease expiry',
+    focus: NARROW.LOST_RESPONSES,
+    hazard: 'Other users in the process keep the shared lease alive, and may be waiting for that same lock.',
+    replacements: [
+      {
+        file: GRANT,
+        find: '        void releaseAbandoned(ports, attempt, use);\n',
+        replace: '        use.end(false);\n',
+      },
+      {
+        file: GRANT,
+        find: 'release(ports, attempt, use, options, to)',
+        replace: 'release(ports, attempt, use, { ...options, timeout: 500 }, to)',
+      },
+    ],
+  },
+  {
+    name: 'acquire retried under a new attempt ID',
+    focus: NARROW.LOST_RESPONSES,
+    hazard: 'The first attempt may already be queued, and then blocks the second.',
+    replacements: [
+      {
+        file: ACQUIRE,
+        find: 'const place = await withRetries(ports, { signal, timeout }, (options) => caller.call(request, options));',
+        replace:
+          'const place = await caller.call(request, { signal, timeout: 2_000 }).catch(() => {\n' +
+          '    Object.assign(attempt, { id: randomId(ports.random, ATTEMPT_WORDS) });\n' +
+          '    return caller.call(grantAcquire(acquireFieldsOf(attempt, lease)), { signal, timeout });\n' +
+          '  });',
+      },
+      { file: ACQUIRE, find: '      attempt: id,\n      token,', replace: '      attempt: attempt.id,\n      token,' },
+    ],
+  },
+  {
+    name: 'any failed try reported as taken',
+    hazard: 'A try that got no response reports that another client holds the lock.',
+    replacements: [
+      {
+        file: ACQUIRE,
+        find: '  return tracer === undefined ? grant : traceRefusal(tracer, grant);\n',
+        replace: '  return mayWait ? grant : grant.catch(() => null);\n',
+      },
+    ],
+  },
+  {
+    name: 'run releases before its body settles',
+    hazard: 'A long-running body continues without the lock.',
+    replacements: [
+      {
+        file: RUN_UNDER,
+        find: '    result = await work;\n',
+        replace:
+          '      await Promise.race([work, new Promise((resolve) => clock.setTimer(() => resolve(undefined), 1000))]);\n' +
+          '      void work.catch(() => undefined);\n' +
+          '      await grant.release();\n' +
+          '      result = await work;\n',
+      },
+    ],
+  },
+  {
+    name: 'new term starts before the old callback ends',
+    focus: NARROW.STUBBORN_HOLDERS,
+    hazard: 'Two leadership terms overlap in one process.',
+    replacements: [
+      {
+        file: ELECTION,
+        find: '        timer = clock.setTimer(overrun, stopTimeout);\n',
+        replace:
+          '        if (stopTimeout > 0) reject(grant.signal.reason);\n        else timer = clock.setTimer(overrun, stopTimeout);\n',
+      },
+    ],
+  },
+  {
+    name: 'overrunning callback forgotten',
+    focus: NARROW.STUBBORN_HOLDERS,
+    hazard: 'The candidate leads again while the callback of a lost term is still running.',
+    replacements: [
+      {
+        file: ELECTION,
+        find: '        this.#overrun = work.then(forget, forget);\n',
+        replace: '        work.then(forget, forget);\n',
+      },
+    ],
+  },
+  {
+    name: 'required grant left out of a transaction',
+    hazard: 'The transaction is applied even if the grant is lost.',
+    replacements: [
+      {
+        file: 'client/api/txn.ts',
+        find: 'required.length === 0 ? undefined',
+        replace: 'required.length >= 0 ? undefined',
+      },
+    ],
+  },
+  {
+    name: 'fenced transaction reported as unknown',
+    focus: NARROW.STUBBORN_HOLDERS,
+    hazard: 'A transaction that was definitely rejected is reported with an unknown outcome.',
+    replacements: [
+      {
+        file: 'client/api/txn.ts',
+        find: "throw new QuorateError('FENCED', { detail: 'a grant that the transaction requires is no longer held' });",
+        replace:
+          "throw new QuorateError('FENCED', { outcome: 'unknown', detail: 'a grant that the transaction requires is no longer held' });",
+      },
+    ],
+  },
+  {
+    name: 'observer accepts stale state',
+    focus: NARROW.OBSERVER_FAILOVER,
+    hazard: 'After the observer reconnects to a lagging member, it goes back to an older state.',
+    replacements: [
+      {
+        file: 'client/calls/stream/observe-stream.ts',
+        find: '      if (observed.change <= this.#change) return;\n',
+        replace: '',
+      },
+      {
+        file: 'client/calls/stream/observe-stream.ts',
+        find: 'observeMessage(name, Math.max(0, this.#change))',
+        replace: 'observeMessage(name, 0)',
+      },
+    ],
+  },
+];

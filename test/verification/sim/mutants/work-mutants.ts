@@ -1,0 +1,128 @@
+/** Mutants of registries, partitions, queues and feeds. */
+import { FEED_WITHOUT_SINK, workWith } from './focus.js';
+import type { Mutant } from './mutant.js';
+
+const PARTITIONS = 'client/recipes/partitions/partitions.ts';
+const FEED = 'client/recipes/feed/feed.ts';
+const QUEUE = 'state/txn/queue.ts';
+
+export const WORK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'partition held without its lease',
+    focus: workWith('partitions', 'pause'),
+    hazard: 'A paused worker still passes assertHeld when another worker has its partitions.',
+    replacements: [
+      { file: 'client/recipes/partitions/assignment.ts', find: 'this.#lease.assertAlive();', replace: '' },
+    ],
+  },
+  {
+    name: 'partition claimed without a comparison',
+    focus: workWith('partitions', 'messageDelay'),
+    hazard: 'A worker with an outdated view takes a partition from its owner.',
+    replacements: [
+      {
+        file: PARTITIONS,
+        find: 'cmp(this.#keyOf(index)).absent()',
+        replace: 'cmp(this.#keyOf(index)).version.lessThan(99)',
+      },
+    ],
+  },
+  {
+    name: 'handover does not wait',
+    focus: workWith('partitions'),
+    hazard: "A partition moves while the old owner's function is running.",
+    replacements: [{ file: PARTITIONS, find: 'this.#settings.handoverTimeout, running', replace: '1, running' }],
+  },
+  {
+    name: 'remainder of partitions unassigned',
+    focus: workWith('partitions'),
+    hazard: 'Some partitions never get an owner.',
+    replacements: [
+      {
+        file: 'client/recipes/partitions/partition-plan.ts',
+        find: 'base + Number(larger.has(worker))',
+        replace: 'base',
+      },
+    ],
+  },
+  {
+    name: 'failed job acknowledged',
+    focus: workWith('queue'),
+    hazard: 'A failed job is deleted instead of being retried.',
+    replacements: [
+      {
+        file: 'client/recipes/queue/queue-consumer.ts',
+        find: 'this.#endOp(attempt, false), move)',
+        replace: 'this.#endOp(attempt, true))',
+      },
+    ],
+  },
+  {
+    name: 'acknowledgement without its token',
+    focus: workWith('queue', 'pause'),
+    hazard: "A stale consumer's transaction commits although the job has gone to another consumer.",
+    replacements: [
+      { file: QUEUE, find: 'return isCurrent ? undefined', replace: 'return true ? undefined' },
+      {
+        file: QUEUE,
+        find: 'const { key: prefix, lease } = op;',
+        replace:
+          'const prefix = op.key, lease = op.token > 0 && writer.live(keysOf(op).active) === undefined ? 0n : op.lease;',
+      },
+    ],
+  },
+  {
+    name: 'jobs of dead consumers requeued only once',
+    focus: workWith('queue'),
+    hazard: 'The job of a consumer that dies later never runs again.',
+    replacements: [
+      {
+        file: 'client/recipes/queue/queue-upkeep.ts',
+        find: 'revision > this.#recoveredAt',
+        replace: 'this.#recoveredAt === 0',
+      },
+    ],
+  },
+  {
+    name: 'depth of a queue not lowered',
+    focus: workWith('queue'),
+    hazard: 'An empty queue becomes full.',
+    replacements: [{ file: QUEUE, find: 'depthOf(writer, prefix) - 1', replace: 'depthOf(writer, prefix)' }],
+  },
+  {
+    name: 'feed committed before its batch',
+    focus: FEED_WITHOUT_SINK,
+    hazard: 'A consumer that dies during a batch loses its events.',
+    replacements: [{ file: FEED, find: '    grant.assertHeld();\n    if (', replace: '    await commit();\n    if (' }],
+  },
+  {
+    name: "feed ignores the sink's cursor",
+    focus: workWith('feed'),
+    hazard: 'A sink gets a batch twice.',
+    replacements: [{ file: FEED, find: "if (typeof sink !== 'function')", replace: 'if (false)' }],
+  },
+  {
+    name: 'feed continues after a compaction',
+    focus: workWith('feed'),
+    hazard: 'A feed skips the compacted events without a snapshot.',
+    replacements: [
+      {
+        file: FEED,
+        find: "if (signal.aborted || (batch.kind === 'resync' && !hasSnapshots)) return;",
+        replace: "if (signal.aborted) return;\nif (batch.kind === 'resync' && !hasSnapshots) continue;",
+      },
+    ],
+  },
+  {
+    name: 'instance not registered again',
+    focus: workWith('registry', 'pause'),
+    hazard: 'An instance stays missing after a lost lease.',
+    replacements: [
+      {
+        file: 'client/recipes/registry/registration.ts',
+        find: '    // An operator drains',
+        replace: 'if (kv === undefined && this.#hasRegistered) return undefined;\n//',
+      },
+    ],
+  },
+];

@@ -1,0 +1,9 @@
+/** Intervals at which the leader checkpoints the remaining TTL of long leases. Most are far below the default. */
+import { LEASE_CHECKPOINT_MS } from '../../../../server/node/options.js';
+import { pick, streamOf } from '../../../../testing/virtual/draws.js';
+
+const CHECKPOINT_MS = [LEASE_CHECKPOINT_MS, 150, 600, 2000] as const;
+
+export function drawLeaseCheckpointMs(seed: number): number {
+  return pick(streamOf(seed, 'lease checkpoint'), CHECKPOINT_MS);
+}

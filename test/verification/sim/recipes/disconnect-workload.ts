@@ -1,0 +1,145 @@
+/**
+ * The workload of `releaseOnDisconnect`. SDK processes hold leases with and without the option, while a proxy closes
+ * their keepalive streams on one side or on both, and lets members learn of a close late.
+ */
+import { isQuorateError } from '../../../../client/index.js';
+import { between, chance, pick } from '../workload/draw.js';
+import type { MakeWorkload, SdkPorts, Target, WorkloadPorts } from '../world/workload-ports.js';
+import { CheckedLease } from './disconnect-checks.js';
+import { KeepaliveProxy } from './keepalive-proxy.js';
+import { type Process, ProcessPool } from './process-pool.js';
+import type { ProcessParts } from './recipe-process.js';
+
+/** The leases of each process. The long TTLs have no periodic renewal that could hide a missing binding. */
+const LEASES = [
+  { ttl: 600_000, graceMs: 200 },
+  { ttl: 600_000, graceMs: 2_000 },
+  { ttl: 8_000, graceMs: 500 },
+  { ttl: 8_000, graceMs: Infinity },
+] as const;
+const CHECK_EVERY_MS = 50;
+const NOTICE_LATE_MS_MAX = 4_000;
+/** In the quiet phase, the time in which a client has noticed every broken stream and has bound its leases again. */
+const SETTLE_MS = 20_000;
+/** In the quiet phase, the time from a kill until all bound leases have ended. */
+const HANDOVER_MS_MAX = 3_000;
+
+const sleep = (clock: WorkloadPorts['clock'], ms: number): Promise<void> =>
+  new Promise((resolve) => clock.setTimer(resolve, ms));
+
+export const makeDisconnectWorkload: MakeWorkload = (plan, ports) => {
+  const sdk: SdkPorts = {
+    counts: ports.sdk.counts,
+    addressOf: (id) => ports.sdk.addressOf(id),
+    begin(options) {
+      const process = ports.sdk.begin(options);
+      return { ...process, transport: new KeepaliveProxy(process.transport, () => ports.clock.now()) };
+    },
+  };
+  const all: CheckedLease[] = [];
+  const pool = new ProcessPool({ ...ports, sdk }, (parts) => new Holder(parts, all), false);
+  return {
+    start: () => pool.start(plan.recipeClients ?? 0, pick(ports.random, [5_000, 30_000])),
+    quiet: () => pool.quiet(),
+    async proveLive(targets) {
+      (await pool.last()).holdLeases();
+      await sleep(ports.clock, SETTLE_MS);
+      await Promise.all([...pool.running.keys()].map((holder) => holder.proveHandover(targets)));
+    },
+    async judge() {
+      for (const lease of all) lease.checkExpiry();
+      return pool.findings.all;
+    },
+    get counts() {
+      return pool.counts;
+    },
+  };
+};
+
+class Holder implements Process {
+  readonly #parts: ProcessParts;
+  readonly #proxy: KeepaliveProxy;
+  readonly #all: CheckedLease[];
+  readonly #held = new Set<CheckedLease>();
+  #isQuiet = false;
+
+  constructor(parts: ProcessParts, all: CheckedLease[]) {
+    this.#parts = parts;
+    this.#proxy = parts.process.transport as KeepaliveProxy;
+    this.#all = all;
+  }
+
+  start(): void {
+    this.holdLeases();
+    void this.#injectCloses();
+  }
+
+  holdLeases(): void {
+    this.#parts.process.clock.defer(() => {
+      for (const kind of LEASES) void this.#hold(kind);
+    });
+  }
+
+  quiet(): void {
+    this.#isQuiet = true;
+  }
+
+  /** Ends the process. Unless `isKilled`, its machine fails, and nothing closes its connections. */
+  async end(isKilled: boolean): Promise<void> {
+    this.quiet();
+    if (isKilled) this.#proxy.closeMemberSide(0);
+    this.#parts.process.end();
+  }
+
+  /** Kills the process. If it renews through a healthy member, its leases must end after their grace periods. */
+  async proveHandover(targets: readonly Target[]): Promise<void> {
+    const { ports, tally } = this.#parts;
+    const { current, renewals } = this.#proxy;
+    const isServed = targets.some(({ id }) => ports.sdk.addressOf(id) === current?.address);
+    const isAnswered = renewals.every(({ stream, isAcknowledged }) => stream !== current || isAcknowledged);
+    const isBound = isServed && isAnswered && current?.inner.isIntact === true && !current.isOld;
+    await this.end(true);
+    await sleep(ports.clock, HANDOVER_MS_MAX);
+    for (const held of this.#held) {
+      if (!isBound || held.graceMs === Infinity) continue;
+      tally.add('handovers checked after a kill');
+      if (held.ending === undefined) held.report('late', `has outlived its process by ${HANDOVER_MS_MAX} ms`);
+    }
+  }
+
+  /** Holds a lease, and a new one after each loss, until the process ends. */
+  async #hold({ ttl, graceMs }: (typeof LEASES)[number]): Promise<void> {
+    const { client, ports, process } = this.#parts;
+    const releaseOnDisconnect = graceMs < Infinity && { grace: graceMs };
+    for (; ; await sleep(process.clock, CHECK_EVERY_MS)) {
+      const requestedAtMs = ports.clock.now();
+      const lease = await client.lease.grant({ ttl, releaseOnDisconnect }).catch((error: unknown) => {
+        if (!isQuorateError(error)) throw error;
+      });
+      if (lease === undefined) continue;
+      const held = new CheckedLease({ ...this.#parts, proxy: this.#proxy, lease, graceMs, requestedAtMs });
+      this.#all.push(held);
+      this.#held.add(held);
+      lease.signal.addEventListener('abort', () => {
+        this.#held.delete(held);
+        held.checkLoss();
+      });
+      for (; !lease.signal.aborted; await sleep(process.clock, CHECK_EVERY_MS)) held.checkHeld();
+    }
+  }
+
+  async #injectCloses(): Promise<void> {
+    const { ports, random, tally, process } = this.#parts;
+    const pauseMsMax = pick(random, [2_000, 6_000, 60_000]);
+    for (;;) {
+      await sleep(ports.clock, between(random, 0, pauseMsMax));
+      if (this.#isQuiet) return;
+      const fault = pick(random, ['one-sided closes', 'two-sided closes', 'late notices'] as const);
+      if (!this.#proxy.closeMemberSide(fault === 'late notices' ? between(random, 0, NOTICE_LATE_MS_MAX) : 0)) continue;
+      if (fault !== 'one-sided closes') this.#proxy.current?.inner.notifyIfBroken();
+      this.#proxy.isNextOld = chance(random, 25);
+      ports.trace(`the proxy of ${process.name} injects one of its ${fault}`);
+      tally.add(`keepalive ${fault}`);
+    }
+  }
+}

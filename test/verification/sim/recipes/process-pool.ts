@@ -1,0 +1,103 @@
+/** Keeps the plan's number of SDK processes running, and closes or kills each of them after a random life. */
+import { type Random, seededRandom } from '../../../../server/lib/random.js';
+import { chance, pick } from '../workload/draw.js';
+import { Findings } from '../workload/findings.js';
+import { connectSdk } from '../workload/sdk-connect.js';
+import { Tally } from '../workload/tally.js';
+import type { WorkloadPorts } from '../world/workload-ports.js';
+import type { ProcessParts } from './recipe-process.js';
+
+export interface Process {
+  start(): void;
+  quiet(): void;
+  end(isKilled: boolean): Promise<void>;
+}
+
+export class ProcessPool<One extends Process> {
+  readonly findings = new Findings();
+  /** The running processes, each with the addresses that it knows. */
+  readonly running = new Map<One, readonly string[]>();
+  readonly #tally = new Tally();
+  readonly #ports: WorkloadPorts;
+  readonly #make: (parts: ProcessParts) => One;
+  readonly #hasTrueWallClocks: boolean;
+  readonly #starting = new Set<Promise<unknown>>();
+  #isQuiet = false;
+
+  /** Without `hasTrueWallClocks`, a process's wall clock runs at the rate of its monotonic clock. */
+  constructor(ports: WorkloadPorts, make: (parts: ProcessParts) => One, hasTrueWallClocks = true) {
+    this.#hasTrueWallClocks = hasTrueWallClocks;
+    this.#ports = ports;
+    this.#make = make;
+  }
+
+  get counts(): Readonly<Record<string, number>> {
+    return { ...this.#ports.sdk.counts, ...this.#tally.counts };
+  }
+
+  /** `lifeMs` is the mean time until a process is replaced. */
+  start(size: number, lifeMs: number): void {
+    for (let count = 0; count < size; count += 1)
+      this.#replace(seededRandom(this.#ports.random.below(2 ** 32)), lifeMs);
+  }
+
+  quiet(): void {
+    this.#isQuiet = true;
+    for (const process of this.running.keys()) process.quiet();
+  }
+
+  /** Connects one more process, which is not started. */
+  async last(): Promise<One> {
+    await Promise.all(this.#starting);
+    return this.#begin(this.#ports.random);
+  }
+
+  /** An older process may know only members that are gone. */
+  knowsAllMembers(process: One): boolean {
+    const known = this.running.get(process) ?? [];
+    return this.#ports.targets().every(({ id }) => known.includes(this.#ports.sdk.addressOf(id)));
+  }
+
+  async closeAll(): Promise<void> {
+    await Promise.all([...this.running.keys()].map((process) => process.end(false)));
+  }
+
+  #replace(random: Random, lifeMs: number): void {
+    const starting = this.#begin(random).then((process) => {
+      this.#starting.delete(starting);
+      if (this.#isQuiet) return;
+      process.start();
+      this.#ports.clock.setTimer(
+        () => {
+          if (this.#isQuiet) return;
+          this.running.delete(process);
+          void process.end(chance(random, 50));
+          this.#replace(random, lifeMs);
+        },
+        random.below(2 * lifeMs),
+      );
+    });
+    this.#starting.add(starting);
+  }
+
+  async #begin(random: Random): Promise<One> {
+    const [ports, findings] = [this.#ports, this.findings];
+    const log = (message: string): void => ports.trace(`a recipe client logs: ${message}`);
+    const wallAheadMs = pick(random, [0, 700, -700, 86_400_000]);
+    const connected = await connectSdk({
+      ports,
+      findings,
+      process: { isDriftBounded: true, ...(this.#hasTrueWallClocks && { wallAheadMs }) },
+      optionsOf: () => ({ logger: { debug: log, info: log, warn: log, error: log } }),
+    });
+    const process = this.#make({
+      ports,
+      findings,
+      tally: this.#tally,
+      ...connected,
+      random: seededRandom(random.below(2 ** 32)),
+    });
+    this.running.set(process, connected.process.addresses);
+    return process;
+  }
+}

@@ -1,0 +1,236 @@
+/** One simulated process of the recipe workload. Its workers run random actions and record the results. */
+import {
+  append,
+  type CallOptions,
+  type Client,
+  cmp,
+  type ErrorCode,
+  type Grant,
+  isQuorateError,
+  type Mirror,
+  type RateLimiterOptions,
+  revision,
+} from '../../../../client/index.js';
+import { isUnavailable } from '../../../../client/core/quorate-error.js';
+import type { Random } from '../../../../server/lib/random.js';
+import { between, chance, pick } from '../workload/draw.js';
+import type { Findings } from '../workload/findings.js';
+import type { Tally } from '../workload/tally.js';
+import type { SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
+import { BOUNDED_KEYS_MAX, type RecipeChecks } from './recipe-checks.js';
+
+export const ACTIONS = ['add', 'id', 'once', 'permit', 'mirror', 'expire', 'append', 'transfer'] as const;
+
+export interface Mix {
+  readonly actions: readonly (typeof ACTIONS)[number][];
+  readonly thinkMs: number;
+  readonly timeoutsMs: readonly number[];
+  /** The mean time until a process is replaced. */
+  readonly lifeMs: number;
+  readonly rate: RateLimiterOptions;
+}
+
+export interface ProcessParts {
+  readonly ports: WorkloadPorts;
+  readonly findings: Findings;
+  readonly tally: Tally;
+  readonly client: Client;
+  readonly process: SdkProcess;
+  readonly random: Random;
+}
+
+type RecipeProcessParts = ProcessParts & { readonly checks: RecipeChecks; readonly mix: Mix };
+
+const WORKERS = 2;
+/** The errors that faults can cause, besides those of an unavailable cluster. */
+const EXPECTED: readonly ErrorCode[] = [
+  'CLOSED',
+  'CANCELED',
+  'GRANT_LOST',
+  'LEASE_AT_RISK',
+  'FENCED',
+  'LEASE_NOT_FOUND',
+  'UNSUPPORTED',
+  'SEQUENCE_SETTLED',
+  'REPLY_TOO_OLD',
+  'COMPACTED',
+];
+export const numbers = {
+  '~standard': { version: 1, vendor: 'sim', validate: (value: unknown) => ({ value: Number(value) }) },
+} as const;
+
+export function isExpected(error: unknown): boolean {
+  return error === 'failed run' || isUnavailable(error) || EXPECTED.some((code) => isQuorateError(error, code));
+}
+
+export class RecipeProcess {
+  readonly #parts: RecipeProcessParts;
+  #mirror: Promise<Mirror<number> | undefined> | undefined;
+  #lastId = 0;
+  #isQuiet = false;
+
+  constructor(parts: RecipeProcessParts) {
+    this.#parts = parts;
+  }
+
+  start(): void {
+    if (this.#parts.mix.actions.includes('mirror')) this.#openMirror();
+    for (let worker = 0; worker < WORKERS; worker += 1) void this.#work();
+  }
+
+  quiet(): void {
+    this.#isQuiet = true;
+  }
+
+  /** Completes each action once, and returns the revision of a last write. */
+  async proveLive(): Promise<number> {
+    const { mix, client } = this.#parts;
+    this.#openMirror();
+    for (const action of mix.actions) {
+      // An append stays unsupported if a member is lost before the feature level is raised.
+      while (!(await this.#run(action, { timeout: Infinity })) && action !== 'append') await this.#pause(200);
+    }
+    return (await client.kv.put('last', '', { timeout: Infinity })).revision;
+  }
+
+  async catchUp(last: number): Promise<void> {
+    const mirror = await this.#mirror;
+    await mirror?.waitFor(last);
+    if (mirror !== undefined) this.#parts.checks.mirrors(mirror);
+  }
+
+  async end(isKilled: boolean): Promise<void> {
+    this.#isQuiet = true;
+    if (!isKilled) await this.#parts.client.close({ timeout: 1_000 });
+    this.#parts.process.end();
+  }
+
+  async #work(): Promise<void> {
+    const { random, mix } = this.#parts;
+    while (!this.#isQuiet) {
+      await this.#run(pick(random, mix.actions), { timeout: pick(random, mix.timeoutsMs) });
+      await this.#pause(random.below(2 * mix.thinkMs));
+    }
+  }
+
+  /** Returns whether the action succeeded. */
+  async #run(action: Mix['actions'][number], options: CallOptions): Promise<boolean> {
+    try {
+      await this[action](options);
+      this.#parts.tally.add(`recipe ${action} ok`);
+      return true;
+    } catch (error) {
+      this.#expect(error);
+      return false;
+    }
+  }
+
+  #expect(error: unknown): undefined {
+    if (!isExpected(error)) this.#parts.findings.add('recipe-error', `${this.#parts.process.name}: ${String(error)}`);
+  }
+
+  #openMirror(): void {
+    const { client, checks } = this.#parts;
+    this.#mirror = client.mirror('mirrored/', { value: numbers }).then(
+      (mirror) => {
+        checks.mirrors(mirror);
+        mirror.onChange(() => checks.mirrors(mirror));
+        return mirror;
+      },
+      (error: unknown) => this.#expect(error),
+    );
+  }
+
+  /** Each addition has its own delta, which identifies it in the log. */
+  async add(options: CallOptions): Promise<void> {
+    const addition = this.#parts.checks.beginAddition();
+    try {
+      addition.result = await this.#parts.client.counter('sum').add(addition.delta, options);
+      addition.outcome = 'applied';
+    } catch (error) {
+      if (isQuorateError(error)) addition.outcome = error.outcome;
+      throw error;
+    }
+  }
+
+  async id(options: CallOptions): Promise<void> {
+    const { client, checks, random } = this.#parts;
+    const before = this.#lastId;
+    const id = await client.ids('id', { block: between(random, 1, 3) }).next(options);
+    checks.gotId(id, before);
+    this.#lastId = Math.max(this.#lastId, id);
+  }
+
+  /** All processes use the same key for a few seconds. */
+  async once(options: CallOptions): Promise<void> {
+    const { client, checks, random, ports } = this.#parts;
+    const key = `task${Math.floor(ports.clock.now() / 3_000)}`;
+    const run = async (grant: Grant): Promise<number> => {
+      checks.runs(key);
+      // Faults rarely end a lock within one run. After a release, the next runner overtakes this one in the same way.
+      if (chance(random, 15)) await grant.release(options);
+      await this.#pause(random.below(1_500));
+      // oxlint-disable-next-line typescript/only-throw-error -- a function may throw any value
+      if (chance(random, 20)) throw 'failed run';
+      return checks.unique();
+    };
+    checks.gotResult(key, await client.once(key, run, { ...options, lockTtl: 2_000 }));
+  }
+
+  async permit(options: CallOptions): Promise<void> {
+    const { client, checks, random, mix } = this.#parts;
+    for (let burst = between(random, 1, 4); burst > 0; burst -= 1) {
+      const permits = between(random, 1, Math.ceil(mix.rate.limit / 3));
+      if ((await client.rateLimiter('rate', mix.rate).take(permits, options)).ok) checks.gotPermits(permits);
+    }
+  }
+
+  /** Changes the mirrored keys. A compaction makes the mirrors that are behind reload them. */
+  async mirror(options: CallOptions): Promise<void> {
+    const { client, checks, random } = this.#parts;
+    const key = `mirrored/${random.below(4)}`;
+    const written = await (chance(random, 40)
+      ? client.kv.delete(key, options)
+      : client.kv.put(key, String(checks.unique()), options));
+    if (chance(random, 40)) await client.kv.compact(revision(written.revision), options);
+    if (!chance(random, 30)) return;
+    const unrelated = await client.kv.put('unrelated', '', options);
+    const mirror = await this.#mirror;
+    await mirror?.waitFor(unrelated.revision, options);
+    if (mirror !== undefined) checks.mirrors(mirror);
+  }
+
+  async expire(options: CallOptions): Promise<void> {
+    const { client, checks, random } = this.#parts;
+    const ttl = between(random, 1_000, 4_000);
+    await client.kv.put(checks.beginExpiringKey(ttl), '', { ...options, ttl });
+  }
+
+  /** Appends to a prefix of limited size, or empties it. */
+  async append(options: CallOptions): Promise<void> {
+    const { client } = this.#parts;
+    const hasRoom = cmp({ prefix: 'bounded/' }).count.lessThan(BOUNDED_KEYS_MAX);
+    const { ok } = await client.txn().if(hasRoom).then(append('bounded/', '')).commit(options);
+    if (!ok) await client.kv.delete({ prefix: 'bounded/' }, options);
+  }
+
+  /** Moves an amount between two of three accounts, whose sum stays 0. */
+  async transfer(options: CallOptions): Promise<void> {
+    const { client, random } = this.#parts;
+    const first = random.below(3);
+    await client.transact(async (tx) => {
+      for (const [account, amount] of [
+        [first, -1],
+        [(first + 1) % 3, 1],
+      ] as const) {
+        const key = `account/${account}`;
+        tx.put(key, String(Number((await tx.get(key))?.text() ?? 0) + amount));
+        await this.#pause(random.below(100));
+      }
+    }, options);
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#parts.process.clock.setTimer(resolve, ms));
+  }
+}

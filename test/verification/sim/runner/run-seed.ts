@@ -1,0 +1,113 @@
+/**
+ * Runs one simulation: the fault phase, the quiet phase and the final history checks. The same plan gives the same run
+ * on every machine. A violation is returned in the result, not thrown.
+ */
+import { loadParser } from '../../../../client/recipes/cron/rule-parser.js';
+import { isFullStoreSeed } from '../plan/draw-full-store.js';
+import { drawPlan } from '../plan/draw-plan.js';
+import { streamOf } from '../../../../testing/virtual/draws.js';
+import { drive } from '../../../../testing/virtual/event-loop.js';
+import { Faults } from '../world/faults.js';
+import { startLateWrites } from '../world/late-writes.js';
+import type { Plan } from '../plan/plan-types.js';
+import { hasRefusals } from '../plan/draw-refusals.js';
+import { Refusals } from '../world/refusals.js';
+import { QuietPhase } from '../world/quiet-phase.js';
+import type { RunOptions, SeedResult } from './seed-result.js';
+import { UserChanges } from '../world/user-changes.js';
+import { describeError, World, type WorldOptions } from '../world/world.js';
+import { makeRecipeWorkload } from '../recipes/recipe-workload.js';
+import { makeWorkload } from '../workload/workload.js';
+import type { MakeWorkload, Workload } from '../world/workload-ports.js';
+
+export interface SimulationOptions extends WorldOptions {
+  /** Replaces the standard workload, for tests of the simulator itself. */
+  readonly makeWorkload?: MakeWorkload;
+}
+
+export function runSeed(seed: number, options?: RunOptions): Promise<SeedResult> {
+  return runPlan(drawPlan(seed), options);
+}
+
+export async function runPlan(plan: Plan, options: RunOptions & SimulationOptions = {}): Promise<SeedResult> {
+  // Load the cron parser up front: a dynamic import takes real time, which virtual time does not wait for.
+  if (plan.cronClients > 0) await loadParser();
+  const world = new World(plan, options);
+  const usual = plan.recipeClients === undefined ? makeWorkload : makeRecipeWorkload;
+  const workload = (options.makeWorkload ?? usual)(plan, {
+    random: streamOf(plan.seed, 'workload'),
+    clock: { now: () => world.time.nowMs, setTimer: (callback, ms) => world.time.after(ms, callback) },
+    targets: () => world.targets,
+    history: () => world.checks.reference.history,
+    trace: (line) => world.trace.line(line),
+    leaseRecords: world.checks.leases,
+    sessionRecords: world.checks.sessions,
+    grantRecords: world.checks.grants,
+    held: world.checks.held,
+    cron: world.checks.cron,
+    rights: {
+      get now() {
+        return world.checks.rights.now;
+      },
+      since: (from, caller, request) => world.checks.rights.since(from, caller, request),
+      get counts() {
+        return world.checks.rights.counts;
+      },
+      loginOf: (user) => world.checks.reference.auth.user(user)?.login,
+    },
+    space: world.checks.space,
+    sdk: world.clients,
+    answers: world.checks.answers,
+  });
+  const unhandled = (error: unknown): void => world.report('unhandled-rejection', describeError(error));
+  process.on('unhandledRejection', unhandled);
+  try {
+    let isOver = false;
+    simulate(world, workload).then(
+      () => {
+        isOver = true;
+      },
+      (error: unknown) => world.report('exception', describeError(error)),
+    );
+    await drive(() => !isOver && world.step());
+    // Node.js reports unhandled rejections only when the real event loop runs.
+    await new Promise((resolve) => setImmediate(resolve));
+  } finally {
+    process.off('unhandledRejection', unhandled);
+  }
+  return resultOf(world, workload);
+}
+
+async function simulate(world: World, workload: Workload): Promise<void> {
+  const { plan } = world;
+  const faults = new Faults(world);
+  for (let spare = 1; spare <= plan.spares; spare += 1) world.addHost(BigInt(plan.voters + spare));
+  for (const host of world.hosts.values()) world.start(host);
+  if (hasRefusals(plan)) await new Refusals(world).start(workload);
+  faults.start();
+  new UserChanges(world).start();
+  if (isFullStoreSeed(plan.seed)) startLateWrites(world);
+  if (!hasRefusals(plan)) workload.start();
+  await world.sleep(plan.faultyMs);
+  await new QuietPhase(world).run(faults, workload);
+}
+
+function resultOf(world: World, workload: Workload): SeedResult {
+  const { plan, trace, time, events, faults, violation, checks, counts } = world;
+  return {
+    plan,
+    traceHash: trace.hash,
+    virtualMs: time.nowMs,
+    events,
+    faults: faults.all(),
+    counts: {
+      ...counts,
+      elections: checks.elections,
+      committed: checks.committed.index,
+      checkedSteps: checks.steps,
+      ...world.space.checks?.counts,
+      ...workload.counts,
+    },
+    violation,
+  };
+}

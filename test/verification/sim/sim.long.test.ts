@@ -1,0 +1,181 @@
+/**
+ * The simulator's full suite, with fixed seeds: the seeds that once failed, seeds that cover every fault, a determinism
+ * check across processes, and a few mutants. `npm run explore` tries new seeds and more mutants.
+ */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { fastNodeEnvironment, installNode } from '../../harness/node-release.js';
+import { drawPlan } from './plan/draw-plan.js';
+import { FAULT_KINDS } from './plan/plan-types.js';
+import { failureText } from './runner/report-lines.js';
+import { runMany, simulatorProgram } from './runner/run-many.js';
+import { RECIPE_SEEDS } from './plan/draw-recipes.js';
+import { ACTIONS } from './recipes/recipe-process.js';
+import { WORK_COUNTERS } from './recipes/work-process.js';
+import type { SeedResult } from './runner/seed-result.js';
+import { readSeeds } from './runner/seeds-file.js';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+/** Seeds from here on can draw every kind of fault. */
+const FIRST_SEED = 2_000_000_001;
+const REPEATED_SEEDS = [0, 1, 2, 3].map((offset) => FIRST_SEED + offset);
+/** With REPEATED_SEEDS, these plans enable each kind of fault several times, with every cluster size. */
+const FAULTY_SEEDS = [12, 15, 23, 33, 36, 40, 44, 54, 55, 60, 61, 76, 78].map((offset) => FIRST_SEED + offset);
+/** These plans have few faults and many kinds of clients, which complete enough operations to reach FLOORS. */
+const BUSY_SEEDS = [
+  2_000_000_809, 2_000_002_734, 2_000_010_140, 2_000_011_038, 2_000_013_329, 2_000_016_128, 2_000_023_487,
+  2_000_024_107, 2_000_024_454,
+];
+/** If a code change takes a counter below its floor, add a seed for which `npm run sim -- --seed N` reports it. */
+const COVERING_SEEDS = [...REPEATED_SEEDS, ...FAULTY_SEEDS, ...BUSY_SEEDS];
+const RECIPE_RUNS = [0, 3, 7, 17, 27, 5_000_000, 5_000_001, 5_000_002].map((offset) => RECIPE_SEEDS.from + offset);
+const RECORDED_SEEDS = readSeeds().map(({ seed }) => seed);
+/** One mutant per major component. Most seeds catch each of them. */
+const MUTANT_NAMES = [
+  'vote answered before it is durable',
+  'read answered before apply',
+  'reply forgotten one too early',
+  'promotion of a dead lease',
+  'assertHeld relies on a timer',
+];
+const MINUTE_MS = 60_000;
+
+/** FLOORS holds the minimum counter values per this many seeds. With less activity, passing would prove little. */
+const FLOORS_SEEDS = 3_000;
+const FLOORS = {
+  elections: 8_000,
+  snapshotsInstalled: 1_000,
+  committed: 250_000,
+  'put ok': 40_000,
+  'txn ok': 100_000,
+  'linearizable read ok': 50_000,
+  'lease keepAlive ok': 10_000,
+  'leases expired': 4_000,
+  'leases revoked': 1_000,
+  'ends of leases with keys': 1_500,
+  'client streams broken': 1_000,
+  'client cuts': 1_500,
+  'client pauses': 500,
+  'session writes': 60_000,
+  'session writes that came again': 1_500,
+  'sessions expired': 300,
+  'sdk put ok': 15_000,
+  'sdk session read ok': 8_000,
+  'sdk put unknown': 500,
+  'grants granted': 8_000,
+  'grants that waited first': 1_600,
+  'grant attempts that came again': 1_800,
+  'grant attempts given up while waiting': 2_000,
+  'grants lost with their leases': 2_500,
+  'lock delays begun': 500,
+  'writes under a token': 5_000,
+  'writes under a token refused': 1_000,
+  'grant next ok': 12_000,
+  'grant attain ok': 1_200,
+  'sdk grants acquired': 25_000,
+  'sdk grants lost': 1_500,
+  'sdk grants lost by force': 250,
+  'sdk looks at a holding in jeopardy': 800,
+  'sdk guarded writes': 25_000,
+  'sdk grants kept': 900,
+  'sdk grants reused from a cached mutex': 60,
+  'sdk observations': 10_000,
+  'client machines asleep': 100,
+  'cron runs': 12_000,
+  'cron runs again': 250,
+  'cron processes that died at work': 50,
+} as const;
+
+/** Runs a script and returns its output. Rejects, with that output, unless the exit code is 0. */
+async function run(file: string, args: readonly string[], env: NodeJS.ProcessEnv, node = process.execPath) {
+  const nodeArgs = ['--conditions=quorate-source', '--import', 'tsx', file, ...args];
+  const options = { cwd: ROOT, env: { ...process.env, CI: 'true', ...env }, timeout: 15 * MINUTE_MS };
+  return promisify(execFile)(node, nodeArgs, options);
+}
+
+const results: SeedResult[] = [];
+
+/** Runs all seeds in one worker, because each further worker spends the CPU time of several seeds on JIT compilation. */
+async function runSeeds(): Promise<void> {
+  // Node.js 24 needs a third less CPU time than Node.js 20.
+  const bin = Number.parseInt(process.versions.node, 10) < 24 ? await installNode('24') : undefined;
+  await runMany({
+    plans: [...new Set([...RECORDED_SEEDS, ...COVERING_SEEDS, ...RECIPE_RUNS])].map(drawPlan),
+    workers: 1,
+    program: {
+      ...(await simulatorProgram()),
+      node: bin === undefined ? process.execPath : join(bin, 'node'),
+      env: { TZ: 'America/St_Johns', LC_ALL: 'C', NODE_OPTIONS: '--max-old-space-size=2000' },
+    },
+    onResult: (result) => results.push(result) > 0,
+  });
+}
+
+function resultOf(seed: number): SeedResult {
+  const result = results.find(({ plan }) => plan.seed === seed);
+  if (result === undefined) throw new Error(`seed ${seed} did not run`);
+  return result;
+}
+
+/** Describes the failing seeds, with the commands that reproduce them. */
+function failuresOf(seeds: readonly number[]): string {
+  const failed = seeds.map(resultOf).filter(({ violation }) => violation !== undefined);
+  return failed.map((result) => failureText(result, `npm run sim -- --trace --seed ${result.plan.seed}`)).join('\n');
+}
+
+describe('the simulated cluster', () => {
+  beforeAll(runSeeds, 20 * MINUTE_MS);
+
+  it('passes the seeds that once failed', () => {
+    expect(RECORDED_SEEDS.length).toBeGreaterThan(0);
+    expect(failuresOf(RECORDED_SEEDS)).toBe('');
+  });
+
+  it('passes seeds that cover every fault and workload', () => {
+    expect(failuresOf(COVERING_SEEDS)).toBe('');
+    const counters = COVERING_SEEDS.map(resultOf).map<SeedResult['counts']>((run) => ({
+      ...run.faults,
+      ...run.counts,
+    }));
+    const sumOf = (name: string): number => counters.reduce((sum, counts) => sum + (counts[name] ?? 0), 0);
+    expect(FAULT_KINDS.filter((kind) => sumOf(kind) === 0)).toEqual([]);
+    const share = COVERING_SEEDS.length / FLOORS_SEEDS;
+    const below = Object.entries(FLOORS).filter(([name, floor]) => sumOf(name) < floor * share);
+    expect(below.map(([name, floor]) => `${name}: ${sumOf(name)} of ${floor * share}`)).toEqual([]);
+  });
+
+  it('passes seeds that cover every recipe', () => {
+    expect(failuresOf(RECIPE_RUNS)).toBe('');
+    const isDone = (action: string): boolean =>
+      RECIPE_RUNS.some((seed) => (resultOf(seed).counts[`recipe ${action} ok`] ?? 0) > 1);
+    expect(ACTIONS.filter((action) => !isDone(action))).toEqual([]);
+    expect(WORK_COUNTERS.filter((name) => !RECIPE_RUNS.some((seed) => name in resultOf(seed).counts))).toEqual([]);
+  });
+
+  it('is deterministic across Node.js versions, time zones, locales and heap sizes', {
+    timeout: 15 * MINUTE_MS,
+  }, async () => {
+    const args = ['--hashes', '--workers', '1', '--seeds', String(REPEATED_SEEDS.length), '--from', String(FIRST_SEED)];
+    const { stdout, stderr } = await run('test/verification/sim/main.ts', args, {
+      TZ: 'Asia/Kathmandu',
+      LC_ALL: 'tr_TR.UTF-8',
+      NODE_OPTIONS: '--max-old-space-size=400',
+    });
+    expect(stderr).toContain(`${REPEATED_SEEDS.length} seeds, 0 violations`);
+    expect(stdout).toMatch(/^(\d+ [0-9a-f]{16}\n)+$/);
+    expect(stdout).toBe(REPEATED_SEEDS.map((seed) => `${seed} ${resultOf(seed).traceHash}\n`).join(''));
+  });
+});
+
+describe('the simulator', () => {
+  it('catches mutants', { timeout: 15 * MINUTE_MS }, async () => {
+    // The further seeds are a fallback, in case a code change makes a known seed miss its mutant.
+    const args = ['--seeds', '100', '--workers', '1', ...MUTANT_NAMES.flatMap((name) => ['--only', name])];
+    const { stdout } = await run('test/verification/sim/mutants/main.ts', args, await fastNodeEnvironment(), 'node');
+    console.log(stdout);
+    expect(stdout).toContain(`found ${MUTANT_NAMES.length} of ${MUTANT_NAMES.length}`);
+  });
+});

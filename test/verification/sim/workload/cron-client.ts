@@ -1,0 +1,138 @@
+/** Runs a sequence of simulated cron processes: when one ends, the next one starts, until the run is over. */
+import type { Logger } from '../../../../client/lib/logger.js';
+import type { Random } from '../../../../server/lib/random.js';
+import { longTail } from '../../../../testing/virtual/draws.js';
+import { WALL_START } from '../../../../testing/virtual/process.js';
+import { CRON_NAMESPACE } from '../checks/cron.js';
+import { connectSdk } from './sdk-connect.js';
+import { CronProcess, type CronParts } from './cron-process.js';
+import { chance, pick } from './draw.js';
+
+const PAUSE_MS = 200;
+/** Within this time after a slot is due, a process is claiming the slot, taking its lock or starting its job. */
+const SLOT_WORK_MS = 50;
+/** A process that is to crash during a job crashes anyway after this long, because another process may get all jobs. */
+const NO_WORK_MS = 30_000;
+const SECOND_MS = 1_000;
+const WRONG_MS = [2_000, 600_000, 86_400_000] as const;
+const RIGHT_MS = 20;
+
+export class CronClient {
+  readonly #parts: CronParts;
+  readonly #random: Random;
+  #running: Promise<void> | undefined;
+  #quieted: (() => void) | undefined;
+  #hasEnded = false;
+  #instance: CronProcess | undefined;
+
+  constructor(parts: CronParts, random: Random) {
+    this.#parts = parts;
+    this.#random = random;
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  /** Triggers a run manually, as an operator would, and ignores any error. */
+  trigger(schedule: string): void {
+    if (this.#instance === undefined) return;
+    this.#parts.tally.add('cron runs asked for');
+    this.#instance.client.schedules.trigger(schedule).catch(() => undefined);
+  }
+
+  /** Stops starting new processes. */
+  quiet(): void {
+    this.#hasEnded = true;
+    this.#instance?.quiet();
+    this.#quieted?.();
+  }
+
+  /** Prepares the fault-free phase. The process is restarted if `isFirst`, and otherwise with a chance of 50%. */
+  async renew(isFirst: boolean): Promise<void> {
+    await this.#running;
+    if (this.#instance !== undefined && !isFirst && chance(this.#random, 50)) return;
+    if (this.#instance !== undefined) await this.#endOf(this.#instance);
+    // A clock that is behind delays its schedules, and the liveness check needs one process that is on time.
+    this.#instance = await this.#begin(isFirst ? Math.abs(this.#drawAheadMs()) : this.#drawAheadMs());
+    this.#instance.quiet();
+    while (isFirst && !this.#instance.isKnowing) await this.#pause(PAUSE_MS);
+  }
+
+  async end(): Promise<void> {
+    if (this.#instance !== undefined) await this.#endOf(this.#instance);
+    this.#instance = undefined;
+  }
+
+  async #run(): Promise<void> {
+    const { mix } = this.#parts;
+    while (!this.#hasEnded) {
+      const instance = await this.#begin(this.#drawAheadMs());
+      this.#instance = instance;
+      if (this.#hasEnded) instance.quiet();
+      const quieted = new Promise<void>((resolve) => {
+        this.#quieted = resolve;
+        if (this.#hasEnded) resolve();
+      });
+      const isDying = chance(this.#random, mix.deathPercent);
+      await Promise.race([quieted, ...(mix.lifeMs === Infinity ? [] : [this.#untilEnd(instance, isDying)])]);
+      if (this.#hasEnded) return;
+      this.#instance = undefined;
+      await this.#endOf(instance, isDying);
+      await Promise.race([quieted, this.#pause(longTail(this.#random, 0, mix.awayMsMax))]);
+      // Sometimes the next process starts exactly at a slot.
+      if (chance(this.#random, 30)) await this.#untilSlot();
+    }
+  }
+
+  async #untilEnd(instance: CronProcess, isDying: boolean): Promise<void> {
+    const { mix } = this.#parts;
+    await this.#pause(this.#random.below(2 * mix.lifeMs));
+    if (!isDying || !chance(this.#random, mix.atWorkPercent)) return;
+    const moment = pick(this.#random, ['slot', 'begins', 'begins', 'ends'] as const);
+    if (moment !== 'slot') return Promise.race([instance.diesAtWork(moment), this.#pause(NO_WORK_MS)]);
+    await this.#untilSlot();
+    await this.#pause(longTail(this.#random, 0, SLOT_WORK_MS));
+  }
+
+  /** Ends the process, either by closing its client or as a crash. */
+  async #endOf(instance: CronProcess, isDying = chance(this.#random, this.#parts.mix.deathPercent)): Promise<void> {
+    const { tally } = this.#parts;
+    tally.add(isDying ? 'cron processes died' : 'cron processes closed');
+    if (!isDying) await instance.client.close();
+    instance.end();
+  }
+
+  async #begin(wallAheadMs: number): Promise<CronProcess> {
+    const { ports, findings, recorder, mix } = this.#parts;
+    const { client, process } = await connectSdk({
+      ports,
+      findings,
+      process: { isDriftBounded: true, wallAheadMs },
+      optionsOf: (name) => ({ namespace: CRON_NAMESPACE, logger: this.#loggerOf(name) }),
+    });
+    recorder.begins(process.name, WALL_START + ports.clock.now());
+    const instance = new CronProcess(this.#parts, client, process, this.#random);
+    await instance.open(ports.clock.now() >= mix.deployAtMs ? 1 : 0);
+    return instance;
+  }
+
+  #loggerOf(name: string): Logger {
+    const log = (message: string): void => this.#parts.ports.trace(`${name} logs: ${message}`);
+    return { debug: log, info: log, warn: log, error: log };
+  }
+
+  #drawAheadMs(): number {
+    const isWrong = chance(this.#random, this.#parts.mix.wrongClockPercent);
+    const ms = isWrong ? longTail(this.#random, 0, pick(this.#random, WRONG_MS)) : this.#random.below(RIGHT_MS);
+    return this.#random.below(2) === 0 ? ms : -ms;
+  }
+
+  #untilSlot(): Promise<void> {
+    return this.#pause(SECOND_MS - (this.#parts.ports.clock.now() % SECOND_MS));
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+  }
+}

@@ -1,0 +1,163 @@
+/** One simulated cron process, from its connection to its end. */
+import type { Client, CronRun, Schedule } from '../../../../client/index.js';
+import type { Random } from '../../../../server/lib/random.js';
+import { longTail } from '../../../../testing/virtual/draws.js';
+import { WALL_START } from '../../../../testing/virtual/process.js';
+import type { HeldGrant, Holding, SdkProcess, WorkloadPorts } from '../world/workload-ports.js';
+import type { CronMix, CronRelease } from './cron-mix.js';
+import type { CronRecorder } from './cron-recorder.js';
+import { chance } from './draw.js';
+import type { Findings } from './findings.js';
+import type { Tally } from './tally.js';
+
+/** The dependencies that all cron processes of a run share. */
+export interface CronParts {
+  readonly ports: WorkloadPorts;
+  readonly findings: Findings;
+  readonly tally: Tally;
+  readonly recorder: CronRecorder;
+  readonly mix: CronMix;
+}
+
+/** Whether the process crashes at the start or at the end of a job. */
+export type DeathAtWork = 'begins' | 'ends';
+
+const QUIET_JOB_MS = 200;
+/** The crash is delayed by up to this much, so that it can fall before or after the requests sent at that point. */
+const DEATH_MS_MAX = 10;
+
+export class CronProcess {
+  readonly client: Client;
+  readonly process: SdkProcess;
+  readonly #parts: CronParts;
+  readonly #random: Random;
+  readonly #quieted = new AbortController();
+  #schedules: readonly Schedule[] = [];
+  #death: { readonly at: DeathAtWork; readonly die: () => void } | undefined;
+
+  constructor(parts: CronParts, client: Client, process: SdkProcess, random: Random) {
+    this.#parts = parts;
+    this.client = client;
+    this.process = process;
+    this.#random = random;
+    process.onResumed(() => parts.ports.held.resumed(process.name));
+  }
+
+  /** Registers all schedules with the settings of the application's first (0) or second (1) release. */
+  async open(release: 0 | 1): Promise<void> {
+    const { mix, findings, tally } = this.#parts;
+    try {
+      this.#schedules = await Promise.all(
+        mix.schedules.map(({ name, releases }) => {
+          const { options } = releases[release];
+          return this.client.cron(name, options, (run) => this.#run(name, releases[release], run));
+        }),
+      );
+      tally.add('cron schedules opened', mix.schedules.length);
+    } catch (error) {
+      findings.add('cron', `${this.process.name} cannot open its schedules: ${String(error)}`);
+    }
+  }
+
+  /** True once every schedule has loaded its next run time. */
+  get isKnowing(): boolean {
+    return this.#schedules.length > 0 && this.#schedules.every(({ next }) => next !== undefined);
+  }
+
+  /** Makes jobs finish early. A paused process sees this when it resumes. */
+  quiet(): void {
+    this.process.clock.defer(() => this.#quieted.abort());
+  }
+
+  /** Arms a crash at the start or end of the next job, and resolves when the crash is due. */
+  diesAtWork(at: DeathAtWork): Promise<void> {
+    return new Promise((resolve) => {
+      this.#death = { at, die: resolve };
+    });
+  }
+
+  end(): void {
+    const { ports, recorder } = this.#parts;
+    recorder.ends(this.process.name, WALL_START + ports.clock.now());
+    ports.held.processEnded(this.process.name);
+    this.process.end();
+  }
+
+  async #run(schedule: string, { jobMsMax, failedPercent }: CronRelease, run: CronRun): Promise<void> {
+    const { ports, tally, recorder } = this.#parts;
+    const { name: by } = this.process;
+    const { token, attempt, scheduledAt } = run;
+    const holding = this.#holdingOf(schedule, run);
+    const at = WALL_START + ports.clock.now();
+    ports.trace(`${by} runs ${schedule} of ${scheduledAt.toISOString()}, attempt ${attempt}, token ${token}`);
+    tally.add('cron runs');
+    if (attempt > 1) tally.add('cron runs again');
+    const running = recorder.starts(
+      { schedule, slot: scheduledAt.getTime(), attempt, token, by, at },
+      holding,
+      ports.held,
+    );
+    ports.held.track(holding);
+    this.#mayDie('begins');
+    await this.#work(longTail(this.#random, 0, jobMsMax));
+    ports.held.check(holding);
+    this.#mayDie('ends');
+    holding.isBusy = false;
+    ports.held.untrack(holding);
+    recorder.over(running);
+    if (!chance(this.#random, failedPercent)) return;
+    tally.add('cron runs failed');
+    throw new Error('no luck');
+  }
+
+  #holdingOf(schedule: string, run: CronRun): Holding {
+    const { process } = this;
+    const { attempt, names } = this.#parts.ports.held.grantOf(run.token) ?? { attempt: '', names: [schedule] };
+    const grant: HeldGrant = {
+      attempt,
+      token: run.token,
+      get state() {
+        return run.state;
+      },
+      get remainingMs() {
+        return run.remainingMs;
+      },
+      get signal() {
+        return run.signal;
+      },
+      assertHeld: () => run.assertHeld(),
+    };
+    return {
+      who: `${process.name} ${schedule}`,
+      process: process.name,
+      names,
+      grant,
+      isPaused: () => process.isPaused(),
+      isAsleep: () => process.isAsleep(),
+      isBusy: true,
+    };
+  }
+
+  /** Simulates a job of `ms` on the process's clock. It never resolves if the process ends first. */
+  #work(ms: number): Promise<void> {
+    const { clock } = this.process;
+    const { signal } = this.#quieted;
+    return new Promise((resolve) => {
+      const over = (): void => {
+        signal.removeEventListener('abort', over);
+        resolve();
+      };
+      clock.setTimer(over, signal.aborted ? Math.min(ms, QUIET_JOB_MS) : ms);
+      signal.addEventListener('abort', over);
+    });
+  }
+
+  /** Triggers an armed crash on the simulation's clock, so that no pending work in the process completes. */
+  #mayDie(at: DeathAtWork): void {
+    if (this.#death?.at !== at) return;
+    const { die } = this.#death;
+    this.#death = undefined;
+    this.#parts.tally.add('cron processes that died at work');
+    this.#parts.ports.clock.setTimer(die, longTail(this.#random, 0, DEATH_MS_MAX));
+  }
+}

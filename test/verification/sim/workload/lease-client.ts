@@ -1,0 +1,102 @@
+/**
+ * A simulated lease client that runs random actions with think time between them. It renews its leases in the
+ * background (lease-upkeep.ts), so its lease calls overlap, but its key-value calls do not.
+ */
+import type { Random } from '../../../../server/lib/random.js';
+import type { LeaseCall, LeaseOperation } from '../../checkers/lease-operation.js';
+import type { Call, Operation } from '../../checkers/operation.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Caller } from './caller.js';
+import { between, chance, pick, pickWeighted } from './draw.js';
+import type { HeldLeases } from './held-leases.js';
+import type { LeaseCaller } from './lease-caller.js';
+import type { LeaseMix } from './lease-mix.js';
+import { leaseActions } from './lease-actions.js';
+import type { LeaseBoard, LeaseContext } from './lease-context.js';
+import type { Board } from './action-context.js';
+
+const NO_MEMBER_PAUSE_MS = 200;
+
+export interface LeaseClientParts extends LeaseBoard {
+  readonly client: number;
+  readonly ports: WorkloadPorts;
+  readonly caller: Caller;
+  readonly leaseCaller: LeaseCaller;
+  readonly random: Random;
+  /** Receives the errors of background tasks. */
+  readonly broke: (error: unknown) => void;
+}
+
+export class LeaseClient implements LeaseContext {
+  readonly client: number;
+  readonly random: Random;
+  readonly board: Board;
+  readonly leases: HeldLeases;
+  readonly mix: LeaseMix;
+  readonly #parts: LeaseClientParts;
+  #hasEnded = false;
+
+  constructor(parts: LeaseClientParts) {
+    this.client = parts.client;
+    this.random = parts.random;
+    this.board = parts.board;
+    this.leases = parts.leases;
+    this.mix = parts.mix;
+    this.#parts = parts;
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
+  /** Stops the client once its pending calls have completed. */
+  end(): void {
+    this.#hasEnded = true;
+  }
+
+  async run(): Promise<void> {
+    const { random, mix } = this;
+    while (!this.#hasEnded) {
+      await this.pause(random.below(2 * mix.thinkMs));
+      await leaseActions[pickWeighted(random, mix.actions).name](this);
+    }
+  }
+
+  now(): number {
+    return this.#parts.ports.clock.now();
+  }
+
+  async send(call: Call): Promise<Operation | undefined> {
+    const target = await this.#target();
+    if (target === undefined) return undefined;
+    const { client, board, random, mix } = this;
+    board.keys.called(call);
+    return this.#parts.caller.send({ client, target, call, timeoutMs: pick(random, mix.timeoutMs) });
+  }
+
+  async sendLease(call: LeaseCall): Promise<LeaseOperation | undefined> {
+    const target = await this.#target();
+    if (target === undefined) return undefined;
+    const { client, random, mix } = this;
+    const timeoutMs = pick(random, mix.timeoutMs);
+    const deadlineMs = chance(random, mix.deadlinePercent) ? between(random, 1, timeoutMs) : undefined;
+    return this.#parts.leaseCaller.send({ client, target, call, timeoutMs, deadlineMs });
+  }
+
+  begin(task: Promise<void>): void {
+    task.catch(this.#parts.broke);
+  }
+
+  pause(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#parts.ports.clock.setTimer(resolve, ms));
+  }
+
+  /** Picks a random member, which is usually not the leader. */
+  async #target(): Promise<Target | undefined> {
+    if (this.#hasEnded) return undefined;
+    const targets = this.#parts.ports.targets();
+    if (targets.length > 0) return pick(this.random, targets);
+    await this.pause(NO_MEMBER_PAUSE_MS);
+    return undefined;
+  }
+}

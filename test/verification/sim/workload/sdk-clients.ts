@@ -1,0 +1,99 @@
+/** Runs the SDK key-value clients of a simulation and checks their outcomes. */
+import { seededRandom } from '../../../../server/lib/random.js';
+import type { FinalHistory } from '../../checkers/final-history.js';
+import type { Operation } from '../../checkers/operation.js';
+import { streamOf } from '../../../../testing/virtual/draws.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Findings } from './findings.js';
+import { SdkCaller } from './sdk-caller.js';
+import { SdkClient } from './sdk-client.js';
+import { drawSdkMix } from './sdk-mix.js';
+import { hotKey } from './sdk-actions.js';
+import type { Tally } from './tally.js';
+import type { Board } from './action-context.js';
+
+/** The base of these clients' IDs, above those of the plan's clients. */
+const FIRST_CLIENT = 10_000;
+const FOUND_CLIENT = 1_000_000;
+
+export interface SdkClientsParts {
+  readonly plan: Plan;
+  readonly ports: WorkloadPorts;
+  readonly board: Board;
+  readonly findings: Findings;
+  readonly tally: Tally;
+  readonly onAnswer: (operation: Operation) => void;
+}
+
+export class SdkClients {
+  readonly #parts: SdkClientsParts;
+  readonly #caller: SdkCaller;
+  readonly #clients: readonly SdkClient[];
+  readonly #hotKeys: readonly string[];
+
+  constructor(parts: SdkClientsParts) {
+    const { plan, ports, board, findings } = parts;
+    this.#parts = parts;
+    this.#caller = new SdkCaller({ ...parts, sightings: board.sightings });
+    // A separate random stream, so that this workload does not change the draws of the other clients.
+    const random = streamOf(plan.seed, 'sdk workload');
+    const mix = drawSdkMix(random, plan.voters);
+    this.#hotKeys = Array.from({ length: mix.hotKeys }, (_, place) => hotKey(place));
+    let next = FIRST_CLIENT;
+    const nextClient = (): number => (next += 1);
+    this.#clients = Array.from({ length: plan.sessionClients }, (_, place) => {
+      const own = seededRandom(random.below(0x1_0000_0000));
+      const floods = place === 0 && mix.hasFlood;
+      return new SdkClient({ ports, board, caller: this.#caller, findings, mix, floods, random: own, nextClient });
+    });
+  }
+
+  /**
+   * Returns the history, with indeterminate puts resolved from the log, because there can be too many for the checker
+   * to guess. No call may be pending.
+   */
+  history(): readonly Operation[] {
+    const { ports } = this.#parts;
+    let client = FOUND_CLIENT;
+    return this.#caller.history.map((operation) => {
+      const { call, outcome } = operation;
+      if (call.kind !== 'put' || outcome.kind !== 'unknown') return operation;
+      const revision = ports.sessionRecords.revisionOfPut(call.value);
+      if (revision === undefined) return { ...operation, outcome: { kind: 'failed', code: outcome.code } };
+      client += 1;
+      const found = { kind: 'ok', revision, answer: { kind: 'put' } } as const;
+      // An unacknowledged put may overlap the client's later calls, so it gets its own client ID.
+      return { ...operation, client, outcome: found, endMs: ports.clock.now() };
+    });
+  }
+
+  start(): void {
+    for (const client of this.#clients) client.start();
+  }
+
+  quiet(): void {
+    for (const client of this.#clients) client.quiet();
+  }
+
+  async checkLiveness(targets: readonly Target[]): Promise<void> {
+    const addresses = targets.map(({ id }) => this.#parts.ports.sdk.addressOf(id));
+    await Promise.all(this.#clients.map((client) => client.checkLiveness(addresses)));
+  }
+
+  untilIdle(): Promise<void> {
+    return this.#caller.untilIdle();
+  }
+
+  /** Checks the reported outcomes against the log at the end of a run. No call may be pending. */
+  judge(finalHistory: FinalHistory | undefined): void {
+    const { plan, ports, findings, tally } = this.#parts;
+    if (plan.sessionClients === 0) return;
+    const { sessionRecords, sdk } = ports;
+    for (const [name, count] of Object.entries({ ...sessionRecords.counts, ...sdk.counts })) tally.add(name, count);
+    const current = new Map(finalHistory?.current.map(({ key, version }) => [key, version]));
+    const versions =
+      finalHistory === undefined ? [] : this.#hotKeys.map((key) => [key, current.get(key) ?? 0] as const);
+    this.#caller.reported.judge(sessionRecords, new Map(versions), findings, tally);
+  }
+}

@@ -1,0 +1,35 @@
+/** Starts a simulated SDK process and connects it to the cluster. */
+import type { Client } from '../../../../client/client.js';
+import { connect, type ConnectOptions } from '../../../../client/index.js';
+import { isQuorateError } from '../../../../client/core/quorate-error.js';
+import type { SdkProcess, SdkProcessOptions, WorkloadPorts } from '../world/workload-ports.js';
+import type { Findings } from './findings.js';
+
+const CONNECT_MS = 10_000;
+const PAUSE_MS = 200;
+
+export interface SdkConnectParts {
+  readonly ports: WorkloadPorts;
+  readonly findings: Findings;
+  readonly process: SdkProcessOptions;
+  /** Returns additional `connect` options for the process with this name. */
+  readonly optionsOf?: (name: string) => ConnectOptions;
+}
+
+/** Retries until connected. Each try is a new process with the current addresses, since old members may be gone. */
+export async function connectSdk({ ports, findings, process: wanted, optionsOf }: SdkConnectParts): Promise<{
+  readonly client: Client;
+  readonly process: SdkProcess;
+}> {
+  for (;;) {
+    const process = ports.sdk.begin(wanted);
+    const { name, addresses, transport, clock, random } = process;
+    const options = { ...optionsOf?.(name), name, transport, clock, random, connectTimeout: CONNECT_MS };
+    const client = await connect(addresses, options).catch((error: unknown) => {
+      if (!isQuorateError(error, 'UNAVAILABLE')) findings.add('sdk', `${name} cannot connect: ${String(error)}`);
+    });
+    if (client !== undefined) return { client, process };
+    process.end();
+    await new Promise<void>((resolve) => ports.clock.setTimer(resolve, PAUSE_MS));
+  }
+}

@@ -1,0 +1,81 @@
+/** Runs the SDK grant processes of a simulation and checks their results. */
+import { seededRandom } from '../../../../server/lib/random.js';
+import type { Operation } from '../../checkers/operation.js';
+import { streamOf } from '../../../../testing/virtual/draws.js';
+import type { Plan } from '../plan/plan-types.js';
+import type { Target, WorkloadPorts } from '../world/workload-ports.js';
+import type { Findings } from './findings.js';
+import { SdkGrantClient } from './sdk-grant-client.js';
+import { hasReleaseOps } from '../plan/draw-release-ops.js';
+import { drawSdkGrantMix } from './sdk-grant-mix.js';
+import { GuardedWriteChecker } from './guarded-write-checker.js';
+import type { Tally } from './tally.js';
+import type { Board } from './action-context.js';
+
+/** The base of these clients' IDs, above those of the plan's clients. */
+const FIRST_CLIENT = 20_000;
+
+export interface SdkGrantClientsParts {
+  readonly plan: Plan;
+  readonly ports: WorkloadPorts;
+  readonly board: Board;
+  readonly findings: Findings;
+  readonly tally: Tally;
+}
+
+export class SdkGrantClients {
+  readonly #parts: SdkGrantClientsParts;
+  readonly #reported = new GuardedWriteChecker();
+  readonly #clients: readonly SdkGrantClient[];
+
+  constructor(parts: SdkGrantClientsParts) {
+    const { plan, ports, board, findings, tally } = parts;
+    this.#parts = parts;
+    // A separate random stream, so that this workload does not change the draws of the other clients.
+    const random = streamOf(plan.seed, 'SDK grant workload');
+    const mix = drawSdkGrantMix(random, streamOf(plan.seed, 'kept locks'));
+    let next = FIRST_CLIENT;
+    const nextClient = (): number => (next += 1);
+    const { values } = board;
+    const shared = { ports, findings, tally, reported: this.#reported, values, mix, nextClient, known: [] };
+    this.#clients = Array.from(
+      { length: plan.sdkGrantClients },
+      () =>
+        new SdkGrantClient(
+          { ...shared, hasReleaseOps: hasReleaseOps(plan.seed) },
+          seededRandom(random.below(0x1_0000_0000)),
+        ),
+    );
+  }
+
+  start(): void {
+    for (const client of this.#clients) client.start();
+  }
+
+  quiet(): void {
+    for (const client of this.#clients) client.quiet();
+  }
+
+  async checkLiveness(targets: readonly Target[]): Promise<void> {
+    const addresses = targets.map(({ id }) => this.#parts.ports.sdk.addressOf(id));
+    await Promise.all(this.#clients.map((client) => client.checkLiveness(addresses)));
+  }
+
+  /** Returns the guarded writes as key-value operations. No call may be pending. */
+  writes(): readonly Operation[] {
+    const { ports } = this.#parts;
+    return this.#reported.writes(ports.held, ports.clock.now());
+  }
+
+  /** Checks the reported outcomes against the log at the end of a run. No call may be pending. */
+  judge(): void {
+    const { plan, ports, findings, tally } = this.#parts;
+    if (plan.sdkGrantClients === 0) return;
+    const { held, sdk, sessionRecords } = ports;
+    // If session clients are present, they have already added these shared counters.
+    const shared = plan.sessionClients === 0 ? { ...sessionRecords.counts, ...sdk.counts } : {};
+    for (const [name, count] of Object.entries({ ...shared, ...held.counts })) tally.add(name, count);
+    this.#reported.judge(held, findings);
+    if (held.left.length > 0) findings.add('sdk-left', `attempts remain in the queue of ${held.left.join()}`);
+  }
+}

@@ -1,0 +1,278 @@
+/** A sequential worker in an SDK process. It acquires a grant, works under it, and releases it. */
+import type { Lease } from '../../../../client/api/lease.js';
+import { type Op, put, type Txn } from '../../../../client/api/txn.js';
+import { isQuorateError } from '../../../../client/core/quorate-error.js';
+import type { AcquireOptions } from '../../../../client/recipes/locks/acquire.js';
+import type { Term } from '../../../../client/recipes/locks/election.js';
+import type { Grant } from '../../../../client/recipes/locks/grant.js';
+import type { Mutex } from '../../../../client/recipes/locks/mutex.js';
+import type { Random } from '../../../../server/lib/random.js';
+import type { AccessRequest } from '../world/workload-ports.js';
+import { between, chance, pick } from './draw.js';
+import type { GuardedCall } from './guarded-write-checker.js';
+import type { SdkGrantProcess, SdkHolding } from './sdk-grant-process.js';
+
+/** The prefix of the guarded writes' keys, which no other workload writes or deletes. */
+const KEY = 'c';
+const ROUNDS_MAX = 3;
+const CALL_MS = [300, 5000] as const;
+const CANCELED_AFTER_MS = 2000;
+/** How long after its timeout a call may return, to allow for scheduling delays. */
+const SLACK_MS = 200;
+const LOSS_POLL_MS = 500;
+
+type AnyTxn = Txn<readonly Op<unknown>[], readonly Op<unknown>[]>;
+
+/** A grant to acquire, and the SDK call that acquires it. */
+export interface Wanted {
+  readonly what: string;
+  readonly names: readonly string[];
+  readonly room: AccessRequest;
+  readonly acquire: (options: AcquireOptions) => Promise<Grant | null>;
+}
+
+export class SdkGrantWorker {
+  readonly instance: SdkGrantProcess;
+  readonly random: Random;
+  readonly #who: string;
+  readonly #client: number;
+  /** Mutexes with `keepFor`, which must be reused for their lock caching to have an effect. */
+  readonly #mutexes = new Map<string, Mutex>();
+
+  constructor(instance: SdkGrantProcess, random: Random) {
+    this.instance = instance;
+    this.random = random;
+    this.#client = instance.parts.nextClient();
+    this.#who = `c${this.#client} of ${instance.process.name}`;
+  }
+
+  get isOver(): boolean {
+    return this.instance.isOver || this.instance.quieted.aborted;
+  }
+
+  get who(): string {
+    return this.#who;
+  }
+
+  mutex(name: string): Mutex {
+    const { client, parts } = this.instance;
+    const { keepForMs: keepFor } = parts.mix;
+    if (keepFor === 0) return client.mutex(name);
+    const mutex = this.#mutexes.get(name) ?? client.mutex(name, { keepFor });
+    this.#mutexes.set(name, mutex);
+    return mutex;
+  }
+
+  options(): AcquireOptions {
+    const { mix } = this.instance.parts;
+    const { random } = this;
+    // A cached lock is reused only for a request with the same options.
+    const isUsual = mix.keepForMs > 0 && chance(random, 70);
+    return {
+      ttl: isUsual ? (mix.ttlsMs[0] ?? 1000) : pick(random, mix.ttlsMs),
+      timeout: pick(random, mix.timeoutsMs),
+      priority: pick(random, mix.priorities),
+      lockDelay: isUsual ? 0 : pick(random, mix.lockDelaysMs),
+      ...(chance(random, mix.canceledPercent) ? { signal: this.#soon() } : {}),
+    };
+  }
+
+  /** Acquires, uses and releases a grant. Returns false if it was not acquired within `timeout`. */
+  async canAcquire(wanted: Wanted, timeout: number): Promise<boolean> {
+    const grant = await this.#asked(wanted, { ttl: 5000, timeout });
+    if (grant === undefined) return false;
+    const holding = this.instance.hold(this.#who, wanted.names, grant, wanted.room.mode === 'exclusive');
+    await this.#write(holding, grant);
+    holding.isBusy = false;
+    await this.#release(holding, grant);
+    this.instance.parts.ports.held.untrack(holding);
+    return true;
+  }
+
+  /** Acquires a grant with random options, works under it, and then releases it or revokes its lease. */
+  async take(wanted: Wanted): Promise<void> {
+    const options = await this.#withLease(this.options());
+    const grant = await this.#asked(wanted, options);
+    if (grant === undefined) return;
+    const holding = this.instance.hold(this.#who, wanted.names, grant, wanted.room.mode === 'exclusive');
+    await this.work(holding, grant);
+    holding.isBusy = false;
+    if (options.lease !== undefined && chance(this.random, 30)) await this.#revoke(holding, options.lease);
+    else await this.#release(holding, grant);
+    this.instance.parts.ports.held.untrack(holding);
+  }
+
+  /** Simulates a holder's work for a few rounds. It usually stops early when the grant's signal reports a loss. */
+  async work(holding: SdkHolding, holder: Grant | Term): Promise<void> {
+    const { instance, random } = this;
+    const { mix } = instance.parts;
+    const isStubborn = chance(random, mix.stubbornPercent);
+    for (let rounds = between(random, 1, ROUNDS_MAX); rounds > 0 && !instance.isOver; rounds -= 1) {
+      await instance.pause(random.below(2 * mix.holdMs));
+      instance.see(holding);
+      if (holding.grant.signal.aborted && !isStubborn) return;
+      if (chance(random, 60)) await this.#write(holding, holder);
+      else if ('proclaim' in holder && 'resign' in holder) await this.#proclaim(holder);
+    }
+    if (instance.parts.hasReleaseOps && !instance.isOver && chance(random, 70)) await this.#writeLast(holding, holder);
+    else await this.#untilLossReported(holding);
+  }
+
+  /** Commits a put with a `releaseOp`: with or without `require`, repeated, or in the branch that does not run. */
+  async #writeLast(holding: SdkHolding, holder: Grant | Term): Promise<void> {
+    const { client, parts } = this.instance;
+    const form = pick(this.random, ['required', 'plain', 'twice', 'skipped'] as const);
+    const release = holder.releaseOp();
+    holding.isBusy = false;
+    const outcome = await this.#write(holding, holder, (write) => {
+      if (form === 'required') return client.txn().require(holder).then(write, release);
+      if (form === 'skipped') return client.txn().require(holder).then(write).else(release);
+      return form === 'plain' ? client.txn().then(write, release) : client.txn().then(release, write, release);
+    });
+    this.instance.see(holding);
+    if (outcome?.kind === 'rejected' && outcome.error.outcome !== 'notApplied' && holder.remainingMs > 0)
+      parts.findings.add('sdk-release', `${holding.who}: the grant is held after a release operation that may apply`);
+    if (outcome?.kind !== 'ok') return;
+    parts.tally.add(`sdk release operations, ${form}`);
+    if ((holder.state === 'released') === (form !== 'skipped')) return;
+    parts.findings.add('sdk-release', `${holding.who}: the grant is ${holder.state} after a ${form} release operation`);
+  }
+
+  /** If the grant was force-released, waits until its signal aborts, which must eventually happen. */
+  async #untilLossReported({ grant }: SdkHolding): Promise<void> {
+    const { ports } = this.instance.parts;
+    while (ports.held.endOf(grant.attempt) === 'forced' && !grant.signal.aborted && !this.instance.isOver) {
+      await this.instance.pause(LOSS_POLL_MS);
+    }
+  }
+
+  async #asked({ what, names, room, acquire }: Wanted, options: AcquireOptions): Promise<Grant | undefined> {
+    const { instance } = this;
+    const { ports, findings, tally } = instance.parts;
+    const { clock } = instance.process;
+    const startMs = ports.clock.now();
+    const dueMs = clock.now() + (options.timeout ?? Infinity);
+    const pausedBefore = instance.pauses;
+    ports.trace(`${this.#who} ${what} ${names.join()} for ${options.timeout} ms`);
+    const checkTimeout = (): void => {
+      const lateMs = Math.round(clock.now() - dueMs);
+      if (lateMs <= SLACK_MS || instance.pauses > pausedBefore) return;
+      findings.add('sdk-patience', `${this.#who} ${what} ${names.join()}: returned ${lateMs} ms after its timeout`);
+    };
+    try {
+      const grant = await acquire(options);
+      checkTimeout();
+      if (grant !== null) return grant;
+      tally.add('sdk grants not free');
+      if (ports.held.wasTaken(names, room, startMs)) return undefined;
+      findings.add(
+        'sdk-not-free',
+        `${this.#who} ${what} ${names.join()}: reported as taken, but it was free throughout`,
+      );
+    } catch (error) {
+      checkTimeout();
+      instance.rejected(`${this.#who} ${what}`, error);
+      tally.add('sdk grants not acquired');
+    }
+    return undefined;
+  }
+
+  async #release(holding: SdkHolding, grant: Grant): Promise<void> {
+    const { instance } = this;
+    const { ports, findings, tally, mix } = instance.parts;
+    if (grant.state === 'released') return;
+    try {
+      const wasHeld = await (chance(this.random, 80)
+        ? grant.release()
+        : grant.release({ timeout: pick(this.random, CALL_MS) }));
+      const end = ports.held.endOf(grant.attempt);
+      tally.add(wasHeld ? 'sdk grants released' : 'sdk grants found lost at their release');
+      ports.trace(`${holding.who} has released token ${grant.token}: ${wasHeld}`);
+      // The client has cached the lock, and may not know yet that an operator force-released it.
+      if (wasHeld && mix.keepForMs > 0 && (end === undefined || end === 'forced')) {
+        tally.add('sdk grants kept');
+        return;
+      }
+      if (wasHeld === (end === 'released')) return;
+      // The lease expired locally before the cluster's response arrived.
+      if (!wasHeld && grant.signal.aborted) return;
+      findings.add(
+        'sdk-release',
+        `${holding.who}: the release of token ${grant.token} says ${wasHeld}, the log ${end}`,
+      );
+    } catch (error) {
+      instance.rejected(`${holding.who} release`, error);
+    }
+  }
+
+  /** Commits a put in a transaction that requires the grant. Returns the outcome that the SDK reported. */
+  async #write(
+    holding: SdkHolding,
+    holder: Grant | Term,
+    txnOf = (write: Op<unknown>): AnyTxn => this.instance.client.txn().require(holder).then(write),
+  ): Promise<GuardedCall['reported']> {
+    const { instance, random } = this;
+    const { ports, reported, tally, values } = instance.parts;
+    const value = values.token(this.#client);
+    const who = holding.who;
+    const ask: GuardedCall = {
+      who,
+      client: this.#client,
+      process: holding.process,
+      value,
+      startMs: ports.clock.now(),
+      reported: undefined,
+    };
+    reported.add(ask);
+    const key = Buffer.from(`${KEY}.${holding.names[0]}`, 'latin1');
+    const txn = txnOf(put(key, Buffer.from(value, 'latin1')));
+    try {
+      const { revision } = await txn.commit({ timeout: pick(random, CALL_MS) });
+      ask.reported = { kind: 'ok', endMs: ports.clock.now(), revision };
+      ports.trace(`${who} has written ${value} at revision ${revision}`);
+      tally.add('sdk guarded writes');
+    } catch (error) {
+      const code = instance.rejected(`${who} write of ${value}`, error, 'FENCED', 'REPLY_TOO_OLD');
+      if (code === 'FENCED') tally.add('sdk guarded writes fenced');
+      if (isQuorateError(error)) ask.reported = { kind: 'rejected', error };
+    }
+    return ask.reported;
+  }
+
+  async #proclaim(term: Term): Promise<void> {
+    try {
+      await term.proclaim(`v${this.random.below(100)}`, { timeout: pick(this.random, CALL_MS) });
+      this.instance.parts.tally.add('sdk proclamations');
+    } catch (error) {
+      this.instance.rejected(`${this.#who} proclaim`, error, 'GRANT_NOT_FOUND');
+    }
+  }
+
+  /** Sometimes adds a lease that the caller manages itself. */
+  async #withLease(options: AcquireOptions): Promise<AcquireOptions> {
+    const { instance, random } = this;
+    if (!chance(random, instance.parts.mix.ownLeasePercent)) return options;
+    try {
+      return { ...options, lease: await instance.client.lease.grant({ ttl: options.ttl ?? 1000 }) };
+    } catch (error) {
+      instance.rejected(`${this.#who} lease`, error);
+      return options;
+    }
+  }
+
+  async #revoke(holding: SdkHolding, lease: Lease): Promise<void> {
+    holding.goodUntilMs = -Infinity;
+    try {
+      await lease.revoke();
+      this.instance.parts.tally.add('sdk leases revoked under a grant');
+    } catch (error) {
+      this.instance.rejected(`${this.#who} revoke`, error);
+    }
+  }
+
+  #soon(): AbortSignal {
+    const controller = new AbortController();
+    this.instance.process.clock.setTimer(() => controller.abort(), this.random.below(CANCELED_AFTER_MS));
+    return controller.signal;
+  }
+}

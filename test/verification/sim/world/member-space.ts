@@ -1,0 +1,76 @@
+/** Limits the space of the simulated members, and runs their NOSPACE alarms and their compaction under pressure. */
+import { HeapAccount } from '../../../../server/lib/heap-account.js';
+import type { KvMember } from '../../../../server/member/kv-member.js';
+import { SpaceAlarm, type SpaceAlarmParts } from '../../../../server/member/maintenance/space-alarm.js';
+import type { Report } from '../checks/check-report.js';
+import { PressureChecks } from '../checks/pressure.js';
+import type { ReferenceState } from '../checks/reference-state.js';
+import { drawFullStore, type FullStore } from '../plan/draw-full-store.js';
+import { drawQuotaBytes } from '../plan/draw-quota.js';
+import type { Plan } from '../plan/plan-types.js';
+
+/** The parts of `World` that `MemberSpace` uses. */
+export interface SpaceWorld {
+  readonly plan: Plan;
+  readonly checks: { readonly reference: ReferenceState };
+  readonly report: Report;
+  readonly isFaulty: boolean;
+}
+
+type MemberParts = Pick<SpaceAlarmParts, 'node' | 'store' | 'clock' | 'logger' | 'heap'>;
+
+export class MemberSpace {
+  /** Defined only in runs with a full store. */
+  readonly checks: PressureChecks | undefined;
+  readonly #world: SpaceWorld;
+  readonly #full: FullStore | undefined;
+
+  constructor(world: SpaceWorld) {
+    this.#world = world;
+    this.#full = drawFullStore(world.plan.seed);
+    this.checks = this.#full && new PressureChecks(world.report, world.checks.reference, this.#full);
+  }
+
+  /** Returns the heap of a starting member, or undefined if the run does not limit it. */
+  newHeap(): HeapAccount | undefined {
+    return this.#full?.resource === 'memory' ? new HeapAccount(this.#full.limitBytes) : undefined;
+  }
+
+  /** Starts a member's alarm. Returns undefined if the run does not limit space. */
+  start(kv: KvMember, parts: MemberParts): SpaceAlarm | undefined {
+    const alarm =
+      this.#full === undefined ? this.#withPassingQuota(kv, parts) : this.#withPressure(kv, parts, this.#full);
+    alarm?.start();
+    return alarm;
+  }
+
+  /** The quota is lifted when the fault phase ends, because the key-value clients do not free space. */
+  #withPassingQuota(kv: KvMember, parts: MemberParts): SpaceAlarm | undefined {
+    const world = this.#world;
+    const bytes = drawQuotaBytes(world.plan.seed);
+    if (bytes === 0) return undefined;
+    return new SpaceAlarm({
+      ...parts,
+      member: kv.admin,
+      get quotaBytes() {
+        return world.isFaulty ? bytes : 0;
+      },
+    });
+  }
+
+  #withPressure(kv: KvMember, parts: MemberParts, { resource, limitBytes }: FullStore): SpaceAlarm {
+    const { node, heap } = parts;
+    heap?.track(() => node.machine);
+    const compact: KvMember['compact'] = (command, ...rest) => {
+      this.checks?.proposed(node.id, node.machine, command.revision);
+      return kv.compact(command, ...rest);
+    };
+    const quotaBytes = resource === 'quota' ? limitBytes : 0;
+    return new SpaceAlarm({
+      ...parts,
+      member: kv.admin,
+      quotaBytes,
+      pressure: { resources: [resource], member: { compact } },
+    });
+  }
+}

@@ -1,0 +1,272 @@
+/**
+ * Calls a member's real Coordination service, including protobuf encoding. An acquire waits inside the service. An
+ * observation opens an Observe stream and returns its first response.
+ */
+import {
+  CoordinationDefinition,
+  GrantAcquireRequest,
+  GrantAcquireResponse,
+  GrantDescribeRequest,
+  GrantDescribeResponse,
+  type GrantEntry as WireEntry,
+  GrantForceRequest,
+  GrantForceResponse,
+  GrantMode,
+  GrantObserveRequest,
+  GrantObserveResponse,
+  GrantProclaimRequest,
+  GrantProclaimResponse,
+  type GrantQueue,
+  GrantReleaseRequest,
+  GrantReleaseResponse,
+} from '@quorate/proto/quorate/v1/coordination.js';
+import { byteStringFrom, bytesFrom } from '../../../../server/lib/bytes.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import { QuorateError } from '../../../../server/lib/quorate-error.js';
+import type { AcquireReply, QueuesReply, GrantMember, QueueReply } from '../../../../server/member/grant-member.js';
+import type { KvMember } from '../../../../server/member/kv-member.js';
+import type { Header, RequestOptions } from '../../../../server/member/member.js';
+import { MethodRegistry, StreamCalls } from '../../../../server/rpc/call/registry.js';
+import { serveCoordination } from '../../../../server/rpc/coordination/coordination-service.js';
+import type { GrpcStatus } from '../../../../server/rpc/call/errors.js';
+import { LeaderLoss } from '../../../../server/rpc/call/leader-loss.js';
+import { IGNORING_READER, type MessageStream } from '../../../../server/rpc/call/message-stream.js';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
+import { StreamGuard } from '../../../../server/rpc/call/stream-guard.js';
+import type { UnaryCall } from '../../../../server/rpc/call/unary-call.js';
+import { UnaryCalls } from '../../../../server/rpc/call/unary-calls.js';
+import type {
+  GrantAcquireCommand,
+  GrantForceCommand,
+  GrantProclaimCommand,
+  GrantReleaseCommand,
+} from '../../../../server/state/model/command.js';
+import type { GrantEntry } from '../../../../server/state/model/grant-entry.js';
+import type { SimProcess } from '../../../../testing/virtual/process.js';
+import { noCredentials, memberAuth, memberCallPorts } from '../../../server/rpc/open-auth.js';
+
+const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
+
+export interface ServedGrantsParts {
+  readonly kv: KvMember;
+  readonly grants: GrantMember;
+  readonly process: SimProcess;
+  readonly electionMs: number;
+}
+
+/** All methods must be called inside the member's process. */
+export class ServedGrants {
+  readonly #process: SimProcess;
+  readonly #longCalls = new LongCalls();
+  readonly #methods = new MethodRegistry();
+
+  constructor({ kv, grants, process, electionMs }: ServedGrantsParts) {
+    this.#process = process;
+    const methods = this.#methods;
+    const streams = new StreamCalls(methods, memberCallPorts.stats);
+    const [longCalls, logger, limiter] = [this.#longCalls, silentLogger, new RequestLimiter()];
+    const guard = new StreamGuard({
+      member: kv,
+      longCalls,
+      leaderLoss: new LeaderLoss(kv, process, electionMs),
+      auth: memberAuth,
+    });
+    const calls = new UnaryCalls({
+      methods,
+      limiter,
+      longCalls,
+      member: kv,
+      ...memberCallPorts,
+      clock: process,
+      logger,
+    });
+    serveCoordination(calls, { grants, streams, guard, logger }, LIMITS);
+  }
+
+  /** Acquires a grant. A request that may wait resolves only once it is granted. */
+  async acquire(command: GrantAcquireCommand, options: RequestOptions): Promise<AcquireReply> {
+    const { kind: _kind, mayWait, mode, names, metadata, value, ...rest } = command;
+    const request = GrantAcquireRequest.encode({
+      ...rest,
+      names: names.map(bytesFrom),
+      mode: mode === 'exclusive' ? GrantMode.EXCLUSIVE : GrantMode.SHARED,
+      metadata: bytesFrom(metadata),
+      value: bytesFrom(value),
+      noWait: !mayWait,
+    }).finish();
+    const answer = GrantAcquireResponse.decode(await this.#call('Acquire', request, options));
+    const { header, place, token, slots, change } = answer;
+    return { header: headerFrom(header), place: Number(place), token: Number(token), slots, change: Number(change) };
+  }
+
+  async release({ attempt, to }: GrantReleaseCommand, options: RequestOptions) {
+    const request = GrantReleaseRequest.encode({ attempt, to }).finish();
+    const { header, released } = GrantReleaseResponse.decode(await this.#call('Release', request, options));
+    return { header: headerFrom(header), released };
+  }
+
+  async proclaim({ attempt, token, value }: GrantProclaimCommand, options: RequestOptions) {
+    const request = GrantProclaimRequest.encode({ attempt, token: BigInt(token), value: bytesFrom(value) }).finish();
+    return { header: headerFrom(GrantProclaimResponse.decode(await this.#call('Proclaim', request, options)).header) };
+  }
+
+  async force({ name, token }: GrantForceCommand, options: RequestOptions) {
+    const request = GrantForceRequest.encode({ name: bytesFrom(name), token: BigInt(token), reason: 'drawn' }).finish();
+    return { header: headerFrom(GrantForceResponse.decode(await this.#call('Force', request, options)).header) };
+  }
+
+  /** Describes the queues of all names, up to `limit`. */
+  async describe(limit: number, options: RequestOptions): Promise<QueuesReply> {
+    const request = GrantDescribeRequest.encode(GrantDescribeRequest.fromPartial({ limit })).finish();
+    const { header, queues, more } = GrantDescribeResponse.decode(await this.#call('Describe', request, options));
+    return { header: headerFrom(header), queues: queues.map(queueFrom), more, timeMs: 0 };
+  }
+
+  /** Opens an Observe stream, resolves with its first response and cancels it. */
+  next(name: string, change: number, signal: AbortSignal | undefined): Promise<QueueReply> {
+    const request = GrantObserveRequest.encode({ name: bytesFrom(name), change: BigInt(change) }).finish();
+    return new Promise((resolve, reject) => {
+      const call = new ObserverCall(
+        ({ queue }) => {
+          if (queue === undefined) reject(new Error('an Observe response has no queue'));
+          else resolve(queueFrom(queue));
+          call.cancel();
+        },
+        (status) => reject(errorOf(status)),
+      );
+      signal?.addEventListener('abort', () => call.cancel(), { once: true });
+      const serve = this.#methods.streams.get(`/${CoordinationDefinition.fullName}/Observe`);
+      if (serve === undefined) throw new Error('Observe is not registered');
+      call.reader = serve(call);
+      this.#process.defer(() => call.reader.message(Buffer.from(request)));
+    });
+  }
+
+  /** Fails all waiting calls because the member is shutting down. */
+  stop(): void {
+    this.#longCalls.stop();
+  }
+
+  #call(method: string, request: Uint8Array, { deadline, signal }: RequestOptions): Promise<Buffer> {
+    const serve = this.#methods.unary.get(`/${CoordinationDefinition.fullName}/${method}`);
+    if (serve === undefined) throw new Error(`${method} is not registered`);
+    return new Promise((resolve, reject) => {
+      const call = new ServedCall(Buffer.from(request), deadline, resolve, (status) => reject(errorOf(status)));
+      signal?.addEventListener('abort', () => call.close(), { once: true });
+      serve(call);
+    });
+  }
+}
+
+/** A unary call as the service sees it. */
+class ServedCall implements UnaryCall {
+  readonly requiresLeader = false;
+  readonly credentials = noCredentials;
+  isClosed = false;
+  readonly #listeners: (() => void)[] = [];
+
+  constructor(
+    readonly request: Buffer,
+    readonly deadline: number | undefined,
+    readonly answered: (message: Buffer) => void,
+    readonly refused: (status: GrpcStatus) => void,
+  ) {}
+
+  onClosed(listener: () => void): void {
+    if (!this.isClosed) this.#listeners.push(listener);
+  }
+  respond(message: Buffer): void {
+    this.answered(message);
+    this.close();
+  }
+  fail(status: GrpcStatus): void {
+    this.refused(status);
+    this.close();
+  }
+
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    for (const listener of this.#listeners) listener();
+  }
+}
+
+/** An Observe stream that passes each response to a callback. */
+class ObserverCall implements MessageStream {
+  readonly credentials = noCredentials;
+  readonly requiresLeader = false;
+  reader = IGNORING_READER;
+  #isClosed = false;
+
+  constructor(
+    readonly onResponse: (message: GrantObserveResponse) => void,
+    readonly onFailure: (status: GrpcStatus) => void,
+  ) {}
+
+  write(message: Buffer): boolean {
+    if (!this.#isClosed) this.onResponse(GrantObserveResponse.decode(message));
+    return true;
+  }
+
+  pause(): void {}
+  resume(): void {}
+
+  end(failure?: GrpcStatus): void {
+    if (!this.#isClosed && failure !== undefined) this.onFailure(failure);
+  }
+
+  cancel(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.reader.closed();
+  }
+}
+
+function queueFrom({ name, change, granted, waiting, grantedCount, waitingCount }: GrantQueue): QueueReply {
+  return {
+    name: byteStringFrom(name),
+    change: Number(change),
+    granted: granted.map(entryFrom),
+    grantedCount,
+    waiting: waiting.map(entryFrom),
+    waitingCount,
+  };
+}
+
+/** Converts a protobuf entry. Fields that the protocol does not transmit are zero. */
+function entryFrom(wire: WireEntry): GrantEntry {
+  const { attempt, owner, lease, weight, capacity, priority, slots, isBar } = wire;
+  return {
+    attempt,
+    owner,
+    lease,
+    weight,
+    capacity,
+    priority,
+    slots,
+    names: wire.names.map(byteStringFrom),
+    mode: wire.mode === GrantMode.EXCLUSIVE ? 'exclusive' : 'shared',
+    lockDelayMs: 0,
+    tokens: wire.tokens,
+    metadata: byteStringFrom(wire.metadata),
+    value: byteStringFrom(wire.value),
+    place: Number(wire.place),
+    isFirst: false,
+    cameMs: 0,
+    grantedMs: 0,
+    token: Number(wire.token),
+    barsUntilMs: isBar ? 1 : 0,
+  };
+}
+
+function headerFrom(wire: GrantAcquireResponse['header']): Header {
+  if (wire === undefined) throw new Error('a response has no header');
+  const { clusterId, memberId, revision, raftTerm } = wire;
+  return { clusterId, memberId, revision: Number(revision), raftTerm: Number(raftTerm) };
+}
+
+/** Converts a gRPC status to an error, keeping the Quorate error code if there is one. */
+function errorOf({ details, quorateCode }: GrpcStatus): Error {
+  return quorateCode === undefined ? new Error(details) : new QuorateError(quorateCode, details);
+}

@@ -1,0 +1,96 @@
+/** Connects the simulated streams of SDK clients to a member's real session handler, including protobuf encoding. */
+import type { CallStatus, Metadata } from '../../../../client/transport/transport.js';
+import { silentLogger } from '../../../../server/lib/logger.js';
+import type { GrantMember } from '../../../../server/member/grant-member.js';
+import type { KvMember } from '../../../../server/member/kv-member.js';
+import type { LeaseMember } from '../../../../server/member/lease-member.js';
+import type { SessionMember } from '../../../../server/member/session-member.js';
+import { MEMBER } from '../../../../server/state/model/caller.js';
+import { LongCalls } from '../../../../server/rpc/call/long-calls.js';
+import { RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
+import { CallStats } from '../../../../server/stats/call-stats.js';
+import { MemberSessions } from '../../../../server/rpc/session/session-service.js';
+import type { ServedStream, StreamMember, StreamOutlet } from '../../../../testing/virtual/client-stream.js';
+import type { SimProcess } from '../../../../testing/virtual/process.js';
+import { SdkStreams, type SdkStreamsOptions } from './sdk-streams.js';
+
+const EXCHANGE = '/quorate.v1.Session/Exchange';
+const OK: CallStatus = { name: 'OK', text: '', wasSent: true };
+const LIMITS = { maxRequestBytes: 1_572_864, maxTxnOps: 128 };
+const nothing = (): void => undefined;
+
+export interface SessionEndpointParts {
+  readonly kv: KvMember;
+  readonly leases: LeaseMember;
+  readonly grants: GrantMember;
+  readonly sessions: SessionMember;
+  readonly process: SimProcess;
+  /** Called just before a response is sent. The member may crash here. */
+  readonly beforeResponse: () => void;
+  /** Undefined if the clients of this run open only session streams. */
+  readonly streams: SdkStreamsOptions | undefined;
+}
+
+export class SessionEndpoint implements StreamMember {
+  readonly process: SimProcess;
+  readonly #parts: SessionEndpointParts;
+  readonly #limiter = new RequestLimiter();
+  readonly #longCalls = new LongCalls();
+  readonly #exchanges: MemberSessions;
+  readonly #streams: SdkStreams | undefined;
+
+  constructor(parts: SessionEndpointParts) {
+    const { kv: member, leases, grants, sessions, process: clock } = parts;
+    this.process = clock;
+    this.#parts = parts;
+    this.#exchanges = new MemberSessions({
+      member,
+      leases,
+      grants,
+      sessions,
+      limits: LIMITS,
+      limiter: this.#limiter,
+      longCalls: this.#longCalls,
+      clock,
+      logger: silentLogger,
+      stats: new CallStats(),
+    });
+    const streamParts = { member, leases, grants, process: clock, limiter: this.#limiter, longCalls: this.#longCalls };
+    this.#streams = parts.streams && new SdkStreams({ ...streamParts, ...parts.streams });
+  }
+
+  open(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {
+    if (method !== EXCHANGE) return this.#openOther(method, metadata, outlet);
+    const sink = {
+      write: (frame: Buffer) => outlet.write(frame),
+      pause: () => outlet.pause(),
+      resume: () => outlet.resume(),
+      end: () => outlet.end(OK),
+    };
+    const exchange = this.#exchanges.open(sink, MEMBER);
+    return {
+      receive: (frame) => exchange.receive(frame),
+      drained: () => exchange.drained(),
+      gone: () => exchange.close(),
+    };
+  }
+
+  beforeSend(): boolean {
+    if (!this.process.isEnded) this.#parts.beforeResponse();
+    return !this.process.isEnded;
+  }
+
+  /** Ends every stream because the member is shutting down. */
+  stop(): void {
+    void this.#limiter.close();
+    this.#longCalls.stop();
+    this.#streams?.stop();
+  }
+
+  #openOther(method: string, metadata: Metadata, outlet: StreamOutlet): ServedStream {
+    const served = this.#streams?.open(method, metadata, outlet);
+    if (served !== undefined) return served;
+    outlet.end({ name: 'UNIMPLEMENTED', text: method, wasSent: true });
+    return { receive: nothing, drained: nothing, gone: nothing };
+  }
+}
