@@ -43,6 +43,18 @@ export const DISCONNECT_MUTANTS: readonly Mutant[] = [
     replacements: [{ file: 'node/lease/disconnects.ts', find: ' + graceMs);', replace: ' + graceMs / 2);' }],
   },
   {
+    name: 'stall of the leader counts as grace',
+    focus: disconnectsWith('pause'),
+    hazard: 'A grace period ends while the client cannot renew its lease.',
+    replacements: [
+      {
+        file: 'node/lease/disconnects.ts',
+        find: 'this.#servedMs += this.#gapMs(now);',
+        replace: 'this.#servedMs += Math.min(now - this.#confirmedAt, 60_000);',
+      },
+    ],
+  },
+  {
     name: 'every end of a stream is a disconnect',
     focus: disconnectsWith('partitionSymmetric'),
     hazard: 'A timeout, or a move to another member, ends the lease.',

@@ -1,0 +1,25 @@
+import { describe, expect, it } from 'vitest';
+import { systemClock } from '../../../../server/lib/clock.js';
+import { Disconnects } from '../../../../server/node/lease/disconnects.js';
+import type { ReadWaiter } from '../../../../server/node/read/revision-waits.js';
+
+describe('Disconnects', () => {
+  it('counts only 100 ms of a long gap between quorum confirmations toward a grace period', () => {
+    let now = 0;
+    const reads: ReadWaiter[] = [];
+    const clock = { ...systemClock, now: () => now };
+    const disconnects = new Disconnects({ term: 1, clock, read: (read) => reads.push(read), requestTimeoutMs: 60_000 });
+    const confirmAfter = (ms: number) => {
+      now += ms;
+      disconnects.step(now);
+      reads.pop()?.ready();
+    };
+    const binding = { graceMs: 200, sequence: 1n, epoch: '' };
+    disconnects.disconnected(7n, { ...binding, epoch: disconnects.renewed(7n, binding) ?? '' });
+
+    for (const ms of [0, 10_000, 80]) confirmAfter(ms);
+    expect([...disconnects.due]).toEqual([]);
+    confirmAfter(20);
+    expect([...disconnects.due]).toEqual([7n]);
+  });
+});
