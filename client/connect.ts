@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { Admin, type AdminClient } from './admin/admin.js';
 import type { AdminRpcParts } from './admin/rpc.js';
+import { retryLoop } from './calls/retry-loop.js';
 import { Client, type ClientParts } from './client.js';
 import {
   ADMIN_OPTIONS,
@@ -33,8 +34,7 @@ import { SessionCaller, type SessionCallerOptions } from './calls/session/sessio
 import { UnaryCaller } from './calls/unary-caller.js';
 import { streamRange } from './calls/stream/range-stream.js';
 import { WatchStream } from './calls/stream/watch-stream.js';
-import { canceled, orAborted, pause, withTimeout } from './calls/waiting.js';
-import { backoffMs } from './core/backoff.js';
+import { canceled, orAborted, withTimeout } from './calls/waiting.js';
 import { parseEndpoints } from './core/endpoints.js';
 import { environmentSettings } from './core/environment.js';
 import type { Revision } from './core/ids.js';
@@ -306,27 +306,18 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
 }
 
 /** Logs in, retrying for up to `timeoutMs` because the members may still be starting. Returns the remaining time. */
-async function firstToken(
-  { tokens, clock, random, rotation }: Basis,
-  timeoutMs: number,
-  signal: AbortSignal | undefined,
-): Promise<number> {
-  const giveUpAt = clock.now() + timeoutMs;
-  const left = (): number => Math.max(1, Math.ceil(giveUpAt - clock.now()));
-  for (let failures = 1; ; failures += 1) {
-    try {
-      await withTimeout(clock, { timeout: left(), signal }, tokens.refresh());
-      return left();
-    } catch (error) {
-      if (!isQuorateError(error, 'UNAVAILABLE') && !isQuorateError(error, 'DEADLINE_EXCEEDED')) throw error;
-      const pauseMs = backoffMs(failures, random);
-      if (clock.now() + pauseMs >= giveUpAt) {
-        const detail = `no member answered within ${timeoutMs} ms: ${rotation.failureSummary}`;
-        throw new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail, cause: error });
-      }
-      await pause(clock, pauseMs, signal);
-    }
-  }
+function firstToken(basis: Basis, timeout: number, signal: AbortSignal | undefined): Promise<number> {
+  const { tokens, clock, rotation } = basis;
+  const retryIf = ({ code }: QuorateError): boolean => code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED';
+  const onTimeout = (cause: QuorateError): QuorateError => {
+    const detail = `no member answered within ${timeout} ms: ${rotation.failureSummary}`;
+    return new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail, cause });
+  };
+  return retryLoop(basis, { timeout, signal, retryIf, onTimeout }, async (deadlineAt) => {
+    const leftMs = (): number => Math.max(1, Math.ceil(deadlineAt - clock.now()));
+    await withTimeout(clock, { timeout: leftMs(), signal }, tokens.refresh());
+    return leftMs();
+  });
 }
 
 interface Opened {

@@ -1,5 +1,5 @@
 import type { Revision } from '../core/ids.js';
-import { checkInteger, deadlineAfter } from '../core/numbers.js';
+import { checkInteger } from '../core/numbers.js';
 import {
   CALL_OPTIONS,
   checkOptions,
@@ -15,7 +15,7 @@ import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-e
 import type { Caller, CallOptions } from '../calls/caller.js';
 import { KeyedQueue } from '../calls/keyed-queue.js';
 import type { RangeChunk } from '../calls/stream/range-stream.js';
-import { pauseAfterConflict, withTimeout } from '../calls/waiting.js';
+import { pauseAfterConflict, timeLeft, withTimeout } from '../calls/waiting.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 import { type Bytes, bufferFrom } from '../wire/bytes.js';
@@ -250,7 +250,7 @@ export class Kv {
   async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
     reportUnknownOptions(this.#ports, checkOptions('client.kv.add', options, KV_ADD_OPTIONS, MISLEADING_IN_ADD));
     const { signal, timeout = this.#ports.timeoutMs } = options;
-    const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
+    const left = timeLeft(this.#ports.clock, { signal, timeout });
     try {
       return await this.#runAlone(addition(key, delta, options, true), options);
     } catch (error) {
@@ -262,7 +262,7 @@ export class Kv {
       return sum.ok ? String(sum.value) : undefined;
     };
     const update = { key, change, existing: { keepLease: true }, created: { ttl: options.ttl } };
-    const { revision } = await this.#update(update, { signal, timeout: deadlineAt - this.#ports.clock.now() });
+    const { revision } = await this.#update(update, left());
     return { ...sum, revision };
   }
 
@@ -336,13 +336,12 @@ export class Kv {
   async #update(write: Update, { signal, timeout = this.#ports.timeoutMs }: CallOptions): Promise<UpdateResult> {
     const { key } = write;
     checkKey(key);
-    const deadlineAt = deadlineAfter(this.#ports.clock.now(), timeout);
-    const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - this.#ports.clock.now()) });
+    const left = timeLeft(this.#ports.clock, { signal, timeout }, 1);
     const attempts = async (): Promise<UpdateResult> => {
       for (let count = 1; ; count += 1) {
         const result = await this.#attempt(write, left);
         if (result !== undefined) return result;
-        await pauseAfterConflict(this.#ports, count, deadlineAt, signal);
+        await pauseAfterConflict(this.#ports, count, left());
       }
     };
     return changing.active.length > 0

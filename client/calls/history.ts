@@ -1,8 +1,7 @@
-import { backoffMs } from '../core/backoff.js';
 import type { Revision } from '../core/ids.js';
-import { isQuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
+import { retryLoop } from './retry-loop.js';
 
 /**
  * Reports that the cluster's revision history was replaced: the cluster was restored from a backup or rebuilt on empty
@@ -98,35 +97,29 @@ export class History {
     if (ahead !== undefined) this.#ahead.push(ahead);
     if (this.#isVerifying) return;
     this.#isVerifying = true;
-    void this.#compareRevisions(this.#newest);
+    const compare = this.#compareRevisions.bind(this, this.#newest);
+    // A permanent error, such as a closed client or a denied read, ends the check.
+    retryLoop(this.#options, { retryIf: (error) => error.retryable }, compare).catch(() => this.#endVerification());
   }
 
   async #compareRevisions(newest: () => Promise<Revision>): Promise<void> {
-    const { clock, random } = this.#options;
-    for (let failures = 1; ; failures += 1) {
+    do {
       const { seenRevision } = this.#options.stats;
       const count = this.#ahead.length;
-      try {
-        const revision = await newest();
-        if (this.#hasNewClusterId || revision < seenRevision) {
-          this.#endVerification();
-          this.#hasNewClusterId = false;
-          this.#options.stats.seenRevision = revision;
-          return this.#options.onReplaced({ kind: 'historyReplaced', revision, seenRevision });
-        }
-        // A watch that is ahead of the whole cluster got its revision before a restore or rebuild.
-        for (const reader of this.#ahead.splice(0, count)) {
-          if (reader.deliveredRevision > revision) reader.resetHistory(revision);
-        }
-        if (this.#ahead.length === 0) return this.#endVerification();
-        // The revision just read may predate the readers that were added during the read, so read it again.
-        continue;
-      } catch (error) {
-        // A permanent error, such as a closed client or a denied read: stop checking whether the history was replaced.
-        if (!isQuorateError(error) || !error.retryable) return this.#endVerification();
+      const revision = await newest();
+      if (this.#hasNewClusterId || revision < seenRevision) {
+        this.#endVerification();
+        this.#hasNewClusterId = false;
+        this.#options.stats.seenRevision = revision;
+        return this.#options.onReplaced({ kind: 'historyReplaced', revision, seenRevision });
       }
-      await new Promise<void>((resolve) => void clock.setTimer(resolve, backoffMs(failures, random)));
-    }
+      // A watch that is ahead of the whole cluster got its revision before a restore or rebuild.
+      for (const reader of this.#ahead.splice(0, count)) {
+        if (reader.deliveredRevision > revision) reader.resetHistory(revision);
+      }
+      // The revision just read may predate the readers that were added during the read, so read it again.
+    } while (this.#ahead.length > 0);
+    this.#endVerification();
   }
 
   #endVerification(): void {

@@ -40,10 +40,10 @@ export async function withTimeout<T>(
 /** Returns the options for the next step of a call whose steps share one deadline. */
 export type TimeLeft = () => CallOptions;
 
-/** Starts the deadline of a call that has several steps. There is no default timeout. */
-export function timeLeft(clock: Clock, { timeout = Infinity, signal }: CallOptions): TimeLeft {
+/** Starts the deadline of a multi-step call. There is no default timeout. Each step gets at least `minMs`. */
+export function timeLeft(clock: Clock, { timeout = Infinity, signal }: CallOptions, minMs = -Infinity): TimeLeft {
   const deadlineAt = deadlineAfter(clock.now(), timeout);
-  return () => ({ timeout: deadlineAt - clock.now(), signal });
+  return () => ({ timeout: Math.max(minMs, deadlineAt - clock.now()), signal });
 }
 
 /** Resolves when `work` settles, after `timeout` or when `signal` aborts, whichever is first. Never rejects. */
@@ -119,11 +119,10 @@ export function pause(clock: Clock, ms: number, signal: AbortSignal | undefined)
 export async function pauseAfterConflict(
   { clock, random }: { readonly clock: Clock; readonly random: Random },
   attempts: number,
-  deadlineAt: number,
-  signal: AbortSignal | undefined,
+  { timeout = Infinity, signal }: CallOptions,
 ): Promise<void> {
   const pauseMs = backoffMs(attempts, random);
-  if (clock.now() + pauseMs >= deadlineAt) {
+  if (Math.max(1, pauseMs) >= timeout) {
     const detail = `the update conflicted with other writes ${attempts} times`;
     throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, attempts, detail });
   }

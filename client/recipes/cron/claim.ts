@@ -4,7 +4,7 @@
  * claim ID in `last`, so a lost response does not lose the slots.
  */
 import { cmp, type Condition, del, get, type LeaseLike, type Op, put } from '../../api/txn.js';
-import { commitWithRetries } from '../runtime/retry.js';
+import { commitWithRetries, isUnavailableOrBusy } from '../runtime/retry.js';
 import { type Random, randomId } from '../../lib/random.js';
 import type { KeyRange } from '../../wire/key-range.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -96,7 +96,7 @@ export class Claim {
       .txn()
       .if(cmp(run).value.equals(this.#record(attempt)))
       .then(put(run, this.#record(attempt, end)), del(keys.liveAt(attempt.slot)), ...old);
-    await commitWithRetries(ports, { signal, retriesWhenBusy: true }, txn);
+    await commitWithRetries(ports, { signal, retryIf: isUnavailableOrBusy }, txn);
   }
 
   /** Returns the ranges of the run records older than the newest `keep`. `settled` is the key of the ending run. */
@@ -134,7 +134,7 @@ export class Claim {
       .if(...conditions)
       .then(...ops)
       .else(get(keys.last));
-    const { ok, results } = await commitWithRetries(ports, { signal, retriesWhenBusy: true }, txn);
+    const { ok, results } = await commitWithRetries(ports, { signal, retryIf: isUnavailableOrBusy }, txn);
     return { ok, found: ok ? null : (results[0] ?? null) };
   }
 }

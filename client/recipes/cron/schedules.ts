@@ -1,7 +1,6 @@
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { withTimeout } from '../../calls/waiting.js';
-import { deadlineAfter } from '../../core/numbers.js';
+import { timeLeft, withTimeout } from '../../calls/waiting.js';
 import { checkOptionsByPolicy } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
@@ -107,8 +106,7 @@ export class Schedules {
     checkName(name);
     const { txn, memberTime, clock, timeoutMs } = this.#ports;
     const { signal, timeout = timeoutMs } = options;
-    const deadlineAt = deadlineAfter(clock.now(), timeout);
-    const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - clock.now()) });
+    const left = timeLeft(clock, { signal, timeout }, 1);
     const keys = new ScheduleKeys(name);
     let own = this.#open.get(name)?.registered;
     for (;;) {

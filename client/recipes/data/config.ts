@@ -10,7 +10,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, type QuorateError } from '../../core/quorate-error.js';
-import { commitWithRetries, withRetries } from '../runtime/retry.js';
+import { commitWithRetries, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { LiveView, type LiveViewPorts } from './live-view.js';
@@ -148,7 +148,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   async #read(key: string, at?: Revision): Promise<KeyValue | null> {
     const consistency = at === undefined ? 'linearizable' : { revision: at };
     try {
-      return await withRetries(this.#ports, { signal: this.signal, retriesWhenBusy: true }, (attempt) =>
+      return await withRetries(this.#ports, { signal: this.signal, retryIf: isUnavailableOrBusy }, (attempt) =>
         this.#ports.kv.get(key, { consistency, ...attempt }),
       );
     } catch (error) {

@@ -8,7 +8,7 @@ import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-name
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
-import { withRetries } from '../runtime/retry.js';
+import { isTransient, withRetries } from '../runtime/retry.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { assert } from '../../lib/assert.js';
 import { bufferFrom } from '../../wire/bytes.js';
@@ -71,7 +71,7 @@ export async function runOnce<Result>(
     const guarded = ports.txn().require(grant).if(cmp(key).absent());
     const store = guarded.then(put(key, result, { ttl })).else(get(key));
     // This is retried for as long as the lock is held. The condition makes a retry harmless.
-    const { ok, results } = await withRetries(ports, { retriesAll: true }, (attempt, isRepeated) => {
+    const { ok, results } = await withRetries(ports, { retryIf: isTransient }, (attempt, isRepeated) => {
       isInDoubt = isRepeated;
       return store.commit(attempt);
     });

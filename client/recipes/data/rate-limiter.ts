@@ -9,7 +9,7 @@ import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
-import { withRetries } from '../runtime/retry.js';
+import { isTransient, withRetries } from '../runtime/retry.js';
 import type { Reservations, ReservingPorts } from './reservations.js';
 
 /** Options of `client.rateLimiter`. All clients of a name must use the same ones. */
@@ -135,7 +135,7 @@ export class RateLimiter {
     // Any response carries the member's time.
     if (memberTime() === undefined) await kv.get(this.#prefix, left());
     // Repeating an addition with an unknown outcome only wastes permits.
-    await withRetries(this.#ports, { ...left(), retriesAll: true }, async (attempt) => {
+    await withRetries(this.#ports, { ...left(), retryIf: isTransient }, async (attempt) => {
       const start = Math.floor(this.#memberTime() / this.#windowMs) * this.#windowMs;
       const before = this.#reserved.byName.get(this.#prefix);
       const kept = before?.start === start ? before : undefined;

@@ -2,9 +2,8 @@
 import { checkKey } from '../../api/requests.js';
 import { cmp, del, type Op, put, type PutOptions, TXN_PUT_OPTIONS } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { pauseAfterConflict, type TimeLeft, withTimeout } from '../../calls/waiting.js';
+import { pauseAfterConflict, type TimeLeft, timeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
-import { deadlineAfter } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
@@ -116,8 +115,7 @@ export async function transact<Result>(
 ): Promise<Result> {
   checkOptions('client.transact', options, CALL_OPTIONS, ['ttl', 'lease', 'revision', 'consistency']);
   const { signal, timeout = ports.timeoutMs } = options;
-  const deadlineAt = deadlineAfter(ports.clock.now(), timeout);
-  const left = (): CallOptions => ({ signal, timeout: Math.max(1, deadlineAt - ports.clock.now()) });
+  const left = timeLeft(ports.clock, { signal, timeout }, 1);
   for (let attempts = 1; ; attempts += 1) {
     const transaction = new Transaction(ports, left);
     try {
@@ -129,6 +127,6 @@ export async function transact<Result>(
     } catch (error) {
       if (!transaction.isCompacted) throw error;
     }
-    await pauseAfterConflict(ports, attempts, deadlineAt, signal);
+    await pauseAfterConflict(ports, attempts, left());
   }
 }

@@ -95,7 +95,8 @@ export class Barrier {
     return underSharedLease(this.#ports, { ttl, timeout, signal }, async (use, deadlineAt) => {
       try {
         const readyRevision = await underLease(use.lease, signal, async (either) => {
-          const left: TimeLeft = () => ({ timeout: deadlineAt - this.#ports.clock.now(), signal: either });
+          const { clock } = this.#ports;
+          const left = timeLeft(clock, { timeout: deadlineAt - clock.now(), signal: either });
           await this.#register(own, use, left);
           return this.#awaitGroup(own, count, left);
         });

@@ -14,7 +14,7 @@ import { type ReleasePorts, releaseAbandoned, release } from './release.js';
 import type { GrantTracer } from './grant-trace.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
-import { withRetries } from '../runtime/retry.js';
+import { isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
 
 /**
  * The state of a {@link Grant}, a held lock or semaphore permit.
@@ -318,7 +318,7 @@ export class Grant implements AsyncDisposable {
     while (!signal.aborted && name !== undefined) {
       try {
         const poll = grantAwait(attempt, name, change, 'lost');
-        await withRetries(ports, { signal, retriesWhenBusy: true }, (callOptions) =>
+        await withRetries(ports, { signal, retryIf: isUnavailableOrBusy }, (callOptions) =>
           ports.caller.call(poll, callOptions),
         );
       } catch (error) {

@@ -4,7 +4,7 @@ import { QuorateError } from '../../core/quorate-error.js';
 import { grantRelease } from '../../wire/grant-wire.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
 import { underLease } from '../runtime/under-lease.js';
-import { type RetryPorts, withRetries } from '../runtime/retry.js';
+import { isUnavailableOrBusy, type RetryPorts, withRetries } from '../runtime/retry.js';
 
 export interface ReleasePorts extends RetryPorts {
   readonly caller: Caller;
@@ -22,7 +22,7 @@ export function release(
   to = '',
 ): Promise<boolean> {
   return underLease(lease, options.signal, (signal) =>
-    withRetries(ports, { ...options, signal, retriesWhenBusy: true }, async (callOptions, isInDoubt) => {
+    withRetries(ports, { ...options, signal, retryIf: isUnavailableOrBusy }, async (callOptions, isInDoubt) => {
       if (lease.state === 'lost') throw new QuorateError('LEASE_LOST', { detail: `lease ${lease.id} has ended` });
       // If an earlier release request had an unknown outcome and this retry finds nothing to release, assume that the
       // earlier request released the lock.

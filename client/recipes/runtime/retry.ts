@@ -1,10 +1,9 @@
 /** Retries idempotent requests through an outage of any length. Each attempt has its own timeout. */
-import { pause } from '../../calls/waiting.js';
+import { retryLoop } from '../../calls/retry-loop.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { BACKOFF_CAP_MS, backoffMs } from '../../core/backoff.js';
 import type { ErrorCode } from '../../core/error-code.js';
-import { deadlineAfter } from '../../core/numbers.js';
-import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
+import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { Clock } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
 
@@ -17,10 +16,8 @@ export interface RetryPorts {
 type Send<Answer> = (options: CallOptions, isInDoubt: boolean) => Promise<Answer>;
 
 export interface RetryOptions extends CallOptions {
-  /** Also retries after TOO_MANY_WAITING, for background work that no caller would repeat. Default: false. */
-  readonly retriesWhenBusy?: boolean;
-  /** Also retries after every other retryable error, such as the loss of the lease of a `ttl`. Default: false. */
-  readonly retriesAll?: boolean;
+  /** Selects the errors to retry. Default: `isUnavailable`. */
+  readonly retryIf?: (error: QuorateError) => boolean;
 }
 
 /** Errors that replace the lost reply of a write. A new request gets a real reply. */
@@ -28,31 +25,35 @@ const REPLY_LOST: readonly ErrorCode[] = ['SEQUENCE_SETTLED', 'REPLY_TOO_OLD'];
 /** The timeout of one attempt. */
 const ATTEMPT_MS = 30_000;
 
+/** Also selects TOO_MANY_WAITING, for background work that no caller would repeat. */
+export function isUnavailableOrBusy(error: QuorateError): boolean {
+  return error.code === 'TOO_MANY_WAITING' || isUnavailable(error);
+}
+
+/** Selects every error after which a new request may succeed, such as the loss of the lease of a `ttl`. */
+export function isTransient(error: QuorateError): boolean {
+  return error.retryable || REPLY_LOST.includes(error.code) || isUnavailable(error);
+}
+
 /** Retries `send` until it succeeds. Rejects with a permanent error, CANCELED, or DEADLINE_EXCEEDED after `timeout`. */
-export async function withRetries<Answer>(
-  { clock, random }: RetryPorts,
-  { timeout = Infinity, signal, retriesWhenBusy = false, retriesAll = false }: RetryOptions,
+export function withRetries<Answer>(
+  ports: RetryPorts,
+  { timeout, signal, retryIf = isUnavailable }: RetryOptions,
   send: Send<Answer>,
 ): Promise<Answer> {
-  const deadlineAt = deadlineAfter(clock.now(), timeout);
+  const { clock, random } = ports;
   let isInDoubt = false;
-  for (let failures = 1; ; failures += 1) {
-    const sentAt = clock.now();
-    try {
-      return await send({ signal, timeout: Math.min(deadlineAt - sentAt, ATTEMPT_MS) }, isInDoubt);
-    } catch (error) {
-      const isTransient =
-        isUnavailable(error) ||
-        (retriesWhenBusy && isQuorateError(error, 'TOO_MANY_WAITING')) ||
-        (retriesAll && isQuorateError(error) && (error.retryable || REPLY_LOST.includes(error.code)));
-      if (!isTransient) throw error;
-      isInDoubt ||= error.outcome !== 'notApplied';
-      // No backoff is needed after an attempt that itself took as long as the maximum backoff.
-      const pauseMs = clock.now() - sentAt < BACKOFF_CAP_MS ? backoffMs(failures, random) : 0;
-      if (clock.now() + pauseMs >= deadlineAt) throw late(error, isInDoubt);
-      await pause(clock, pauseMs, signal);
-    }
-  }
+  let sentAt = 0;
+  const onRetry = (error: QuorateError, failures: number): number => {
+    isInDoubt ||= error.outcome !== 'notApplied';
+    // No backoff is needed after an attempt that itself took as long as the maximum backoff.
+    return clock.now() - sentAt < BACKOFF_CAP_MS ? backoffMs(failures, random) : 0;
+  };
+  const onTimeout = (cause: QuorateError): QuorateError => late(cause, isInDoubt);
+  return retryLoop(ports, { timeout, signal, retryIf, onRetry, onTimeout }, (deadlineAt) => {
+    sentAt = clock.now();
+    return send({ signal, timeout: Math.min(deadlineAt - sentAt, ATTEMPT_MS) }, isInDoubt);
+  });
 }
 
 /** Commits an idempotent transaction through `withRetries`. */

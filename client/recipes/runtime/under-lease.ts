@@ -1,10 +1,9 @@
 /** Runs work that is valid only while a lease is alive. */
 import type { Lease } from '../../api/lease.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { pause, withLinkedSignal } from '../../calls/waiting.js';
-import { backoffMs } from '../../core/backoff.js';
-import { deadlineAfter } from '../../core/numbers.js';
-import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
+import { retryLoop } from '../../calls/retry-loop.js';
+import { withLinkedSignal } from '../../calls/waiting.js';
+import { isQuorateError } from '../../core/quorate-error.js';
 import type { LeasePool, LeaseUse } from './lease-pool.js';
 import type { RetryPorts } from './retry.js';
 
@@ -37,24 +36,14 @@ export interface SharedLeaseOptions extends CallOptions {
  * with a new one. Rejects with DEADLINE_EXCEEDED after `timeout`. `work`, or the object that it returns, must call
  * `use.end`.
  */
-export async function underSharedLease<Result>(
-  { pool, clock, random }: SharedLeasePorts,
-  { ttl, grace, timeout = Infinity, signal }: SharedLeaseOptions,
+export function underSharedLease<Result>(
+  ports: SharedLeasePorts,
+  { ttl, grace, timeout, signal }: SharedLeaseOptions,
   work: (use: LeaseUse, deadlineAt: number) => Promise<Result>,
 ): Promise<Result> {
-  const deadlineAt = deadlineAfter(clock.now(), timeout);
-  for (let losses = 1; ; losses += 1) {
-    try {
-      return await work(await pool.take(ttl, deadlineAt - clock.now(), signal, grace), deadlineAt);
-    } catch (error) {
-      if (!isLoss(error)) throw error;
-      const pauseMs = backoffMs(losses, random);
-      if (clock.now() + pauseMs >= deadlineAt) {
-        throw new QuorateError('DEADLINE_EXCEEDED', { outcome: 'notApplied', retryable: true, cause: error });
-      }
-      await pause(clock, pauseMs, signal);
-    }
-  }
+  return retryLoop(ports, { timeout, signal, retryIf: isLoss }, async (deadlineAt) =>
+    work(await ports.pool.take(ttl, deadlineAt - ports.clock.now(), signal, grace), deadlineAt),
+  );
 }
 
 /** Returns whether a lease or a lock under it is lost, or may have expired while the machine was suspended. */

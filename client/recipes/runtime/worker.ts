@@ -2,13 +2,14 @@
 import type { Lease, Leases } from '../../api/lease.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
+import { retryLoop } from '../../calls/retry-loop.js';
 import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { RangeMirror, type RecipePorts } from './range-mirror.js';
-import { withRetries } from './retry.js';
+import { isTransient, withRetries } from './retry.js';
 import type { ActiveTerms } from './terms.js';
 import { isLoss } from './under-lease.js';
 import type { Logger } from '../../lib/logger.js';
@@ -212,7 +213,7 @@ function sendUntilDone<Result>(
   signal: AbortSignal,
   request: (options: CallOptions) => Promise<Result>,
 ): Promise<Result> {
-  return outlastAlarms(ports, name, signal, () => withRetries(ports, { signal, retriesAll: true }, request));
+  return outlastAlarms(ports, name, signal, () => withRetries(ports, { signal, retryIf: isTransient }, request));
 }
 
 async function outlastAlarms<Result>(
@@ -221,15 +222,15 @@ async function outlastAlarms<Result>(
   signal: AbortSignal,
   attempt: () => Promise<Result>,
 ): Promise<Result> {
-  for (;;) {
-    try {
-      return await attempt();
-    } catch (error) {
-      if (signal.aborted) throw signal.reason;
-      if (!isQuorateError(error, 'NO_SPACE') && !isQuorateError(error, 'CORRUPT')) throw error;
-      ports.logger.warn(`${name} waits for an alarm to be cleared: ${messageOf(error)}`);
-      await pause(ports.clock, ALARM_PAUSE_MS, signal).catch(() => undefined);
-    }
+  const retryIf = ({ code }: QuorateError): boolean => !signal.aborted && (code === 'NO_SPACE' || code === 'CORRUPT');
+  const onRetry = ({ message }: QuorateError): number => {
+    ports.logger.warn(`${name} waits for an alarm to be cleared: ${message}`);
+    return ALARM_PAUSE_MS;
+  };
+  try {
+    return await retryLoop(ports, { signal, retryIf, onRetry }, () => attempt());
+  } catch (error) {
+    throw signal.aborted ? signal.reason : error;
   }
 }
 
