@@ -28,7 +28,7 @@ import { drainRuns } from './recipes/locks/run-under.js';
 import { RwLock } from './recipes/locks/rw-lock.js';
 import { Semaphore } from './recipes/locks/semaphore.js';
 import { backoffMs } from './core/backoff.js';
-import { checkOptionsByPolicy, type OptionPolicy } from './core/option-names.js';
+import { checkOptions, type OptionPolicy } from './core/option-names.js';
 import type { Clock } from './lib/clock.js';
 import type { Random } from './lib/random.js';
 import type { KeyRange } from './wire/key-range.js';
@@ -191,13 +191,13 @@ export class Client implements AsyncDisposable {
 
   /** Returns a read-write lock, which admits many readers or one writer. */
   rwLock(name: string): RwLock {
-    checkOptionsByPolicy(this.#parts, 'client.rwLock', arguments[1], {});
+    checkOptions(this.#parts, 'client.rwLock', arguments[1], {});
     return new RwLock(this.#grants, this.#nameOf('rwLock', name));
   }
 
   /** Returns a counting semaphore. Every client must use the same `permits` for a name. */
   semaphore(name: string, options: { readonly permits: number }): Semaphore {
-    checkOptionsByPolicy(this.#parts, 'client.semaphore', options, { permits: true });
+    checkOptions(this.#parts, 'client.semaphore', options, { permits: true });
     return new Semaphore(this.#grants, this.#nameOf('semaphore', name), options.permits);
   }
 
@@ -213,7 +213,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns a leader election, in which one candidate leads at a time. */
   election(name: string): Election {
-    checkOptionsByPolicy(this.#parts, 'client.election', arguments[1], {});
+    checkOptions(this.#parts, 'client.election', arguments[1], {});
     const stored = this.#nameOf('election', name);
     return new Election(this.#grants, stored, () => new ObserveStream(stored, this.#parts.observe));
   }
@@ -292,7 +292,7 @@ export class Client implements AsyncDisposable {
 
   /** Returns the registry of a service, in which instances register and clients find them. Each name has one object. */
   registry(service: string): Registry {
-    checkOptionsByPolicy(this.#parts, 'client.registry', arguments[1], {});
+    checkOptions(this.#parts, 'client.registry', arguments[1], {});
     const known = this.#registries.get(service);
     if (known !== undefined) return known;
     if (this.#registries.size >= REGISTRIES_MAX)
@@ -322,7 +322,7 @@ export class Client implements AsyncDisposable {
   /** Watches a key or range, and resumes after reconnects. Iterating starts the watch, and leaving the loop ends it. */
   watch(range: KeyRange, options: WatchOptions = {}): Watch {
     this.#parts.requests.checkWatched(range);
-    checkOptionsByPolicy(this.#parts, 'client.watch', options, WATCH_OPTIONS);
+    checkOptions(this.#parts, 'client.watch', options, WATCH_OPTIONS);
     return new Watch(range, options, this.#watchPorts);
   }
 
@@ -331,13 +331,13 @@ export class Client implements AsyncDisposable {
     prefix: string,
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
-    checkOptionsByPolicy(this.#parts, 'client.keyspace', options, { value: true, key: true, codec: true });
+    checkOptions(this.#parts, 'client.keyspace', options, { value: true, key: true, codec: true });
     return new Keyspace(this.kv, this.#recipePorts.watch, prefix, options);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */
   status(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Status> {
-    checkOptionsByPolicy(this.#parts, 'client.status', options, { signal: true });
+    checkOptions(this.#parts, 'client.status', options, { signal: true });
     return this.#parts.board.listen(options.signal);
   }
 

@@ -42,7 +42,7 @@ import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.j
 import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { checkOptions, checkOptionsByPolicy } from './core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, rejectUnshared } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
@@ -168,7 +168,7 @@ export function createAdmin(
   target?: string | readonly string[] | InProcessServer,
   options: AdminOptions = {},
 ): AdminClient {
-  checkOptions('createAdmin', options, ADMIN_OPTIONS, ['signal']);
+  checkOptions(DEFAULT_POLICY, 'createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
   if (target === undefined) {
     const { endpoints, ...settings } = environmentSettings(process.env, textOf);
     return createAdmin(endpoints, { ...settings, ...options });
@@ -243,9 +243,9 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
   const { addresses, isSecure } = parseEndpoints(endpoints);
   const tls = tlsOf(options.tls ?? isSecure);
   const policy = { logger, strictOptions: options.strictOptions };
-  checkOptionsByPolicy(policy, 'connect', options, CONNECT_OPTIONS);
-  checkOptionsByPolicy(policy, 'auth', options.auth, AUTH_OPTIONS);
-  checkOptionsByPolicy(policy, 'tls', options.tls, TLS_OPTIONS);
+  checkOptions(policy, 'connect', options, CONNECT_OPTIONS);
+  checkOptions(policy, 'auth', options.auth, AUTH_OPTIONS);
+  checkOptions(policy, 'tls', options.tls, TLS_OPTIONS);
   for (const warning of tlsWarnings(options.tls, isSecure)) if (warning !== undefined) logger.warn(warning);
   const transport = options.transport ?? new GrpcTransport(tls, proxyOf(options.proxy), logger);
   const connections = new Connections(transport);

@@ -1,7 +1,7 @@
 /** The test cluster: creates its members and clients, and applies faults to them. api.ts documents each method. */
 import { loadServices } from '../client/admin/services.js';
 import { checkInteger, invalid } from '../client/core/numbers.js';
-import { checkOptionsStrictly, type NamesOf } from '../client/core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
 import { invalidArgument, messageOf } from '../client/core/quorate-error.js';
 import { loadParser } from '../client/recipes/cron/rule-parser.js';
 import type { Client } from '../client/index.js';
@@ -76,7 +76,7 @@ export class VirtualCluster implements TestCluster {
 
   private constructor(options: TestClusterOptions) {
     if (typeof options !== 'object' || options === null) throw invalid('the options must be an object', options);
-    checkOptionsStrictly('testCluster', options, OPTIONS);
+    checkOptions(DEFAULT_POLICY, 'testCluster', options, OPTIONS, rejectAll);
     const { members = 3, seed = 1, startsAt = new Date(WALL_START), stallTimeout = STALL_MS } = options;
     checkInteger('members', members, 1, MEMBERS_MAX);
     checkInteger('seed', seed, 0);
@@ -158,7 +158,7 @@ export class VirtualCluster implements TestCluster {
     work: PromiseLike<Result>,
     options: { readonly timeLimit?: number } = {},
   ): Promise<Result> {
-    checkOptionsStrictly('cluster.advanceUntil', options, { timeLimit: true });
+    checkOptions(DEFAULT_POLICY, 'cluster.advanceUntil', options, { timeLimit: true }, rejectAll);
     return this.scheduler.advanceUntil(
       checkedPromise(work),
       checkedSpan('timeLimit', options.timeLimit ?? TIME_LIMIT_MS),
@@ -212,7 +212,7 @@ export class VirtualCluster implements TestCluster {
   }
 
   dropNextReply(client: Client | string, options: { readonly isolateFor?: number } = {}): void {
-    checkOptionsStrictly('cluster.dropNextReply', options, { isolateFor: true });
+    checkOptions(DEFAULT_POLICY, 'cluster.dropNextReply', options, { isolateFor: true }, rejectAll);
     const isolateMs = checkedSpan('isolateFor', options.isolateFor ?? 0);
     const found = this.#find(client);
     if (found instanceof MemberHost) throw invalid('dropNextReply needs a client', found.name);
@@ -291,7 +291,7 @@ export class VirtualCluster implements TestCluster {
 
   #checkNewClient(method: string, name: string, options: TestClientOptions): void {
     this.scheduler.assertOpen();
-    checkOptionsStrictly(`cluster.${method}`, options, CLIENT_OPTIONS);
+    checkOptions(DEFAULT_POLICY, `cluster.${method}`, options, CLIENT_OPTIONS, rejectAll);
     if (typeof name !== 'string' || name === '') throw invalid('a client needs a name', name);
     const old = this.clients.get(name);
     const isLive = old !== undefined && !old.process.isEnded && old.client?.state !== 'closed';

@@ -1,6 +1,6 @@
 /** Runs a scenario once per seed, each time on a new test cluster with random faults. */
 import { checkInteger, invalid } from '../client/core/numbers.js';
-import { checkOptionsStrictly, type NamesOf } from '../client/core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../client/core/option-names.js';
 import type { Random } from '../server/lib/random.js';
 import type { ExploreOptions, FaultKind, TestCluster } from './api.js';
 import { checkedSpan, TIME_LIMIT_MS, VirtualCluster } from './cluster.js';
@@ -45,7 +45,7 @@ const FAULTS: Readonly<Record<FaultKind, Fault>> = {
 
 export async function runSeeds(options: ExploreOptions, scenario: (cluster: TestCluster) => unknown): Promise<void> {
   if (typeof options !== 'object' || options === null) throw invalid('the options must be an object', options);
-  checkOptionsStrictly('explore', options, OPTIONS);
+  checkOptions(DEFAULT_POLICY, 'explore', options, OPTIONS, rejectAll);
   if (typeof scenario !== 'function') throw invalid('the scenario must be a function', scenario);
   const { seeds, faults = Object.keys(FAULTS) as FaultKind[], timeLimit = TIME_LIMIT_MS, ...clusterOptions } = options;
   checkedSpan('timeLimit', timeLimit);

@@ -1,6 +1,6 @@
 import type { CallOptions } from '../calls/caller.js';
 import { checkInteger, invalid } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../core/option-names.js';
 import type { Stream } from '../transport/transport.js';
 import type { AdminCallOptions, AdminRpc } from './rpc.js';
 import { maintenanceService } from './services.js';
@@ -67,13 +67,19 @@ export class Maintenance {
 
   /** Makes the member at `endpoint` release unused disk space. Quorate works in the background; etcd blocks until done. */
   async defragment(endpoint: string, options: CallOptions = {}): Promise<void> {
-    checkOptions('admin.maintenance.defragment', options, CALL_OPTIONS);
+    checkOptions(this.#rpc.policy, 'admin.maintenance.defragment', options, CALL_OPTIONS, rejectUnshared());
     await this.#rpc.write(await maintenanceService(), 'defragment', {}, at(endpoint, options));
   }
 
   /** Hashes a member's key history up to `revision` (default: its latest). Throws COMPACTED or FUTURE_REVISION. */
   async hash(endpoint: string, options: CallOptions & { readonly revision?: number } = {}): Promise<HistoryHash> {
-    checkOptions('admin.maintenance.hash', options, { ...CALL_OPTIONS, revision: true });
+    checkOptions(
+      this.#rpc.policy,
+      'admin.maintenance.hash',
+      options,
+      { ...CALL_OPTIONS, revision: true },
+      rejectUnshared(),
+    );
     const { revision = 0 } = options;
     checkInteger('revision', revision, 0);
     const request = { revision: BigInt(revision) };

@@ -5,7 +5,7 @@ import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { givenAddressOf } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
-import { checkOptions } from '../core/option-names.js';
+import { checkOptions, type OptionPolicy, rejectUnshared } from '../core/option-names.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import { onAbort } from '../lib/on-abort.js';
 import type { CallStatus, Stream } from '../transport/transport.js';
@@ -42,7 +42,9 @@ export type UnaryRpc = <Name extends string, Service extends RpcService<Name>>(
   options?: AdminCallOptions,
 ) => Promise<{ readonly response: ResponseOf<Service['methods'][Name]>; readonly endpoint: string }>;
 
-export interface AdminRpcParts extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
+export interface AdminRpcParts
+  extends OptionPolicy,
+    Pick<CallerOptions, 'rotation' | 'connectionTo' | 'timeoutMs' | 'clock'> {
   /** Undefined for a client without credentials. */
   readonly authenticator: Authenticator | undefined;
   /** Aborted when the client is closed. */
@@ -77,6 +79,11 @@ export class AdminRpc {
   constructor(parts: AdminRpcParts) {
     this.#parts = parts;
     this.#needsLogin = parts.authenticator !== undefined && !('token' in parts.authenticator.metadata());
+  }
+
+  /** @internal */
+  get policy(): OptionPolicy {
+    return this.#parts;
   }
 
   /** Makes a call that changes nothing. Without `endpoint`, it retries transient failures until the timeout. */
@@ -124,7 +131,7 @@ export class AdminRpc {
   }
 
   #checked(options: AdminCallOptions): AdminCallOptions & { readonly deadlineAt: number } {
-    checkOptions('this admin call', options, ADMIN_CALL_OPTIONS);
+    checkOptions(this.#parts, 'this admin call', options, ADMIN_CALL_OPTIONS, rejectUnshared());
     const { signal, timeout = this.#parts.timeoutMs, endpoint: given } = options;
     if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw invalid('signal must be an AbortSignal', signal);

@@ -3,13 +3,12 @@ import { checkInteger } from '../core/numbers.js';
 import {
   CALL_OPTIONS,
   checkOptions,
-  checkOptionsByPolicy,
   hasLeaseRevision,
   losesDataInDelete,
   losesDataInPut,
   type NamesOf,
   type OptionFilter,
-  reportUnknownOptions,
+  rejectUnshared,
 } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -248,7 +247,7 @@ export class Kv {
    * ```
    */
   async add(key: Bytes, delta: number, options: AddOptions & CallOptions = NONE): Promise<AddResult> {
-    reportUnknownOptions(this.#ports, checkOptions('client.kv.add', options, KV_ADD_OPTIONS, MISLEADING_IN_ADD));
+    this.#checkOptions('add', options, KV_ADD_OPTIONS, rejectUnshared(MISLEADING_IN_ADD));
     const { signal, timeout = this.#ports.timeoutMs } = options;
     const left = timeLeft(this.#ports.clock, { signal, timeout });
     try {
@@ -298,7 +297,7 @@ export class Kv {
     next: Bytes,
     options: LeaseOptions & CallOptions = {},
   ): Promise<SwapResult> {
-    checkOptionsByPolicy(this.#ports, 'client.kv.compareAndSwap', options, SWAP_OPTIONS);
+    checkOptions(this.#ports, 'client.kv.compareAndSwap', options, SWAP_OPTIONS);
     const { ok, revision, results } = await new Txn(this.#ports)
       .if(conditionOf(key, expected))
       .then(new Op<PutResult>({ kind: 'put', key, value: next, options: putFields(options) }, ttlOf(options)))
@@ -325,7 +324,7 @@ export class Kv {
     change: (current: KeyValue | null) => Bytes | undefined | Promise<Bytes | undefined>,
     options: LeaseOptions & CallOptions = {},
   ): Promise<UpdateResult> {
-    checkOptionsByPolicy(this.#ports, 'client.kv.update', options, SWAP_OPTIONS);
+    checkOptions(this.#ports, 'client.kv.update', options, SWAP_OPTIONS);
     const { lease, keepLease = lease === undefined && ttlOf(options) === undefined } = options;
     if (keepLease && lease !== undefined) throw new QuorateError('LEASE_PROVIDED');
     // A key that does not exist, for example because its lease has expired, has no lease to keep.
@@ -378,7 +377,7 @@ export class Kv {
     isRejected?: OptionFilter,
   ): void {
     if (options === NONE) return;
-    checkOptionsByPolicy(this.#ports, `client.kv.${method}`, options, known, isRejected);
+    checkOptions(this.#ports, `client.kv.${method}`, options, known, isRejected);
   }
 
   /** Builds and sends a request. A validation error from `make` becomes a rejection instead of a synchronous throw. */

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { type DisconnectOptions, graceOf } from '../core/disconnect-options.js';
 import type { LeaseId, Revision } from '../core/ids.js';
 import { checkMs } from '../core/numbers.js';
-import { CALL_OPTIONS, checkOptionsByPolicy, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, LEASE_REVISION, type OptionPolicy } from '../core/option-names.js';
 import { type LeaseState, momentOf } from '../core/lease-deadline.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Caller, CallOptions } from '../calls/caller.js';
@@ -164,7 +164,7 @@ export class Leases {
    * ```
    */
   async grant({ ttl, releaseOnDisconnect, ...options }: GrantOptions): Promise<Lease> {
-    checkOptionsByPolicy(this.#ports, 'client.lease.grant', options, {
+    checkOptions(this.#ports, 'client.lease.grant', options, {
       ttl: true,
       releaseOnDisconnect: true,
       ...CALL_OPTIONS,
@@ -200,7 +200,7 @@ export class Leases {
       graceMs,
       verify: () => this.#keeper.verify(kept),
       revoke: async (revokeOptions) => {
-        checkOptionsByPolicy(this.#ports, 'lease.revoke', revokeOptions, CALL_OPTIONS);
+        checkOptions(this.#ports, 'lease.revoke', revokeOptions, CALL_OPTIONS);
         this.#keeper.release(kept);
         this.#held.delete(lease);
         ended.abort(lost(id));
@@ -232,7 +232,7 @@ export class Leases {
 
   /** Revokes any lease by its ID, which deletes its keys. Also resolves if the lease does not exist. */
   async revoke(id: LeaseId, options: CallOptions = {}): Promise<void> {
-    checkOptionsByPolicy(this.#ports, 'client.lease.revoke', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'client.lease.revoke', options, CALL_OPTIONS);
     try {
       await this.#caller.call(leaseRevoke(id), options);
     } catch (error) {
@@ -242,7 +242,7 @@ export class Leases {
 
   /** Returns the remaining time of any lease by its ID and, with `keys: true`, its attached keys. */
   async timeToLive(id: LeaseId, options: { readonly keys?: boolean } & CallOptions = {}): Promise<LeaseInfo> {
-    checkOptionsByPolicy(this.#ports, 'client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
+    checkOptions(this.#ports, 'client.lease.timeToLive', options, { keys: true, ...CALL_OPTIONS });
     const info = await this.#caller.call(leaseTimeToLive(this.#namespace, id, options.keys ?? false), options);
     return withJson(info, () => ({ ...info, keys: info.keys.map(printedBytes) }));
   }

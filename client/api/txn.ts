@@ -3,13 +3,13 @@ import { checkInteger, invalid } from '../core/numbers.js';
 import {
   CALL_OPTIONS,
   checkOptions,
-  checkOptionsByPolicy,
   findUnknownOptions,
   hasLeaseRevision,
   losesDataInDelete,
   losesDataInPut,
   MISLEADING_IN_WRITES,
   type NamesOf,
+  rejectUnshared,
   reportUnknownOptions,
   type UnknownOption,
 } from '../core/option-names.js';
@@ -138,8 +138,8 @@ export const MISLEADING_IN_ADD: readonly string[] = [...MISLEADING_IN_WRITES, 'l
  * ```
  */
 export function add(key: Bytes, delta: number, options: AddOptions = {}): Op<AddResult> {
-  checkOptions('add', options, ADD_OPTIONS, MISLEADING_IN_ADD);
-  return addition(key, delta, options, false);
+  const unknown = findUnknownOptions('add', options, ADD_OPTIONS, rejectUnshared(MISLEADING_IN_ADD));
+  return withUnknown(unknown, addition(key, delta, options, false));
 }
 
 export function addition(key: Bytes, delta: number, options: AddOptions, reportBounds: boolean): Op<AddResult> {
@@ -153,10 +153,14 @@ export function addition(key: Bytes, delta: number, options: AddOptions, reportB
 /** Options of an append. */
 export type AppendOptions = Pick<PutOptions, 'lease' | 'ttl'>;
 
+export const APPEND_OPTIONS: NamesOf<AppendOptions> = { lease: true, ttl: true };
+export const REJECTED_IN_APPEND = rejectUnshared([...MISLEADING_IN_WRITES, 'keepLease', 'prevKv']);
+
 /** Returns an operation that writes `value` under a new key that starts with `prefix`. See {@link Kv.append}. */
 export function append(prefix: Bytes, value: Bytes, options: AppendOptions = {}): Op<AppendResult> {
-  checkOptions('append', options, { lease: true, ttl: true }, [...MISLEADING_IN_WRITES, 'keepLease', 'prevKv']);
-  return new Op({ kind: 'append', key: prefix, value, options: { lease: leaseIdOf(options.lease) } }, ttlOf(options));
+  const unknown = findUnknownOptions('append', options, APPEND_OPTIONS, REJECTED_IN_APPEND);
+  const fields = { lease: leaseIdOf(options.lease) };
+  return withUnknown(unknown, new Op({ kind: 'append', key: prefix, value, options: fields }, ttlOf(options)));
 }
 
 /** Options of a range read in a transaction. */
@@ -350,7 +354,7 @@ export class Txn<Then extends Ops = readonly [], Else extends Ops = readonly []>
 
   /** Sends the transaction. Rejects with FENCED, GRANT_LOST, DUPLICATE_KEY or TOO_MANY_OPS, among other codes. */
   async commit(options: CallOptions = {}): Promise<TxnResult<Then, Else>> {
-    checkOptionsByPolicy(this.#ports, 'txn.commit', options, CALL_OPTIONS, losesDataInPut);
+    checkOptions(this.#ports, 'txn.commit', options, CALL_OPTIONS, losesDataInPut);
     const { required, conditions, success, failure } = this.#parts;
     for (const op of [...success, ...failure]) reportUnknownOptions(this.#ports, op.unknownOptions ?? []);
     for (const grant of required) grant.assertHeld();

@@ -1,6 +1,6 @@
 /** The option `releaseOnDisconnect`, which leases, locks and workers share. */
 import { checkInteger, invalid } from './numbers.js';
-import { checkOptionsStrictly } from './option-names.js';
+import { checkOptions, DEFAULT_POLICY, rejectAll } from './option-names.js';
 
 /** The option that ends a lease soon after its process has died. */
 export interface DisconnectOptions {
@@ -22,7 +22,7 @@ export function graceOf({ releaseOnDisconnect: option }: DisconnectOptions): num
   if (option === true) return GRACE_MS;
   if (typeof option !== 'object' || option === null)
     throw invalid('releaseOnDisconnect must be a boolean or { grace }', option);
-  checkOptionsStrictly('releaseOnDisconnect', option, { grace: true });
+  checkOptions(DEFAULT_POLICY, 'releaseOnDisconnect', option, { grace: true }, rejectAll);
   checkInteger('releaseOnDisconnect.grace, in milliseconds,', option.grace, GRACE_MS_MIN, GRACE_MS_MAX);
   return option.grace;
 }

@@ -1,5 +1,5 @@
 /** Detects unknown options at run time, such as typos. TypeScript only catches them in object literals. */
-import { type Logger, warnOnce } from '../lib/logger.js';
+import { createWarningLogger, type Logger, warnOnce } from '../lib/logger.js';
 import { invalidArgument } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
@@ -10,6 +10,9 @@ export interface OptionPolicy {
   readonly logger: Logger;
   readonly strictOptions?: boolean | undefined;
 }
+
+/** The policy of code that has no client, such as a decorator. It emits process warnings. */
+export const DEFAULT_POLICY: OptionPolicy = { logger: createWarningLogger() };
 
 /** The property in which a lease repeats its `revision`. It survives object spread, so copies are recognized too. */
 export const LEASE_REVISION = Symbol.for('@quorate/client/lease-revision');
@@ -26,7 +29,7 @@ export function hasLeaseRevision(options: {
 }
 
 /**
- * Options that `checkOptions` tolerates in any method, because programs often pass one options object to
+ * Options that `rejectUnshared` leaves to the policy, because programs often pass one options object to
  * several calls. A method still rejects those that it would be misleading to ignore, such as `revision` on a put.
  */
 const SHARED_OPTIONS: ReadonlySet<string> = new Set([
@@ -49,6 +52,14 @@ const SHARED_OPTIONS: ReadonlySet<string> = new Set([
 ]);
 
 export type OptionFilter = (name: string, given: object) => boolean;
+
+/** Rejects every unknown option. New methods use this filter. */
+export const rejectAll: OptionFilter = () => true;
+
+/** Rejects unknown options, except the SHARED_OPTIONS that are not `misleading`. */
+export function rejectUnshared(misleading: readonly string[] = []): OptionFilter {
+  return (name) => !SHARED_OPTIONS.has(name) || misleading.includes(name);
+}
 
 /** Ignoring `revision` would overwrite a value that the caller expects a condition to protect. */
 export const losesDataInPut: OptionFilter = (name, given) => name === 'revision' && !hasLeaseRevision(given);
@@ -100,24 +111,18 @@ export function reportUnknownOptions(policy: OptionPolicy, options: readonly Unk
   }
 }
 
-/** Finds and reports unknown options. For methods that accepted them in any release, and so must keep accepting them. */
-export function checkOptionsByPolicy(policy: OptionPolicy, ...search: Parameters<typeof findUnknownOptions>): void {
-  reportUnknownOptions(policy, findUnknownOptions(...search));
-}
-
-/** Throws INVALID_ARGUMENT for an unknown option. Tolerates and returns the SHARED_OPTIONS that are not `misleading`. */
+/**
+ * Checks the option names in `given`. An unknown option that `isRejected` selects throws INVALID_ARGUMENT, and `policy`
+ * reports the others. A method must not reject an option that it accepted in a release.
+ */
 export function checkOptions(
+  policy: OptionPolicy,
   method: string,
   given: unknown,
   known: Known,
-  misleading: readonly string[] = [],
-): readonly UnknownOption[] {
-  return findUnknownOptions(method, given, known, (name) => !SHARED_OPTIONS.has(name) || misleading.includes(name));
-}
-
-/** Like `checkOptions`, but tolerates no shared option. */
-export function checkOptionsStrictly(method: string, given: unknown, known: Known): void {
-  findUnknownOptions(method, given, known, () => true);
+  isRejected?: OptionFilter,
+): void {
+  reportUnknownOptions(policy, findUnknownOptions(method, given, known, isRejected));
 }
 
 function describe({ method, name, known }: UnknownOption, verb: string): string {

@@ -8,7 +8,7 @@ import { ttlOf } from '../../api/txn.js';
 import { waitAtMost } from '../../calls/waiting.js';
 import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import { createDeferred } from '../../lib/deferred.js';
 import { callerOf, digestOf, HttpError, routeOf, setRetryAfter, unavailable } from './http.js';
@@ -88,7 +88,7 @@ export function addIdempotency(client: Client, route: RouteOptions, options: Ide
 }
 
 function settingsFrom(options: IdempotencyOptions): Required<IdempotencyOptions> {
-  checkOptionsStrictly('idempotency', options, IDEMPOTENCY_OPTIONS);
+  checkOptions(DEFAULT_POLICY, 'idempotency', options, IDEMPOTENCY_OPTIONS, rejectAll);
   if (typeof options?.scope !== 'function') {
     throw invalid('idempotency.scope must be a function that identifies the caller of a request', options?.scope);
   }

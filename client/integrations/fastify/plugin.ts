@@ -2,7 +2,7 @@ import type { FastifyBaseLogger, FastifyInstance, FastifyPluginAsync, RouteOptio
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import type { Client } from '../../client.js';
 import { invalid } from '../../core/numbers.js';
-import { checkOptionsStrictly } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, propertyOf, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import { addIdempotency, type IdempotencyOptions } from './idempotency.js';
@@ -43,7 +43,7 @@ export const fastifyQuorate: FastifyPluginAsync<FastifyQuorateOptions> = Object.
 });
 
 async function register(app: FastifyInstance, options: FastifyQuorateOptions): Promise<void> {
-  checkOptionsStrictly('fastifyQuorate', options, { ...SOURCE_OPTIONS, readiness: true });
+  checkOptions(DEFAULT_POLICY, 'fastifyQuorate', options, { ...SOURCE_OPTIONS, readiness: true }, rejectAll);
   const { readiness, ...source } = options;
   if (readiness !== undefined && !(typeof readiness === 'string' && readiness.startsWith('/'))) {
     throw invalid("readiness must be a path such as '/ready'", readiness);
@@ -74,7 +74,7 @@ function applyConfig(client: Client, route: RouteOptions): void {
   if (config === undefined) return;
   try {
     if (typeof config !== 'object' || config === null) throw invalid('config.quorate must be an object', config);
-    checkOptionsStrictly('config.quorate', config, { idempotency: true, rateLimit: true });
+    checkOptions(DEFAULT_POLICY, 'config.quorate', config, { idempotency: true, rateLimit: true }, rejectAll);
     if (!client.isExactlyOnce)
       throw new QuorateError('UNSUPPORTED', { detail: 'config.quorate does not work on etcd' });
     if (config.rateLimit !== undefined) addRateLimit(client, route, config.rateLimit);

@@ -1,7 +1,7 @@
 import type { FastifyReply, FastifyRequest, RouteOptions } from 'fastify';
 import type { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import type { RateDecision, RateLimiterOptions } from '../../recipes/data/rate-limiter.js';
 import { callerOf, digestOf, HttpError, routeOf, setRetryAfter, unavailable } from './http.js';
 
@@ -30,7 +30,7 @@ const RATE_LIMIT_OPTIONS: NamesOf<RateLimitOptions> = {
 /** Adds the rate limit as the route's last `preHandler` hook. */
 export function addRateLimit(client: Client, route: RouteOptions, options: RateLimitOptions): void {
   if (typeof options !== 'object' || options === null) throw invalid('rateLimit needs { limit, window }', options);
-  checkOptionsStrictly('rateLimit', options, RATE_LIMIT_OPTIONS);
+  checkOptions(DEFAULT_POLICY, 'rateLimit', options, RATE_LIMIT_OPTIONS, rejectAll);
   const { limit, window, name, timeout = TIMEOUT_MS, whenUnavailable = 'reject' } = options;
   const { scope = (request: FastifyRequest): string => request.ip } = options;
   // Creating a limiter validates `limit` and `window`, and sends nothing.

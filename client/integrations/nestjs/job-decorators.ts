@@ -1,7 +1,7 @@
 /** Decorators that mark a method as a background job. They only record metadata, which jobs.ts reads at startup. */
 import { graceOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { CronRun } from '../../recipes/cron/run.js';
 import { CRON_OPTIONS, type CronOptions } from '../../recipes/cron/spec.js';
@@ -47,7 +47,7 @@ const LEADER_ONLY_OPTIONS: NamesOf<LeaderOnlyOptions> = {
  */
 export function ClusterCron(name: string, options: CronOptions): JobDecorator<CronRun> {
   if (typeof options !== 'object' || options === null) throw invalid('@ClusterCron needs { rule, timezone }', options);
-  checkOptionsStrictly('@ClusterCron', options, CRON_OPTIONS);
+  checkOptions(DEFAULT_POLICY, '@ClusterCron', options, CRON_OPTIONS, rejectAll);
   return marker({ decorator: '@ClusterCron', name, options });
 }
 
@@ -65,7 +65,7 @@ export function ClusterCron(name: string, options: CronOptions): JobDecorator<Cr
  * ```
  */
 export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): JobDecorator<Term> {
-  checkOptionsStrictly('@LeaderOnly', options, LEADER_ONLY_OPTIONS);
+  checkOptions(DEFAULT_POLICY, '@LeaderOnly', options, LEADER_ONLY_OPTIONS, rejectAll);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);
   graceOf(options);
   return marker({ decorator: '@LeaderOnly', name, options });

@@ -4,7 +4,7 @@ import { ModulesContainer } from '@nestjs/core';
 import { clientFrom, type ClientSource, SOURCE_OPTIONS } from '../client-source.js';
 import { Client } from '../../client.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptionsStrictly } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { Logger } from '../../lib/logger.js';
 import { QuorateHealthIndicator } from './health.js';
@@ -59,7 +59,13 @@ export class QuorateModule {
     if (!('IntrinsicException' in nest)) {
       throw new QuorateError('UNSUPPORTED', { detail: 'QuorateModule needs NestJS 11 or later' });
     }
-    checkOptionsStrictly('QuorateModule.forRootAsync', options, { imports: true, inject: true, useFactory: true });
+    checkOptions(
+      DEFAULT_POLICY,
+      'QuorateModule.forRootAsync',
+      options,
+      { imports: true, inject: true, useFactory: true },
+      rejectAll,
+    );
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory must be a function', options?.useFactory);
     const { imports = [], inject = [], useFactory } = options;
     return {
@@ -103,7 +109,7 @@ class Connection implements OnApplicationShutdown {
   constructor(options: QuorateModuleOptions) {
     if (typeof options !== 'object' || options === null)
       throw invalid('QuorateModule needs an options object', options);
-    checkOptionsStrictly('QuorateModule', options, { ...SOURCE_OPTIONS, shutdownTimeout: true });
+    checkOptions(DEFAULT_POLICY, 'QuorateModule', options, { ...SOURCE_OPTIONS, shutdownTimeout: true }, rejectAll);
     const { shutdownTimeout = SHUTDOWN_MS, ...source } = options;
     checkMs('shutdownTimeout', shutdownTimeout);
     this.shutdownTimeoutMs = shutdownTimeout;

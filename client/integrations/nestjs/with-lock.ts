@@ -3,7 +3,7 @@ import { CallContext } from '../../api/call-context.js';
 import { Client } from '../../client.js';
 import { graceOf } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument } from '../../core/quorate-error.js';
 import type { AcquireOptions } from '../../recipes/locks/acquire.js';
 import type { Grant } from '../../recipes/locks/grant.js';
@@ -51,7 +51,7 @@ export function WithLock(name: string | ((...args: never[]) => string), options:
   if (typeof name !== 'function' && (typeof name !== 'string' || name === '')) {
     throw invalid('@WithLock needs a name, or a function that returns one', name);
   }
-  checkOptionsStrictly('@WithLock', options, WITH_LOCK_OPTIONS);
+  checkOptions(DEFAULT_POLICY, '@WithLock', options, WITH_LOCK_OPTIONS, rejectAll);
   const { timeout = TIMEOUT_MS } = options;
   checkMs('timeout', timeout);
   if (options.ttl !== undefined) checkMs('ttl', options.ttl);

@@ -1,7 +1,7 @@
 import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, withTimeout } from '../../calls/waiting.js';
-import { checkOptionsByPolicy } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { RangeResult } from '../../wire/kv-responses.js';
 import { scheduleStateOf, newestRuns } from './schedule-state.js';
@@ -156,7 +156,7 @@ export class Schedules {
     const spec = specFrom({ ...given, rule: portableRule(given.rule, parse) });
     this.#warn(name, timezoneWarning(spec.timezone));
     if (options.dayFields === undefined) this.#warn(name, dayFieldsWarning(spec.rule));
-    checkOptionsByPolicy(this.#ports, 'client.cron', options, CRON_OPTIONS);
+    checkOptions(this.#ports, 'client.cron', options, CRON_OPTIONS);
     const old = replace ? this.#open.get(name) : undefined;
     if (old !== undefined) {
       this.#replaced.add(old);

@@ -8,7 +8,7 @@ import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js'
 import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { type Revision, revision } from '../../core/ids.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, type QuorateError } from '../../core/quorate-error.js';
 import { commitWithRetries, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
 import { bufferFrom } from '../../wire/bytes.js';
@@ -69,7 +69,7 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   constructor(ports: ConfigPorts, key: string, schema: StandardSchema<unknown, Value>, options: ConfigOptions<Value>) {
     if (typeof key !== 'string') throw invalidArgument('the key of a config must be a string');
     super(ports, key, `the config ${JSON.stringify(key)}`);
-    checkOptions('client.config', options, CONFIG_OPTIONS, ['ttl', 'revision', 'from']);
+    checkOptions(ports, 'client.config', options, CONFIG_OPTIONS, rejectUnshared(['ttl', 'revision', 'from']));
     checkSchema('schema', schema);
     if (!Object.hasOwn(options ?? {}, 'default')) throw invalidArgument('client.config needs the option default');
     this.#ports = ports;

@@ -4,7 +4,7 @@ import { READ_OPTIONS, type ReadOptions } from '../../api/kv.js';
 import type { AddOptions } from '../../api/txn.js';
 import type { Watch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
-import { checkOptions } from '../../core/option-names.js';
+import { checkOptions, rejectUnshared } from '../../core/option-names.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { AddResult } from '../../wire/txn-wire.js';
@@ -18,11 +18,11 @@ import type { AddResult } from '../../wire/txn-wire.js';
  * ```
  */
 export class Counter {
-  readonly #ports: Pick<RecipePorts, 'kv' | 'watch'>;
+  readonly #ports: RecipePorts;
   readonly #key: string;
 
   /** @internal */
-  constructor(ports: Pick<RecipePorts, 'kv' | 'watch'>, key: string) {
+  constructor(ports: RecipePorts, key: string) {
     this.#ports = ports;
     this.#key = key;
   }
@@ -34,13 +34,13 @@ export class Counter {
 
   /** Returns the value. Rejects with NOT_AN_INTEGER if the counter's key was overwritten with something else. */
   async get(options: ReadOptions = {}): Promise<number> {
-    checkOptions('counter.get', options, READ_OPTIONS);
+    checkOptions(this.#ports, 'counter.get', options, READ_OPTIONS, rejectUnshared());
     return integerIn(await this.#ports.kv.get(this.#key, options));
   }
 
   /** Yields the current value, and then each change. Changes that arrive together yield only the newest value. */
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<number> {
-    checkOptions('counter.watch', options, { signal: true }, ['from', 'timeout']);
+    checkOptions(this.#ports, 'counter.watch', options, { signal: true }, rejectUnshared(['from', 'timeout']));
     const { signal } = options;
     const watch = this.#ports.watch(this.#key, { initial: true, ...(signal && { signal }) });
     return closableIterator(valuesOf(watch), () => watch.close());

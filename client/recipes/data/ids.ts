@@ -1,7 +1,7 @@
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { withRetries } from '../runtime/retry.js';
 import type { Reservations, ReservingPorts } from './reservations.js';
 
@@ -36,7 +36,7 @@ export class Ids {
 
   /** @internal */
   constructor(ports: ReservingPorts, blocks: Reservations<IdBlock>, key: string, options: IdsOptions) {
-    checkOptions('client.ids', options, { block: true }, ['ttl', 'lease']);
+    checkOptions(ports, 'client.ids', options, { block: true }, rejectUnshared(['ttl', 'lease']));
     const { block = BLOCK } = options;
     checkInteger('block', block, 1, BLOCK_MAX);
     this.#ports = ports;
@@ -47,7 +47,7 @@ export class Ids {
 
   /** Returns the next ID. It needs the cluster only when a block is used up, and then has the client's timeout. */
   async next(options: CallOptions = {}): Promise<number> {
-    checkOptions('ids.next', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'ids.next', options, CALL_OPTIONS, rejectUnshared());
     const id = this.#take();
     if (id !== undefined) return id;
     const { clock, timeoutMs } = this.#ports;

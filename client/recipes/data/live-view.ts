@@ -4,16 +4,15 @@ import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
+import type { OptionPolicy } from '../../core/option-names.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
 import type { RetryPorts } from '../runtime/retry.js';
 import { createDeferred } from '../../lib/deferred.js';
-import type { Logger } from '../../lib/logger.js';
 import type { KeyRange } from '../../wire/key-range.js';
 
-export interface LiveViewPorts extends RetryPorts {
+export interface LiveViewPorts extends RetryPorts, OptionPolicy {
   readonly kv: Kv;
   readonly watch: OpenWatch;
-  readonly logger: Logger;
 }
 
 /** Local state that follows keys in the cluster. Reading it never waits, and it stays readable after it has ended. */

@@ -6,7 +6,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, withLinkedSignal, withTimeout } from '../../calls/waiting.js';
 import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { createDeferred } from '../../lib/deferred.js';
 import { bufferFrom } from '../../wire/bytes.js';
@@ -85,7 +85,13 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
   constructor(ports: LiveViewPorts, prefix: string, options: MirrorOptions<Value>) {
     if (typeof prefix !== 'string') throw invalidArgument('the prefix of a mirror must be a string');
     super(ports, { prefix }, `the mirror of ${JSON.stringify(prefix)}`);
-    checkOptions('client.mirror', options, MIRROR_OPTIONS, ['limit', 'from', 'revision', 'keysOnly', 'consistency']);
+    checkOptions(
+      ports,
+      'client.mirror',
+      options,
+      MIRROR_OPTIONS,
+      rejectUnshared(['limit', 'from', 'revision', 'keysOnly', 'consistency']),
+    );
     checkSchema('value', options?.value);
     const { value, codec, maxKeys = KEYS_MAX, maxBytes = BYTES_MAX } = options;
     checkInteger('maxKeys', maxKeys, 1);
@@ -133,7 +139,7 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
    * default timeout. Rejects with the reason of `signal` if the mirror ends first.
    */
   async waitFor(revision: number, options: CallOptions = {}): Promise<void> {
-    checkOptions('mirror.waitFor', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'mirror.waitFor', options, CALL_OPTIONS, rejectUnshared());
     checkInteger('revision', revision, 0);
     const { clock } = this.#ports;
     try {

@@ -4,7 +4,7 @@ import { cmp, get, put, ttlOf } from '../../api/txn.js';
 import { checkSchema, type Codec, json, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
@@ -50,7 +50,7 @@ export async function runOnce<Result>(
   run: OnceFunction<Result>,
   options: OnceOptions<Result>,
 ): Promise<Result> {
-  checkOptions('client.once', options, ONCE_OPTIONS, ['lease']);
+  checkOptions(ports, 'client.once', options, ONCE_OPTIONS, rejectUnshared(['lease']));
   if (typeof run !== 'function') throw invalidArgument('client.once needs a function to run');
   const { value: schema = anyValue<Result>(), codec = jsonOrUndefined, lockTtl, signal } = options;
   checkSchema('value', schema);

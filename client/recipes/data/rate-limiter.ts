@@ -7,7 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { pause, timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { elapsedAtMost, type Moment, momentOf } from '../../core/lease-deadline.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, rejectUnshared } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { isTransient, withRetries } from '../runtime/retry.js';
 import type { Reservations, ReservingPorts } from './reservations.js';
@@ -72,7 +72,7 @@ export class RateLimiter {
 
   /** @internal */
   constructor(ports: RateLimiterPorts, reserved: Reservations<Permits>, key: string, options: RateLimiterOptions) {
-    checkOptions('client.rateLimiter', options, { limit: true, window: true });
+    checkOptions(ports, 'client.rateLimiter', options, { limit: true, window: true }, rejectUnshared());
     checkInteger('limit', options?.limit, 1, LIMIT_MAX);
     checkInteger('window', options.window, WINDOW_MS_MIN, WINDOW_MS_MAX);
     if (!ports.isExactlyOnce) {
@@ -92,7 +92,13 @@ export class RateLimiter {
    * with DEADLINE_EXCEEDED if it needs the cluster and cannot reach it within the timeout.
    */
   async take(permits = 1, options: CallOptions = {}): Promise<RateDecision> {
-    checkOptions('rateLimiter.take', options, CALL_OPTIONS, ['permits', 'weight', 'count']);
+    checkOptions(
+      this.#ports,
+      'rateLimiter.take',
+      options,
+      CALL_OPTIONS,
+      rejectUnshared(['permits', 'weight', 'count']),
+    );
     checkInteger('permits', permits, 1, this.#limit);
     const local = this.#decide(permits);
     if (local !== undefined) return local;

@@ -9,7 +9,7 @@ const NAMES_MAX = 10_000;
 /** The calls that may wait for a reservation. It equals the client's limit of pending calls. */
 const WAITING_MAX = 65_536;
 
-export interface ReservingPorts extends Pick<RecipePorts, 'kv' | 'clock' | 'random'> {
+export interface ReservingPorts extends RecipePorts {
   readonly timeoutMs: number;
 }
 

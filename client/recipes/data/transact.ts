@@ -4,7 +4,7 @@ import { cmp, del, type Op, put, type PutOptions, TXN_PUT_OPTIONS } from '../../
 import type { CallOptions } from '../../calls/caller.js';
 import { pauseAfterConflict, type TimeLeft, timeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
-import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
 import { type Bytes, bufferFrom } from '../../wire/bytes.js';
@@ -14,7 +14,7 @@ import { KeyValue } from '../../wire/key-value.js';
 const KEYS_MAX = 65_536;
 const NO_REVISION = revision(0);
 
-type TransactPorts = Pick<RecipePorts, 'kv' | 'txn' | 'clock' | 'random'> & { readonly timeoutMs: number };
+type TransactPorts = RecipePorts & { readonly timeoutMs: number };
 
 /** One attempt of `client.transact`. Its methods throw INVALID_ARGUMENT after the function has returned. */
 export class Transaction {
@@ -56,7 +56,7 @@ export class Transaction {
     if (typeof value !== 'string' && !(value instanceof Uint8Array))
       throw invalidArgument('value must be a string or a Uint8Array');
     const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
-    checkOptions('put', options, TXN_PUT_OPTIONS, MISLEADING_IN_WRITES);
+    checkOptions(this.#ports, 'put', options, TXN_PUT_OPTIONS, rejectUnshared(MISLEADING_IN_WRITES));
     this.#writes.set(id, { op: put(key, value, options), entry });
   }
 
@@ -113,7 +113,13 @@ export async function transact<Result>(
   run: (transaction: Transaction) => Result | Promise<Result>,
   options: CallOptions,
 ): Promise<Result> {
-  checkOptions('client.transact', options, CALL_OPTIONS, ['ttl', 'lease', 'revision', 'consistency']);
+  checkOptions(
+    ports,
+    'client.transact',
+    options,
+    CALL_OPTIONS,
+    rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
+  );
   const { signal, timeout = ports.timeoutMs } = options;
   const left = timeLeft(ports.clock, { signal, timeout }, 1);
   for (let attempts = 1; ; attempts += 1) {

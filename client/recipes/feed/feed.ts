@@ -4,7 +4,7 @@ import { cmp, get, type Op, put } from '../../api/txn.js';
 import type { Watch, WatchBatch } from '../../api/watch.js';
 import { revision } from '../../core/ids.js';
 import { invalid } from '../../core/numbers.js';
-import { checkOptionsStrictly } from '../../core/option-names.js';
+import { checkOptions, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { onAbort } from '../../lib/on-abort.js';
@@ -91,7 +91,7 @@ export class Feed {
   /** @internal */
   constructor(ports: WorkPorts, names: Omit<FeedParts, 'prefix'>, lock: () => Mutex, options: FeedOptions) {
     checkName('the name of a feed', names.name);
-    checkOptionsStrictly('client.feed', options, { prefix: true });
+    checkOptions(ports, 'client.feed', options, { prefix: true }, rejectAll);
     if (typeof options?.prefix !== 'string') throw invalid('the prefix of a feed must be a string', options?.prefix);
     this.#ports = ports;
     this.#parts = { ...names, prefix: options.prefix };
@@ -113,7 +113,13 @@ export class Feed {
   async consume(destination: FeedSink | ((batch: FeedBatch) => unknown), options: WorkerOptions = {}): Promise<void> {
     if (typeof destination !== 'function' && typeof destination?.store !== 'function')
       throw invalid('the argument of feed.consume must be a function or a FeedSink', destination);
-    checkOptionsStrictly('feed.consume', options, { ttl: true, releaseOnDisconnect: true, signal: true });
+    checkOptions(
+      this.#ports,
+      'feed.consume',
+      options,
+      { ttl: true, releaseOnDisconnect: true, signal: true },
+      rejectAll,
+    );
     const spec = { ...options, name: `the consumer of the feed ${JSON.stringify(this.#parts.name)}` };
     const restarts = { count: 0 };
     await runWorker(this.#ports, spec, async (worker) => {

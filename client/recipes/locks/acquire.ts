@@ -6,7 +6,7 @@
 import type { Lease } from '../../api/lease.js';
 import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.js';
 import { checkMs, checkInteger, INT32_MAX, INT32_MIN, UINT32_MAX } from '../../core/numbers.js';
-import { checkOptionsByPolicy, type NamesOf, type OptionPolicy } from '../../core/option-names.js';
+import { checkOptions, type NamesOf, type OptionPolicy } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import { tracedAttempt } from '../../core/trace-context.js';
 import { randomId } from '../../lib/random.js';
@@ -101,7 +101,7 @@ export function tryGrant(
   mayWait = false,
 ): Promise<Grant | null> {
   const { ttl = TTL_MS, lease, timeout = Infinity, signal } = options;
-  checkOptionsByPolicy(ports, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
+  checkOptions(ports, `the ${spec.target}`, options, ACQUIRE_OPTIONS);
   checkMs('timeout', timeout);
   checkMs('ttl', ttl);
   const grace = graceOf(options);

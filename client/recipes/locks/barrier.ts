@@ -7,7 +7,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptionsByPolicy, type OptionPolicy } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { invalidArgument, QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { LeaseUse } from '../runtime/lease-pool.js';
@@ -49,7 +49,7 @@ export class Presence implements AsyncDisposable {
    * DEADLINE_EXCEEDED or CANCELED, call it again to resume waiting.
    */
   async leave(options: CallOptions = {}): Promise<void> {
-    checkOptionsByPolicy(this.#policy, 'presence.leave', options, CALL_OPTIONS);
+    checkOptions(this.#policy, 'presence.leave', options, CALL_OPTIONS);
     if (this.#hasLeft) return;
     await this.#leave(options);
     this.#hasLeft = true;
@@ -87,7 +87,7 @@ export class Barrier {
    * `count` others entered first or the previous group has not fully left, or with DEADLINE_EXCEEDED or CANCELED.
    */
   async enter(options: EnterOptions): Promise<Presence> {
-    checkOptionsByPolicy(this.#ports, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
+    checkOptions(this.#ports, 'barrier.enter', options, { count: true, ttl: true, ...CALL_OPTIONS });
     const { count, ttl = TTL_MS, timeout = Infinity, signal } = options;
     checkInteger('count', count, 1);
     // The participant's key stays the same when its lease is replaced, so the participant is never counted twice.

@@ -4,7 +4,7 @@ import { pause } from '../../calls/waiting.js';
 import type { CallOptions } from '../../calls/caller.js';
 import type { ObserveStream } from '../../calls/stream/observe-stream.js';
 import { checkMs } from '../../core/numbers.js';
-import { checkOptionsByPolicy } from '../../core/option-names.js';
+import { checkOptions } from '../../core/option-names.js';
 import { backoffMs } from '../../core/backoff.js';
 import { isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Timer } from '../../lib/clock.js';
@@ -251,7 +251,7 @@ export class Election {
 
   /** Yields the current leader, then each change of leader or value. It may skip states but never goes back in time. */
   observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<Observation> {
-    checkOptionsByPolicy(this.#ports, 'election.observe', options, { signal: true });
+    checkOptions(this.#ports, 'election.observe', options, { signal: true });
     const { signal } = options;
     const stream = this.#openStream();
     const forget = onAbort(signal, () => stream.end());

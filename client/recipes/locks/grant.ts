@@ -3,7 +3,7 @@ import { Op } from '../../api/txn.js';
 import type { ReleaseOutcome } from '../../api/txn-releases.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { waitAtMost } from '../../calls/waiting.js';
-import { CALL_OPTIONS, checkOptionsByPolicy, type OptionPolicy } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type OptionPolicy } from '../../core/option-names.js';
 import { isQuorateError, isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import { grantAwait, grantProclaim } from '../../wire/grant-wire.js';
 import type { Timer } from '../../lib/clock.js';
@@ -134,7 +134,7 @@ export class Grant implements AsyncDisposable {
    * rejects, the client keeps retrying the release in the background while the lease lives.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
-    checkOptionsByPolicy(this.#parts.ports, 'grant.release', options, CALL_OPTIONS);
+    checkOptions(this.#parts.ports, 'grant.release', options, CALL_OPTIONS);
     this.#releasing ??= this.#release('', options);
     return this.#releasing;
   }
@@ -225,7 +225,7 @@ export class Grant implements AsyncDisposable {
    * waiter, it rejects with GRANT_NOT_FOUND and changes nothing.
    */
   async handOver(to: string, options: CallOptions): Promise<boolean> {
-    checkOptionsByPolicy(this.#parts.ports, 'term.resign', options, { to: true, ...CALL_OPTIONS });
+    checkOptions(this.#parts.ports, 'term.resign', options, { to: true, ...CALL_OPTIONS });
     if (this.#releasing !== undefined) return this.#releasing;
     const releasing = this.#release(to, options);
     this.#releasing = releasing;
@@ -246,7 +246,7 @@ export class Grant implements AsyncDisposable {
 
   /** @internal */
   async proclaim(value: Buffer, options: CallOptions): Promise<void> {
-    checkOptionsByPolicy(this.#parts.ports, 'term.proclaim', options, CALL_OPTIONS);
+    checkOptions(this.#parts.ports, 'term.proclaim', options, CALL_OPTIONS);
     this.assertHeld();
     const { ports, attempt } = this.#parts;
     this.#proclaimed += 1;

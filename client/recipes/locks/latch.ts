@@ -3,7 +3,7 @@ import { cmp, del, get, put } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, type TimeLeft } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
-import { CALL_OPTIONS, checkOptionsByPolicy } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions } from '../../core/option-names.js';
 import { invalidArgument, type QuorateError } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { commitWithRetries, withRetries } from '../runtime/retry.js';
@@ -45,7 +45,7 @@ export class Latch {
    * INVALID_ARGUMENT if `id` is not a participant, or if the latch exists with a different participant list.
    */
   async countDown(id: string, options: CallOptions = {}): Promise<boolean> {
-    checkOptionsByPolicy(this.#ports, 'latch.countDown', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'latch.countDown', options, CALL_OPTIONS);
     if (!this.#ids.includes(id)) {
       throw invalidArgument(`${id} is not a participant of the latch`);
     }
@@ -59,7 +59,7 @@ export class Latch {
 
   /** Resolves once all participants have counted down. Rejects with DEADLINE_EXCEEDED or CANCELED. */
   async wait(options: CallOptions = {}): Promise<void> {
-    checkOptionsByPolicy(this.#ports, 'latch.wait', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'latch.wait', options, CALL_OPTIONS);
     const left = timeLeft(this.#ports.clock, options);
     await this.#setUp(left);
     // Check only the participants' keys: the prefix may also contain latches whose names extend this one.
@@ -70,7 +70,7 @@ export class Latch {
 
   /** Deletes the latch, which wakes its current waiters. The next latch with this name starts closed. */
   async remove(options: CallOptions = {}): Promise<void> {
-    checkOptionsByPolicy(this.#ports, 'latch.remove', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'latch.remove', options, CALL_OPTIONS);
     const left = timeLeft(this.#ports.clock, options);
     const read = this.#ports.txn().then(get(this.#root), ...this.#keys.map((key) => get(key)));
     const { results } = await commitWithRetries(this.#ports, left(), read);

@@ -1,5 +1,5 @@
 import { checkMs } from '../../core/numbers.js';
-import { checkOptionsByPolicy, type NamesOf } from '../../core/option-names.js';
+import { checkOptions, type NamesOf } from '../../core/option-names.js';
 import { acquireGrant, type AcquireOptions, type GrantPorts, tryGrant, type GrantSpec } from './acquire.js';
 import type { Grant } from './grant.js';
 import type { GrantKind } from './grant-trace.js';
@@ -46,7 +46,7 @@ export class Mutex {
   /** @internal */
   constructor(ports: GrantPorts, names: readonly Buffer[], options: MutexOptions = {}, target: GrantKind = 'mutex') {
     const { keepFor = 0, queue = false } = options;
-    checkOptionsByPolicy(ports, 'client.mutex', options, MUTEX_OPTIONS);
+    checkOptions(ports, 'client.mutex', options, MUTEX_OPTIONS);
     if (keepFor !== 0) checkMs('keepFor', keepFor);
     this.#ports = ports;
     this.#queue = queue ? new OwnQueue(ports.clock) : undefined;

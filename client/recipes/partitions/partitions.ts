@@ -8,7 +8,7 @@ import { pause, waitAtMost } from '../../calls/waiting.js';
 import { backoffMs } from '../../core/backoff.js';
 import { type LeaseId, revision } from '../../core/ids.js';
 import { checkInteger, checkMs } from '../../core/numbers.js';
-import { checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from './assignment.js';
@@ -64,7 +64,7 @@ export class Partitions {
   /** @internal */
   constructor(ports: WorkPorts, name: string, options: PartitionsOptions) {
     checkName('the name of a partition set', name);
-    checkOptionsStrictly('client.partitions', options, OPTIONS);
+    checkOptions(ports, 'client.partitions', options, OPTIONS, rejectAll);
     checkInteger('count', options?.count, 1, COUNT_MAX);
     const { count, rebalanceDelay = 0, handoverTimeout = HANDOVER_MS } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
@@ -87,7 +87,13 @@ export class Partitions {
    */
   async run(body: (partition: Partition) => unknown, options: WorkerOptions = {}): Promise<void> {
     checkFunction('the argument of partitions.run', body);
-    checkOptionsStrictly('partitions.run', options, { ttl: true, releaseOnDisconnect: true, signal: true });
+    checkOptions(
+      this.#ports,
+      'partitions.run',
+      options,
+      { ttl: true, releaseOnDisconnect: true, signal: true },
+      rejectAll,
+    );
     const spec = { ...options, name: `the worker of the partitions ${JSON.stringify(this.#settings.name)}` };
     await runWorker(this.#ports, spec, (worker) => new PartitionWorker(worker, this.#settings, body).run());
   }

@@ -4,7 +4,7 @@ import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js'
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
 import { checkInteger, checkMs, UINT32_MAX } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { QuorateError } from '../../core/quorate-error.js';
 import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
@@ -88,7 +88,7 @@ export class Queue<Input, Output = Input> {
   /** @internal */
   constructor(ports: WorkPorts, name: string, options: QueueOptions<Input, Output>) {
     checkName('the name of a queue', name);
-    checkOptionsStrictly('client.queue', options, QUEUE_OPTIONS);
+    checkOptions(ports, 'client.queue', options, QUEUE_OPTIONS, rejectAll);
     checkSchema('value', options?.value);
     const { value, codec, maxDepth = DEPTH_MAX } = options;
     checkInteger('maxDepth', maxDepth, 1, UINT32_MAX);
@@ -107,7 +107,7 @@ export class Queue<Input, Output = Input> {
     job: Input,
     options: JobOptions & CallOptions = {},
   ): Promise<{ readonly id: string; readonly added: boolean }> {
-    checkOptionsStrictly('queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS });
+    checkOptions(this.#store.ports, 'queue.add', options, { ...JOB_OPTIONS, ...CALL_OPTIONS }, rejectAll);
     const { ports } = this.#store;
     const { signal, timeout = ports.timeoutMs } = options;
     const left = timeLeft(ports.clock, { signal, timeout });
@@ -126,7 +126,7 @@ export class Queue<Input, Output = Input> {
    * ```
    */
   async addOp(job: Input, options: JobOptions = {}): Promise<Op<AddResult>> {
-    checkOptionsStrictly('queue.addOp', options, JOB_OPTIONS);
+    checkOptions(this.#store.ports, 'queue.addOp', options, JOB_OPTIONS, rejectAll);
     return (await this.#prepare(job, options, {})).op;
   }
 
@@ -141,7 +141,7 @@ export class Queue<Input, Output = Input> {
    */
   async process(run: (job: Job<Output>) => unknown, options: ProcessOptions = {}): Promise<void> {
     checkFunction('the argument of queue.process', run);
-    checkOptionsStrictly('queue.process', options, PROCESS_OPTIONS);
+    checkOptions(this.#store.ports, 'queue.process', options, PROCESS_OPTIONS, rejectAll);
     const { concurrency = 1, attempts = 5, backoff = 1_000, stopTimeout = 30_000 } = options;
     checkInteger('concurrency', concurrency, 1, CONCURRENCY_MAX);
     checkInteger('attempts', attempts, 1);
@@ -156,7 +156,7 @@ export class Queue<Input, Output = Input> {
 
   /** Counts the jobs in each state, and the consumers. */
   async stats(options: CallOptions = {}): Promise<QueueStats> {
-    checkOptionsStrictly('queue.stats', options, CALL_OPTIONS);
+    checkOptions(this.#store.ports, 'queue.stats', options, CALL_OPTIONS, rejectAll);
     const { ports, prefix } = this.#store;
     const count = (part: string): Op<{ readonly count: number }> =>
       get({ prefix: `${prefix}${part}/` }, { countOnly: true });
@@ -171,7 +171,7 @@ export class Queue<Input, Output = Input> {
 
   /** Iterates over the dead letters, in the order of their IDs. */
   async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter, void, undefined> {
-    checkOptionsStrictly('queue.deadLetters', options, CALL_OPTIONS);
+    checkOptions(this.#store.ports, 'queue.deadLetters', options, CALL_OPTIONS, rejectAll);
     const { signal, timeout } = options;
     const prefix = `${this.#store.prefix}dead/`;
     for await (const kv of this.#store.ports.kv.scan({ prefix }, { signal, timeout })) {
@@ -204,7 +204,7 @@ export class Queue<Input, Output = Input> {
     opsOf: (job: StoredJob) => readonly Op<unknown>[],
   ): Promise<boolean> {
     checkName('the ID of a job', id);
-    checkOptionsStrictly('a change of a dead letter', options, CALL_OPTIONS);
+    checkOptions(this.#store.ports, 'a change of a dead letter', options, CALL_OPTIONS, rejectAll);
     const { ports, prefix } = this.#store;
     const left = timeLeft(ports.clock, { signal: options.signal, timeout: options.timeout ?? ports.timeoutMs });
     const [kv] = (await ports.kv.list({ prefix: `${prefix}dead/${id}/` }, { ...left(), limit: 1 })).entries;

@@ -8,7 +8,7 @@ import { pause, withTimeout } from '../../calls/waiting.js';
 import { revision } from '../../core/ids.js';
 import type { DisconnectOptions } from '../../core/disconnect-options.js';
 import { checkMs, invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptionsStrictly, type NamesOf } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, DEFAULT_POLICY, type NamesOf, rejectAll } from '../../core/option-names.js';
 import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { createDeferred } from '../../lib/deferred.js';
 import { randomId } from '../../lib/random.js';
@@ -80,7 +80,7 @@ export class Registration implements AsyncDisposable {
 
   /** @internal */
   constructor(ports: WorkPorts, service: string, options: RegisterOptions) {
-    checkOptionsStrictly('registry.register', options, OPTIONS);
+    checkOptions(ports, 'registry.register', options, OPTIONS, rejectAll);
     if (typeof options?.address !== 'string' || options.address === '')
       throw invalid('address must be a text', options?.address);
     const {
@@ -125,7 +125,7 @@ export class Registration implements AsyncDisposable {
    * stops accepting requests. Rejects with DEADLINE_EXCEEDED after the client's timeout, and the instance stays draining.
    */
   async drain(options: CallOptions = {}): Promise<void> {
-    checkOptionsStrictly('registration.drain', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'registration.drain', options, CALL_OPTIONS, rejectAll);
     this.#isDraining = true;
     this.#changes.notify();
     await this.#untilStored({ signal: options.signal, timeout: options.timeout ?? this.#ports.timeoutMs });
@@ -259,7 +259,7 @@ function dnsRecordOf(
   address: string,
   dns: NonNullable<RegisterOptions['dns']>,
 ): { key: string; value: string } {
-  checkOptionsStrictly('the dns option', dns, { name: true, path: true });
+  checkOptions(DEFAULT_POLICY, 'the dns option', dns, { name: true, path: true }, rejectAll);
   const { name, path = '/skydns' } = dns;
   const domain = `${id}.${typeof name === 'string' ? name.replace(/\.$/, '') : ''}`;
   const labels = domain.toLowerCase().split('.');

@@ -6,7 +6,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { ChangeSignal } from '../../calls/change-signal.js';
 import { withTimeout } from '../../calls/waiting.js';
 import { invalid } from '../../core/numbers.js';
-import { CALL_OPTIONS, checkOptionsStrictly } from '../../core/option-names.js';
+import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.js';
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { Mirror } from '../data/mirror.js';
@@ -86,7 +86,7 @@ export class Registry {
 
   /** Returns the current instances. Only the first call waits for the cluster, up to the client's timeout. */
   async instances(options: CallOptions = {}): Promise<InstanceList> {
-    checkOptionsStrictly('registry.instances', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'registry.instances', options, CALL_OPTIONS, rejectAll);
     const mirror = await this.#loaded(options);
     const { ready, unavailable } = this.#list(mirror);
     return { ready, unavailable, stale: mirror.stale };
@@ -98,7 +98,7 @@ export class Registry {
    */
   async pick(key?: string, options: CallOptions = {}): Promise<Instance | undefined> {
     if (key !== undefined && typeof key !== 'string') throw invalid('the key of registry.pick must be a string', key);
-    checkOptionsStrictly('registry.pick', options, CALL_OPTIONS);
+    checkOptions(this.#ports, 'registry.pick', options, CALL_OPTIONS, rejectAll);
     const { ready, hashes } = this.#list(await this.#loaded(options));
     if (key === undefined) return ready[(this.#turn += 1) % ready.length];
     // Rendezvous hashing: the instance with the highest score for the key wins.
@@ -109,7 +109,7 @@ export class Registry {
 
   /** Yields the instances now, and whenever they or `stale` change. A slow loop skips to the newest list. */
   watch(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<InstanceList> {
-    checkOptionsStrictly('registry.watch', options, { signal: true });
+    checkOptions(this.#ports, 'registry.watch', options, { signal: true }, rejectAll);
     const ending = new AbortController();
     return closableIterator(this.#lists(ending, options.signal), () => ending.abort());
   }
