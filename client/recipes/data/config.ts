@@ -10,6 +10,7 @@ import type { CallOptions } from '../../calls/caller.js';
 import { type Revision, revision } from '../../core/ids.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, type QuorateError } from '../../core/quorate-error.js';
+import { RangeMirror } from '../runtime/range-mirror.js';
 import { commitWithRetries, isUnavailableOrBusy, withRetries } from '../runtime/retry.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
@@ -56,8 +57,8 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
   readonly #codec: TypedValues<unknown, Value>;
   readonly #default: Value;
   #state: ConfigChange<Value>;
-  /** The entry that the snapshot in progress has delivered, and the entry that `#state` reflects. */
-  #initial: KeyValue | null = null;
+  readonly #range = new RangeMirror();
+  /** The entry that `#state` reflects. */
   #current: KeyValue | null = null;
   /** The revision that wrote the value in use, or 0 for the default. */
   #validRevision = 0;
@@ -91,10 +92,11 @@ export class Config<Value> extends LiveView<ConfigChange<Value>> {
 
   /** @internal */
   protected async take(batch: WatchBatch): Promise<void> {
-    if (batch.kind === 'resync') this.#initial = null;
-    else if (batch.kind === 'initial') this.#initial = batch.entries[0] ?? null;
-    else if (batch.kind === 'synced') await this.#become(this.#initial, batch.revision, true);
-    else {
+    this.#range.apply(batch);
+    const [entry = null] = this.#range.keys.values();
+    if (batch.kind === 'synced') await this.#become(entry, batch.revision, true);
+    else if (batch.kind === 'events') {
+      // Every event counts, because an invalid value may follow a valid one in the same batch.
       for (const event of batch.events) {
         if (event.kind === 'put') await this.#become(event.kv, event.kv.modRevision, false);
         else await this.#become(null, event.revision, false);

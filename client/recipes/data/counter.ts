@@ -5,8 +5,7 @@ import type { AddOptions } from '../../api/txn.js';
 import type { Watch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { checkOptions, rejectUnshared } from '../../core/option-names.js';
-import type { RecipePorts } from '../runtime/range-mirror.js';
-import type { KeyValue } from '../../wire/key-value.js';
+import { RangeMirror, type RecipePorts } from '../runtime/range-mirror.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 
 /**
@@ -48,14 +47,10 @@ export class Counter {
 }
 
 async function* valuesOf(watch: Watch): AsyncGenerator<number, void, undefined> {
-  let initial: KeyValue | null = null;
+  const copy = new RangeMirror();
   for await (const batch of watch) {
-    if (batch.kind === 'resync') initial = null;
-    else if (batch.kind === 'initial') initial = batch.entries[0] ?? null;
-    else if (batch.kind === 'synced') yield integerIn(initial);
-    else {
-      const last = batch.events.at(-1);
-      yield integerIn(last?.kind === 'put' ? last.kv : null);
-    }
+    copy.apply(batch);
+    const [entry = null] = copy.keys.values();
+    if (copy.isKnown) yield integerIn(entry);
   }
 }

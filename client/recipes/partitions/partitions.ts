@@ -107,8 +107,6 @@ class PartitionWorker {
   /** The key of each partition's owner. */
   readonly #keys: readonly string[];
   readonly #owned = new Map<number, Owned>();
-  /** The revision of this worker's last write. It plans nothing until it has seen that write. */
-  #written = 0;
   #isCountChecked = false;
   /** Whether the worker has ever had its share. Until then it ignores `rebalanceDelay`, to replace one that has left. */
   #isSettled = false;
@@ -129,8 +127,7 @@ class PartitionWorker {
     const record = JSON.stringify({ name: ports.instance, count });
     await worker.commit(ports.txn().then(put(`${this.#prefix}workers/${lease.id}`, record, { lease })));
     const copy = worker.follow({ prefix: this.#prefix });
-    const isCurrent = (): boolean => copy.isKnown && copy.revision >= this.#written;
-    await worker.spawn(worker.repeat(copy.changes, () => (isCurrent() ? this.#step(copy) : undefined)));
+    await worker.spawn(worker.repeat(copy.changes, () => (copy.isCurrent ? this.#step(copy) : undefined)));
     // The revocation of the lease releases all partitions at once.
     const owned = [...this.#owned.values()];
     for (const { partition } of owned) partition.stop('the worker is stopping');
@@ -152,7 +149,11 @@ class PartitionWorker {
     traceWork('partitions.owned', name, this.#owned.size);
     const owned = [...this.#owned.values()];
     const released = owned.filter(({ partition }) => partition.isEnded).slice(0, BATCH_OPS);
-    if (released.length > 0) return this.#release(released.map(({ partition }) => partition));
+    if (released.length > 0)
+      return this.#release(
+        copy,
+        released.map(({ partition }) => partition),
+      );
     const { share, claims } = planFor(lease.id, workers, owners, count);
     if (owned.length === share) {
       this.#isSettled = true;
@@ -163,7 +164,7 @@ class PartitionWorker {
     if (this.#isSettled && waitMs > 0) return waitMs;
     for (const surplus of owned.filter(({ partition }) => !partition.signal.aborted).slice(share))
       void this.#handOver(surplus).then(() => copy.changes.notify());
-    return claims.length > 0 ? this.#claim(claims.slice(0, BATCH_OPS)) : undefined;
+    return claims.length > 0 ? this.#claim(copy, claims.slice(0, BATCH_OPS)) : undefined;
   }
 
   /** Returns the workers that use this worker's `count`, the newest first. */
@@ -229,7 +230,7 @@ class PartitionWorker {
 
   // A failed comparison means that the local copy is outdated. The change that follows triggers the next step.
 
-  async #release(partitions: readonly Partition[]): Promise<undefined> {
+  async #release(copy: FollowedRange, partitions: readonly Partition[]): Promise<undefined> {
     const areOwned = partitions.map(({ index, token }) => cmp(this.#keyOf(index)).modRevision.equals(revision(token)));
     const deletes = partitions.map(({ index }) => del(this.#keyOf(index)));
     const result = await this.#worker.commit(
@@ -238,10 +239,10 @@ class PartitionWorker {
         .if(...areOwned)
         .then(...deletes),
     );
-    if (result.ok) this.#written = result.revision;
+    if (result.ok) copy.expectWrite(result.revision);
   }
 
-  async #claim(indexes: readonly number[]): Promise<undefined> {
+  async #claim(copy: FollowedRange, indexes: readonly number[]): Promise<undefined> {
     const { lease, ports } = this.#worker;
     const areFree = indexes.map((index) => cmp(this.#keyOf(index)).absent());
     const puts = indexes.map((index) => put(this.#keyOf(index), '', { lease }));
@@ -251,7 +252,7 @@ class PartitionWorker {
         .if(...areFree)
         .then(...puts),
     );
-    if (result.ok) this.#written = result.revision;
+    if (result.ok) copy.expectWrite(result.revision);
   }
 
   #keyOf(index: number): string {

@@ -204,9 +204,8 @@ export class Registration implements AsyncDisposable {
   async #publish(worker: Worker): Promise<void> {
     const { lease } = worker;
     const copy = worker.follow(this.#key, this.#changes);
-    let written = 0;
     await worker.repeat(this.#changes, async () => {
-      if (!copy.isKnown || copy.revision < written) return;
+      if (!copy.isCurrent) return;
       const kv = copy.keys.get(this.#key);
       this.#since ||= copy.revision;
       const text = this.#textToWrite(kv, worker);
@@ -226,7 +225,7 @@ export class Registration implements AsyncDisposable {
           .if(isUnchanged)
           .then(...ops),
       );
-      if (result.ok) written = result.revision;
+      if (result.ok) copy.expectWrite(result.revision);
     });
   }
 

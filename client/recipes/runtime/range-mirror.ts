@@ -13,6 +13,8 @@ import type { CallOptions } from '../../calls/caller.js';
 export class RangeMirror {
   readonly #keys = new Map<string, KeyValue>();
   #isKnown = false;
+  #revision = 0;
+  #written = 0;
 
   /** The current entries, by key. */
   get keys(): ReadonlyMap<string, KeyValue> {
@@ -24,9 +26,26 @@ export class RangeMirror {
     return this.#isKnown;
   }
 
+  /** The revision of the last complete state. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Whether the copy is complete and contains the write that was passed to `expectWrite`. */
+  get isCurrent(): boolean {
+    return this.#isKnown && this.#revision >= this.#written;
+  }
+
+  /** Records the revision of the caller's own write to the range. */
+  expectWrite(revision: number): void {
+    this.#written = revision;
+  }
+
   apply(batch: WatchBatch): void {
     switch (batch.kind) {
       case 'resync':
+        // A restore from a backup may have removed the expected write.
+        this.#written = Math.min(this.#written, batch.revision);
         this.#keys.clear();
         this.#isKnown = false;
         break;
@@ -43,6 +62,7 @@ export class RangeMirror {
         }
         break;
     }
+    if (this.#isKnown) this.#revision = batch.revision;
   }
 }
 

@@ -51,13 +51,7 @@ export const ALARM_PAUSE_MS = 5_000;
 export const BATCH_OPS = 32;
 
 /** A local copy of a key range. `changes` is notified whenever the copy has advanced. */
-export class FollowedRange extends RangeMirror {
-  revision = 0;
-
-  constructor(readonly changes: ChangeSignal) {
-    super();
-  }
-}
+export type FollowedRange = RangeMirror & { readonly changes: ChangeSignal };
 
 /** The period of one lease. It ends when the work is stopped, the lease is lost, or a background task fails. */
 export class Worker {
@@ -106,13 +100,11 @@ export class Worker {
 
   /** Follows `range` until the period ends. */
   follow(range: KeyRange, changes = new ChangeSignal(this.ports.clock)): FollowedRange {
-    const copy = new FollowedRange(changes);
+    const copy = Object.assign(new RangeMirror(), { changes });
     const read = async (): Promise<void> => {
       for await (const batch of this.ports.watch(range, { initial: true, signal: this.signal })) {
         copy.apply(batch);
-        if (!copy.isKnown) continue;
-        copy.revision = batch.revision;
-        changes.notify();
+        if (copy.isKnown) changes.notify();
       }
     };
     void this.spawn(read());
