@@ -1,6 +1,6 @@
 /** Converts between stored bytes and values that a schema has validated, for keyspaces and recipes. */
-import { invalidArgument, QuorateError } from '../core/quorate-error.js';
-import type { Bytes } from '../wire/bytes.js';
+import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
+import { bufferFrom, type Bytes } from '../wire/bytes.js';
 import type { SchemaIssue, SchemaResult, StandardSchema } from './standard-schema.js';
 
 /** Serializes typed values. */
@@ -15,6 +15,8 @@ export const json: Codec = {
   decode: (bytes) => JSON.parse(new TextDecoder().decode(bytes)),
 };
 
+const UNREADABLE = 'the value to write could not be read back after encoding';
+
 /** `encode` and `decode` reject with INVALID_VALUE. */
 export class TypedValues<Input, Output> {
   readonly #schema: StandardSchema<Input, Output>;
@@ -25,17 +27,34 @@ export class TypedValues<Input, Output> {
     this.#codec = codec;
   }
 
-  async encode(value: Input): Promise<Bytes> {
+  /**
+   * Validates and serializes a value. Also rejects a value that `decode` could not read back, such as a Date that JSON
+   * turns into a string. If `onUnreadable` is given, it receives that error instead.
+   */
+  async encode(value: Input, onUnreadable?: (error: QuorateError) => void): Promise<Bytes> {
     await this.#checked(value, 'the value to write');
-    return orInvalid('the codec cannot encode the value', () => this.#codec.encode(value));
+    const encoded = orInvalid('the codec cannot encode the value', () => this.#codec.encode(value));
+    if (typeof encoded !== 'string' && !(encoded instanceof Uint8Array)) {
+      const detail = `the codec must return a string or a Uint8Array, not ${typeof encoded}`;
+      throw new QuorateError('INVALID_VALUE', { detail });
+    }
+    try {
+      await this.#read(bufferFrom(encoded), UNREADABLE, `${UNREADABLE}: the codec cannot decode it`);
+    } catch (error) {
+      if (onUnreadable === undefined || !isQuorateError(error)) throw error;
+      onUnreadable(error);
+    }
+    return encoded;
   }
 
   /** `key` names the value in an error. */
   async decode(bytes: Uint8Array, key: string): Promise<Output> {
-    return this.#checked(
-      orInvalid(`cannot decode the value of ${key}`, () => this.#codec.decode(bytes)),
-      key,
-    );
+    return this.#read(bytes, key, `cannot decode the value of ${key}`);
+  }
+
+  #read(bytes: Uint8Array, what: string, codecFailure: string): Promise<Output> {
+    const decoded = orInvalid(codecFailure, () => this.#codec.decode(bytes));
+    return this.#checked(decoded, what);
   }
 
   async #checked(value: unknown, what: string): Promise<Output> {

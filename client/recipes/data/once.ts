@@ -66,8 +66,6 @@ export async function runOnce<Result>(
     if (stored !== undefined) return;
     grant.assertHeld();
     const result = bufferFrom(await values.encode(await run(grant)));
-    // A result that cannot be read back, such as a Date for a schema of dates, would fail every later caller.
-    await values.decode(result, key);
     const guarded = ports.txn().require(grant).if(cmp(key).absent());
     const store = guarded.then(put(key, result, { ttl })).else(get(key));
     // This is retried for as long as the lock is held. The condition makes a retry harmless.
