@@ -9,16 +9,8 @@ import { invalidArgument, isQuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { Mutex } from '../locks/mutex.js';
-import type { KeyValue } from '../../wire/key-value.js';
-import {
-  checkName,
-  fieldsOf,
-  lost,
-  runWorker,
-  type Worker,
-  type WorkerOptions,
-  type WorkPorts,
-} from '../runtime/worker.js';
+import { checkName, lost, runWorker, type Worker, type WorkerOptions, type WorkPorts } from '../runtime/worker.js';
+import { cursorKey, decodeCursor, encodeCursor, isCursor } from './records.js';
 
 /** Options of `client.feed`. */
 export interface FeedOptions {
@@ -153,7 +145,7 @@ class FeedConsumer {
     this.#parts = parts;
     this.#destination = destination;
     this.#restarts = restarts;
-    this.#key = `feed/${parts.name}/cursor`;
+    this.#key = cursorKey(parts.name);
   }
 
   async run(): Promise<void> {
@@ -172,15 +164,15 @@ class FeedConsumer {
     // The feed is new, or an operator has reset it. A cursor in the sink does not count then.
     if (kv === null) return 0;
     this.#storedAt = kv.modRevision;
-    const stored = fieldsOf(kv.text());
-    if (stored['prefix'] !== prefix) {
+    const stored = decodeCursor(kv.text());
+    if (stored?.prefix !== prefix) {
       throw invalidArgument(
-        `the feed ${JSON.stringify(name)} follows the prefix ${JSON.stringify(stored['prefix'])}, not ${JSON.stringify(prefix)}: reset it, or use another name`,
+        `the feed ${JSON.stringify(name)} follows the prefix ${JSON.stringify(stored?.prefix)}, not ${JSON.stringify(prefix)}: reset it, or use another name`,
       );
     }
     const sink = this.#destination;
     if (typeof sink !== 'function') return this.#call(() => sink.load({ name: sinkName, grant: this.#grant }));
-    return stored['synced'] === true ? Number(stored['revision']) : 0;
+    return stored.synced ? stored.revision : 0;
   }
 
   /** Delivers the batches of `watch`. Unless the watch brings its own snapshots, it returns when one is needed. */
@@ -253,8 +245,7 @@ class FeedConsumer {
   async #commit(batch: WatchBatch, cursor: number, ops: readonly Op<unknown>[]): Promise<void> {
     const worker = this.#worker;
     const { name, prefix } = this.#parts;
-    // Members read `revision`, which must come first. During a snapshot, it keeps the snapshot's revision readable.
-    const text = JSON.stringify({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursor > 0, prefix });
+    const text = encodeCursor({ revision: batch.kind === 'resync' ? 0 : batch.revision, synced: cursor > 0, prefix });
     const guarded = worker.ports
       .txn()
       .require(this.#grant)
@@ -274,9 +265,4 @@ class FeedConsumer {
       throw error;
     }
   }
-}
-
-/** Feeds do not deliver the cursors of feeds, because each delivery would write one again. */
-function isCursor(kv: KeyValue): boolean {
-  return /feed\/[^/]+\/cursor$/.test(kv.key) && /^\{"revision":\d+,"synced":/.test(kv.text());
 }

@@ -13,11 +13,11 @@ import { invalidArgument, messageOf } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from './assignment.js';
 import { planFor } from './partition-plan.js';
+import { decodeWorker, encodeWorker, ownerKey, PARTITIONS_MAX, partitionsPrefix, WORKERS } from './records.js';
 import {
   BATCH_OPS,
   checkFunction,
   checkName,
-  fieldsOf,
   type FollowedRange,
   lost,
   runWorker,
@@ -53,7 +53,6 @@ interface Owned {
 }
 
 const OPTIONS: NamesOf<PartitionsOptions> = { count: true, rebalanceDelay: true, handoverTimeout: true };
-const COUNT_MAX = 4_096;
 const HANDOVER_MS = 10_000;
 
 /** A fixed number of partitions, which the running workers share evenly. */
@@ -65,7 +64,7 @@ export class Partitions {
   constructor(ports: WorkPorts, name: string, options: PartitionsOptions) {
     checkName('the name of a partition set', name);
     checkOptions(ports, 'client.partitions', options, OPTIONS, rejectAll);
-    checkInteger('count', options?.count, 1, COUNT_MAX);
+    checkInteger('count', options?.count, 1, PARTITIONS_MAX);
     const { count, rebalanceDelay = 0, handoverTimeout = HANDOVER_MS } = options;
     checkInteger('rebalanceDelay', rebalanceDelay, 0);
     checkMs('handoverTimeout', handoverTimeout);
@@ -116,16 +115,16 @@ class PartitionWorker {
     this.#worker = worker;
     this.#settings = settings;
     this.#body = body;
-    this.#prefix = `partitions/${settings.name}/`;
-    this.#keys = Array.from({ length: settings.count }, (_, index) => `${this.#prefix}owners/${index}`);
+    this.#prefix = partitionsPrefix(settings.name);
+    this.#keys = Array.from({ length: settings.count }, (_, index) => ownerKey(settings.name, index));
   }
 
   async run(): Promise<void> {
     const worker = this.#worker;
     const { lease, ports } = worker;
     const { name, count, handoverTimeout } = this.#settings;
-    const record = JSON.stringify({ name: ports.instance, count });
-    await worker.commit(ports.txn().then(put(`${this.#prefix}workers/${lease.id}`, record, { lease })));
+    const record = encodeWorker({ name: ports.instance, count });
+    await worker.commit(ports.txn().then(put(`${this.#prefix}${WORKERS}${lease.id}`, record, { lease })));
     const copy = worker.follow({ prefix: this.#prefix });
     await worker.spawn(worker.repeat(copy.changes, () => (copy.isCurrent ? this.#step(copy) : undefined)));
     // The revocation of the lease releases all partitions at once.
@@ -170,9 +169,9 @@ class PartitionWorker {
   /** Returns the workers that use this worker's `count`, the newest first. */
   #workersIn(copy: FollowedRange): readonly LeaseId[] {
     const { name, count } = this.#settings;
-    const countOf = (kv: KeyValue | undefined): unknown => fieldsOf(kv?.text())['count'];
+    const countOf = (kv: KeyValue | undefined): number | undefined => kv && decodeWorker(kv.text())?.count;
     const all = [...copy.keys.values()]
-      .filter(({ key, lease }) => lease !== undefined && key.startsWith('workers/', this.#prefix.length))
+      .filter(({ key, lease }) => lease !== undefined && key.startsWith(WORKERS, this.#prefix.length))
       .sort((a, b) => b.createRevision - a.createRevision);
     const workers = all.flatMap((kv) => (countOf(kv) === count ? (kv.lease ?? []) : []));
     if (!workers.includes(this.#worker.lease.id)) throw lost('the key of the worker was deleted');

@@ -8,7 +8,8 @@ import type { CallOptions } from '../../calls/caller.js';
 import { isQuorateError, messageOf } from '../../core/quorate-error.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { Assignment } from '../partitions/assignment.js';
-import { decodeJob, FRONT, type QueueStore, type StoredJob } from './queue-store.js';
+import { FRONT, type QueueStore } from './queue-store.js';
+import { decodeJob, encodeConsumer, type StoredJob } from './records.js';
 import { QueueUpkeep } from './queue-upkeep.js';
 import { ALARM_PAUSE_MS, BATCH_OPS, type FollowedRange, waitForAll, type Worker } from '../runtime/worker.js';
 
@@ -59,7 +60,7 @@ export class QueueConsumer<Value> {
     this.#worker = worker;
     this.#store = store;
     this.#settings = settings;
-    this.#activePrefix = `${store.prefix}active/${worker.lease.id}/`;
+    this.#activePrefix = `${store.keys.active}${worker.lease.id}/`;
   }
 
   async run(): Promise<void> {
@@ -85,8 +86,8 @@ export class QueueConsumer<Value> {
 
   #announce(stopping: boolean, options: CallOptions): Promise<unknown> {
     const { lease, ports } = this.#worker;
-    const record = JSON.stringify({ name: ports.instance, concurrency: this.#settings.concurrency, stopping });
-    return ports.kv.put(`${this.#store.prefix}consumers/${lease.id}`, record, { ...options, lease });
+    const record = encodeConsumer({ name: ports.instance, concurrency: this.#settings.concurrency, stopping });
+    return ports.kv.put(`${this.#store.keys.consumers}${lease.id}`, record, { ...options, lease });
   }
 
   async #open(slots: readonly number[]): Promise<void> {
@@ -186,7 +187,7 @@ export class QueueConsumer<Value> {
     const { lease, ports } = worker;
     await this.#running.get(slot)?.ended;
     const number = String(slot).padStart(SLOT_DIGITS, '0');
-    const withdraw = del(`${this.#store.prefix}idle/${number}/${lease.id}`);
+    const withdraw = del(`${this.#store.keys.idle}${number}/${lease.id}`);
     const closed = await worker.commit(ports.txn().then(withdraw, get(this.#activePrefix + number)), lease.signal);
     const arrived = closed.ok ? closed.results[1] : null;
     if (arrived === null) return;

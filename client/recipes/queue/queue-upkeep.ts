@@ -2,8 +2,9 @@
 import { traceWork } from '../../api/tracing.js';
 import { cmp, type Condition, del } from '../../api/txn.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { BACK, decodeJob, FRONT, type QueueStore, type StoredJob } from './queue-store.js';
-import { BATCH_OPS, fieldsOf, type FollowedRange, lost, type Worker } from '../runtime/worker.js';
+import { BACK, FRONT, type QueueStore } from './queue-store.js';
+import { decodeConsumer, decodeJob, type StoredJob } from './records.js';
+import { BATCH_OPS, type FollowedRange, lost, type Worker } from '../runtime/worker.js';
 
 /** A job becomes a dead letter when it has lost this many consumers, because it may be what kills them. */
 const LOSSES_MAX = 10;
@@ -27,7 +28,7 @@ export class QueueUpkeep {
   constructor(worker: Worker, store: QueueStore) {
     this.#worker = worker;
     this.#store = store;
-    this.#consumers = worker.follow({ prefix: `${store.prefix}consumers/` });
+    this.#consumers = worker.follow({ prefix: store.keys.consumers });
   }
 
   run(): Promise<never> {
@@ -40,7 +41,7 @@ export class QueueUpkeep {
     if (own === undefined) throw lost('the key of the consumer was deleted');
     if (!this.#isOldest) {
       const isAhead = (kv: KeyValue): boolean =>
-        kv.createRevision < own.createRevision && fieldsOf(kv.text())['stopping'] === false;
+        kv.createRevision < own.createRevision && decodeConsumer(kv.text())?.stopping === false;
       if ([...keys.values()].some(isAhead)) return undefined;
       this.#isOldest = true;
       void this.#worker.spawn(this.#watchDelayed());
@@ -56,7 +57,7 @@ export class QueueUpkeep {
   async #recover(): Promise<void> {
     const worker = this.#worker;
     const { kv } = worker.ports;
-    const prefix = `${this.#store.prefix}active/`;
+    const prefix = this.#store.keys.active;
     const { entries } = await worker.send((options) => kv.list({ prefix }, { ...options, keysOnly: true }));
     for (const { key } of entries.toSorted((a, b) => a.modRevision - b.modRevision)) {
       const consumer = this.#consumerKey(key.slice(prefix.length).split('/')[0] ?? '');
@@ -73,7 +74,7 @@ export class QueueUpkeep {
   }
 
   async #watchDelayed(): Promise<void> {
-    const prefix = `${this.#store.prefix}delayed/`;
+    const prefix = this.#store.keys.delayed;
     for await (const batch of this.#worker.ports.watch({ prefix }, { signal: this.#worker.signal })) {
       if (batch.kind !== 'events') this.#foundDelayed(prefix);
       else for (const event of batch.events) if (event.kind === 'put') this.#foundDelayed(event.kv.key);
@@ -124,6 +125,6 @@ export class QueueUpkeep {
   }
 
   #consumerKey(consumer: string): string {
-    return `${this.#store.prefix}consumers/${consumer}`;
+    return `${this.#store.keys.consumers}${consumer}`;
   }
 }

@@ -10,7 +10,8 @@ import { randomId } from '../../lib/random.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { AddResult } from '../../wire/txn-wire.js';
 import { type Job, QueueConsumer } from './queue-consumer.js';
-import { BACK, decodeJob, PAYLOAD_BYTES_MAX, QueueStore, type StoredJob } from './queue-store.js';
+import { BACK, QueueStore } from './queue-store.js';
+import { decodeJob, PAYLOAD_BYTES_MAX, type StoredJob } from './records.js';
 import { checkFunction, checkName, runWorker, type WorkerOptions, type WorkPorts } from '../runtime/worker.js';
 
 /** Options of `client.queue`. */
@@ -157,10 +158,9 @@ export class Queue<Input, Output = Input> {
   /** Counts the jobs in each state, and the consumers. */
   async stats(options: CallOptions = {}): Promise<QueueStats> {
     checkOptions(this.#store.ports, 'queue.stats', options, CALL_OPTIONS, rejectAll);
-    const { ports, prefix } = this.#store;
-    const count = (part: string): Op<{ readonly count: number }> =>
-      get({ prefix: `${prefix}${part}/` }, { countOnly: true });
-    const parts = ['ready', 'delayed', 'active', 'dead', 'consumers'].map(count);
+    const { ports, keys } = this.#store;
+    const count = (prefix: string): Op<{ readonly count: number }> => get({ prefix }, { countOnly: true });
+    const parts = [keys.ready, keys.delayed, keys.active, keys.dead, keys.consumers].map(count);
     const { results } = await ports
       .txn()
       .then(...parts)
@@ -173,7 +173,7 @@ export class Queue<Input, Output = Input> {
   async *deadLetters(options: CallOptions = {}): AsyncGenerator<DeadLetter, void, undefined> {
     checkOptions(this.#store.ports, 'queue.deadLetters', options, CALL_OPTIONS, rejectAll);
     const { signal, timeout } = options;
-    const prefix = `${this.#store.prefix}dead/`;
+    const prefix = this.#store.keys.dead;
     for await (const kv of this.#store.ports.kv.scan({ prefix }, { signal, timeout })) {
       const { failures, losses, error = '', payload } = decodeJob(kv);
       const [id = ''] = kv.key.slice(prefix.length).split('/');
@@ -191,10 +191,10 @@ export class Queue<Input, Output = Input> {
 
   /** Deletes a dead letter, which frees its ID. Returns false if there is none. */
   async deleteDeadLetter(id: string, options: CallOptions = {}): Promise<boolean> {
-    const { prefix } = this.#store;
+    const { keys } = this.#store;
     return this.#replaceDeadLetter(id, options, () => [
-      del(`${prefix}ids/${id}`),
-      addition(`${prefix}depth`, -1, { min: 0 }, true),
+      del(`${keys.ids}${id}`),
+      addition(keys.depth, -1, { min: 0 }, true),
     ]);
   }
 
@@ -205,9 +205,9 @@ export class Queue<Input, Output = Input> {
   ): Promise<boolean> {
     checkName('the ID of a job', id);
     checkOptions(this.#store.ports, 'a change of a dead letter', options, CALL_OPTIONS, rejectAll);
-    const { ports, prefix } = this.#store;
+    const { ports, keys } = this.#store;
     const left = timeLeft(ports.clock, { signal: options.signal, timeout: options.timeout ?? ports.timeoutMs });
-    const [kv] = (await ports.kv.list({ prefix: `${prefix}dead/${id}/` }, { ...left(), limit: 1 })).entries;
+    const [kv] = (await ports.kv.list({ prefix: `${keys.dead}${id}/` }, { ...left(), limit: 1 })).entries;
     if (kv === undefined) return false;
     const unchanged = ports.txn().if(cmp(kv.key).modRevision.equals(kv.modRevision));
     return (await unchanged.then(del(kv.key), ...opsOf(decodeJob(kv))).commit(left())).ok;

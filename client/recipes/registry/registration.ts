@@ -13,10 +13,8 @@ import { invalidArgument, messageOf, QuorateError } from '../../core/quorate-err
 import { createDeferred } from '../../lib/deferred.js';
 import { randomId } from '../../lib/random.js';
 import type { KeyValue } from '../../wire/key-value.js';
-import { checkFunction, checkName, fieldsOf, runWorker, type Worker, type WorkPorts } from '../runtime/worker.js';
-
-/** `ready` instances get traffic. A `failing` one has failed its check, and a `draining` one is about to stop. */
-export type InstanceState = 'ready' | 'failing' | 'draining';
+import { checkFunction, checkName, runWorker, type Worker, type WorkPorts } from '../runtime/worker.js';
+import { decodeOwnership, instanceKey, type InstanceState, RECORD_BYTES_MAX } from './records.js';
 
 /** Options of {@link Registry.register}. `timeout` (default: none) and `signal` apply to the first registration. */
 export interface RegisterOptions extends CallOptions, DisconnectOptions {
@@ -51,8 +49,6 @@ const OPTIONS: NamesOf<RegisterOptions> = {
   ...CALL_OPTIONS,
 };
 const CHECK_INTERVAL_MS = 5_000;
-/** The most bytes of an address and its metadata. Every observer holds a copy. */
-const RECORD_BYTES_MAX = 16 * 1024;
 /** How many seconds a DNS resolver may cache a record. */
 const DNS_TTL_S = 5;
 const DNS_LABEL = /^[a-z\d_-]{1,63}$/;
@@ -98,7 +94,7 @@ export class Registration implements AsyncDisposable {
     this.#ports = ports;
     this.#options = { ...options };
     this.#name = `the instance ${JSON.stringify(id)} of ${JSON.stringify(service)}`;
-    this.#key = `registry/${service}/${id}`;
+    this.#key = instanceKey(service, id);
     this.#record = { address, metadata: copyOf(address, metadata), owner: randomId(ports.random, 2) };
     this.#dns = dns && dnsRecordOf(id, address, dns);
     const dnsKey = `${ports.requests.namespace?.toString() ?? ''}${this.#dns?.key}`;
@@ -231,12 +227,12 @@ export class Registration implements AsyncDisposable {
 
   /** Returns undefined if the key is up to date, or belongs to a newer registration with the same ID. */
   #textToWrite(kv: KeyValue | undefined, { lease }: Worker): string | undefined {
-    const stored = fieldsOf(kv?.text());
-    const isOwn = stored['owner'] === this.#record.owner;
+    const stored = decodeOwnership(kv?.text());
+    const isOwn = stored.owner === this.#record.owner;
     // If both began at the same revision, the one that has written the key keeps it.
-    if (kv?.lease !== undefined && !isOwn && Number(stored['since']) >= this.#since) return undefined;
+    if (kv?.lease !== undefined && !isOwn && stored.since >= this.#since) return undefined;
     // An operator drains an instance by adding this field.
-    if (isOwn && stored['drain'] === true) this.#isDraining = true;
+    if (isOwn && stored.drain) this.#isDraining = true;
     const text = JSON.stringify({ ...this.#record, since: this.#since, state: this.state });
     return kv?.lease === lease.id && kv.text() === text ? undefined : text;
   }

@@ -10,7 +10,8 @@ import { CALL_OPTIONS, checkOptions, rejectAll } from '../../core/option-names.j
 import { isQuorateError } from '../../core/quorate-error.js';
 import { onAbort } from '../../lib/on-abort.js';
 import { Mirror } from '../data/mirror.js';
-import { type InstanceState, type RegisterOptions, Registration } from './registration.js';
+import { type InstanceState, servicePrefix, toInstanceRecord } from './records.js';
+import { type RegisterOptions, Registration } from './registration.js';
 import { checkName, type WorkPorts } from '../runtime/worker.js';
 
 /** A registered instance of a service. */
@@ -40,16 +41,14 @@ interface Listed extends Omit<InstanceList, 'stale'> {
 
 /** How often `watch` checks whether the list has become stale or fresh. */
 const STALE_CHECK_MS = 500;
-const STATES: readonly unknown[] = ['ready', 'failing', 'draining'] satisfies InstanceState[];
 
 const storedInstance: StandardSchema<unknown, Stored> = {
   '~standard': {
     version: 1,
     vendor: 'quorate',
     validate(value) {
-      const { address, metadata, state, drain } = Object(value) as Stored & { readonly drain?: unknown };
-      if (typeof address !== 'string' || !STATES.includes(state)) return { issues: [{ message: 'not an instance' }] };
-      return { value: { address, metadata: { ...metadata }, state: drain === true ? 'draining' : state } };
+      const instance = toInstanceRecord(value);
+      return instance === undefined ? { issues: [{ message: 'not an instance' }] } : { value: instance };
     },
   },
 };
@@ -145,7 +144,7 @@ export class Registry {
   /** After a permanent error, such as PERMISSION_DENIED, the next call tries again. */
   #loaded({ signal, timeout = this.#ports.timeoutMs }: CallOptions): Promise<Mirror<Stored>> {
     const forget = (): void => (this.#mirror = this.#listed = undefined);
-    this.#mirror ??= new Mirror(this.#ports, `registry/${this.#service}/`, { value: storedInstance }).start({}).then(
+    this.#mirror ??= new Mirror(this.#ports, servicePrefix(this.#service), { value: storedInstance }).start({}).then(
       (mirror) => {
         mirror.onChange(() => (this.#listed = undefined));
         onAbort(mirror.signal, forget);

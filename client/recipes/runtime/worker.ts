@@ -9,6 +9,7 @@ import { type DisconnectOptions, graceOf } from '../../core/disconnect-options.j
 import { checkMs, invalid } from '../../core/numbers.js';
 import { isQuorateError, messageOf, QuorateError } from '../../core/quorate-error.js';
 import { RangeMirror, type RecipePorts } from './range-mirror.js';
+import { isName, NAME_BYTES_MAX } from './records.js';
 import { isTransient, withRetries } from './retry.js';
 import type { ActiveTerms } from './terms.js';
 import { isLoss } from './under-lease.js';
@@ -44,7 +45,6 @@ interface WorkerSpec extends WorkerOptions {
 }
 
 const TTL_MS = 10_000;
-const NAME_BYTES_MAX = 128;
 /** The wait before a write that an alarm has blocked is sent again. */
 export const ALARM_PAUSE_MS = 5_000;
 /** The most operations in one transaction. It is well below the default of `--max-txn-ops`. */
@@ -240,24 +240,10 @@ export function lost(detail: string): QuorateError {
   return new QuorateError('GRANT_LOST', { detail });
 }
 
-/** Whether `name` can be one segment of a key. */
-export function isName(name: unknown): name is string {
-  return typeof name === 'string' && /^[^/\p{Surrogate}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES_MAX;
-}
-
 export function checkName(what: string, name: unknown): void {
   if (!isName(name)) throw invalid(`${what} must be a text of 1 to ${NAME_BYTES_MAX} bytes without "/"`, name);
 }
 
 export function checkFunction(what: string, value: unknown): void {
   if (typeof value !== 'function') throw invalid(`${what} must be a function`, value);
-}
-
-/** Returns the fields of a stored JSON object, or none if `text` is something else. */
-export function fieldsOf(text: string | undefined): Readonly<Record<string, unknown>> {
-  try {
-    return Object(JSON.parse(text ?? '{}')) as Record<string, unknown>;
-  } catch {
-    return {};
-  }
 }

@@ -1,0 +1,38 @@
+/** The stored form of a partition set: `partitions/NAME/workers/LEASE`, and the empty `partitions/NAME/owners/INDEX`. */
+import { type KeyLayout, parseJsonObject, stringOrUndefined } from '../runtime/records.js';
+
+export interface WorkerRecord {
+  /** The name of the worker's client. */
+  readonly name: string | undefined;
+  /** The number of partitions. */
+  readonly count: number;
+}
+
+export const PARTITIONS_LAYOUT: KeyLayout = { directory: 'partitions/', keys: '(?:workers|owners)/[^/]+' };
+export const PARTITIONS_MAX = 4_096;
+/** The directory of the workers' keys, relative to the prefix of the partition set. */
+export const WORKERS = 'workers/';
+
+export function partitionsPrefix(name: string): string {
+  return `${PARTITIONS_LAYOUT.directory}${name}/`;
+}
+
+export function ownerKey(name: string, index: number): string {
+  return `${partitionsPrefix(name)}owners/${index}`;
+}
+
+/** Returns the partition index in an owner key, which is relative to the prefix of the partition set. */
+export function parseOwnerKey(key: string): number | undefined {
+  const index = Number(/^owners\/(0|[1-9]\d*)$/.exec(key)?.[1]);
+  return index < PARTITIONS_MAX ? index : undefined;
+}
+
+export function encodeWorker({ name, count }: WorkerRecord): string {
+  return JSON.stringify({ name, count });
+}
+
+export function decodeWorker(text: string): WorkerRecord | undefined {
+  const { name, count } = parseJsonObject(text);
+  const isCount = typeof count === 'number' && Number.isInteger(count) && count >= 1 && count <= PARTITIONS_MAX;
+  return isCount ? { name: stringOrUndefined(name), count } : undefined;
+}

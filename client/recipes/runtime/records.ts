@@ -1,0 +1,29 @@
+/** What the stored formats of all recipes share. Decoders never throw, because any program can write to their keys. */
+
+/** The keys of a recipe, which have the form `DIRECTORY/NAME/KEY` inside a namespace. */
+export interface KeyLayout {
+  /** The recipe's directory with its slash, such as `cron/`. */
+  readonly directory: string;
+  /** A regular expression for the part of a key after `NAME/`. */
+  readonly keys: string;
+}
+
+export const NAME_BYTES_MAX = 128;
+
+/** Whether `name` can be one segment of a key. */
+export function isName(name: unknown): name is string {
+  return typeof name === 'string' && /^[^/\p{Surrogate}]+$/u.test(name) && Buffer.byteLength(name) <= NAME_BYTES_MAX;
+}
+
+/** Returns the fields of a stored JSON object, or none if `text` is something else. */
+export function parseJsonObject(text: string | undefined): Readonly<Record<string, unknown>> {
+  try {
+    return Object(JSON.parse(text ?? '{}')) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}
+
+export function stringOrUndefined(field: unknown): string | undefined {
+  return typeof field === 'string' ? field : undefined;
+}
