@@ -53,8 +53,8 @@ log-level: DEBUG
 log-outputs: [stderr]
 `;
 
-describe('the file of etcd', () => {
-  it('says what it says there, with one warning for each option that means nothing here', () => {
+describe('an etcd YAML file passed to --config-file', () => {
+  it('sets the same options as in etcd, with a warning for each unsupported option', () => {
     const { config, warnings } = load(etcdFile);
     expect(config).toMatchObject({
       name: 'infra1',
@@ -77,27 +77,27 @@ describe('the file of etcd', () => {
 
   it.each<[name: string, content: string | Buffer]>([
     ['with a byte-order mark', `\ufeff${etcdFile}`],
-    ['with the line ends of Windows', etcdFile.replaceAll('\n', '\r\n')],
-    ['with the line ends of old Macs', etcdFile.replaceAll('\n', '\r')],
-    ['with spaces from a web page', etcdFile.replaceAll(': ', ':\u00a0')],
-    ['with numbers from a spreadsheet', etcdFile.replace('10000', '10000.0')],
-    ['in UTF-16 with a mark', Buffer.from(`\ufeff${etcdFile}`, 'utf16le')],
-    ['in UTF-16 without one', Buffer.from(etcdFile, 'utf16le')],
-    ['in UTF-16, big end first', Buffer.from(`\ufeff${etcdFile}`, 'utf16le').swap16()],
-  ])('reads the same %s', (_, content) => {
+    ['with CRLF line endings', etcdFile.replaceAll('\n', '\r\n')],
+    ['with CR line endings', etcdFile.replaceAll('\n', '\r')],
+    ['with non-breaking spaces', etcdFile.replaceAll(': ', ':\u00a0')],
+    ['with an integer written as 10000.0', etcdFile.replace('10000', '10000.0')],
+    ['in UTF-16LE with a byte-order mark', Buffer.from(`\ufeff${etcdFile}`, 'utf16le')],
+    ['in UTF-16LE without a byte-order mark', Buffer.from(etcdFile, 'utf16le')],
+    ['in UTF-16BE', Buffer.from(`\ufeff${etcdFile}`, 'utf16le').swap16()],
+  ])('is parsed identically %s', (_, content) => {
     const expected = load(etcdFile);
     expect(load(content)).toEqual(expected);
   });
 });
 
-it('JSON may have comments, tabs and a comma too many', () => {
+it('a JSON config file may contain comments, tabs and trailing commas', () => {
   const content =
     '// ours\n{\n\t"name": "m1", // "name": "m2"\n\t/* "max-txn-ops": 1 */\n\t"max-txn-ops": "9", # nine\n}\n';
   expect(load(content).config).toMatchObject({ name: 'm1', maxTxnOps: 9 });
   expect(load('{listen-client-urls: http://127.0.0.1:7}').config.listenClientUrls).toMatchObject([{ port: 7 }]);
 });
 
-describe('YAML 1.1, as etcd reads it', () => {
+describe('YAML 1.1 syntax in a config file', () => {
   const tls = '  auto-tls: true\n  allowed-cn: a\n';
   const clientSection = `listen-peer-urls: https://127.0.0.1:2\nclient-transport-security: &tls\n${tls}`;
 
@@ -117,11 +117,11 @@ describe('YAML 1.1, as etcd reads it', () => {
       `${clientSection}peer-transport-security:\n  client-cert-auth: false\n  <<: [{ client-cert-auth: true, allowed-cn: b }, *tls]`,
       `${clientSection}peer-transport-security:\n  auto-tls: true\n  allowed-cn: b`,
     ],
-  ])('reads %j', (content, same) => {
+  ])('parses %j like %j', (content, same) => {
     expect(load(content).config).toEqual(load(same).config);
   });
 
-  it('warns of the key that etcd ignores in its former sample file', () => {
+  it("warns that peer-client-cert-auth, a key of etcd's old sample file, is ignored", () => {
     const { warnings } = load('peer-transport-security:\n  peer-client-cert-auth: false');
     expect(warnings).toEqual([expect.stringContaining('peer-client-cert-auth is an etcd option')]);
   });
@@ -133,16 +133,16 @@ describe('YAML 1.1, as etcd reads it', () => {
     ['<<: text', 'FILE:1: <<: must be a mapping'],
     ['snapshot-count: 1.5e+00', '1.5e+00'],
     ['snapshot-count: yes', 'yes'],
-  ])('refuses %j', (content, problem) => {
+  ])('rejects %j', (content, problem) => {
     expect(problemsOf(content)).toEqual([expect.stringContaining(problem)]);
   });
 });
 
-it('an empty file says nothing', () => {
+it('an empty config file leaves the defaults in place', () => {
   for (const content of ['', '\n', '# later\n', '---\n']) expect(load(content).config.name).toBe('default');
 });
 
-describe('what is wrong is told with file, line and key', () => {
+describe('config file errors', () => {
   it.each<[content: string | Buffer, problem: string]>([
     ['name: a\nlog-levle: info\n', 'FILE:2: log-levle is unknown (did you mean "log-level"?): see --help'],
     ['dataDir: x\n', 'FILE:1: dataDir is unknown (did you mean "data-dir"?): see --help'],
@@ -162,11 +162,11 @@ describe('what is wrong is told with file, line and key', () => {
     ['name=a\n', 'FILE:1: must contain "name: value" lines or one JSON object'],
     ['[]', 'FILE:1: must contain "name: value" lines or one JSON object'],
     [Buffer.from('name: a # für\n', 'latin1'), 'config file FILE: is neither UTF-8 nor UTF-16: save it as UTF-8'],
-  ])('%j', (content, problem) => {
+  ])('%j is reported as: %s', (content, problem) => {
     expect(problemsOf(content)).toEqual([problem]);
   });
 
-  it('a file that is too large or not there', () => {
+  it('a missing file, a file above 1 MiB and an empty --config-file are rejected', () => {
     expect(problemsOf(' '.repeat(1024 * 1024 + 1))).toEqual(['config file FILE: 1048577 bytes, more than 1048576']);
     const load = (args: readonly string[]) => () => loadConfig(args, {});
     expect(load(['--config-file', join(folder, 'absent.yml')])).toThrow('ENOENT');

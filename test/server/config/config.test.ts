@@ -36,8 +36,8 @@ function fileWith(content: string): string {
 
 const urls = (endpoints: readonly { url: string }[]): string[] => endpoints.map(({ url }) => url);
 
-describe('defaults', () => {
-  it('run one member on loopback, with etcd timing', () => {
+describe('the default server configuration', () => {
+  it("is a single member on loopback with etcd's heartbeat and election timeouts", () => {
     const config = configOf([]);
     expect(config).toMatchObject({
       name: 'default',
@@ -67,7 +67,7 @@ describe('defaults', () => {
     ]);
   });
 
-  it('are what createConfig gives to a program that embeds a member', () => {
+  it('is also returned by createConfig, which validates and applies overrides', () => {
     expect(createConfig()).toEqual(configOf([]));
     expect(createConfig({ 'max-txn-ops': 7, 'listen-client-urls': ['http://127.0.0.1:0'] })).toMatchObject({
       maxTxnOps: 7,
@@ -201,19 +201,22 @@ const goodValues: readonly GoodValue[] = [
   { flag: 'check-invariants', value: 'false', expected: { checkInvariants: false } },
 ];
 
-describe('good values', () => {
-  it('cover every option', () => {
+describe('valid server options', () => {
+  it('the test table has a valid value for every option', () => {
     expect(new Set(goodValues.map(({ flag }) => flag))).toEqual(new Set(optionNames));
   });
 
-  it.each(goodValues)('--$flag $value, as a flag, a variable and in the config file', ({ flag, value, expected }) => {
-    const file = fileWith(JSON.stringify({ [flag]: value }));
-    expect(configOf([`--${flag}=${value}`])).toMatchObject(expected);
-    expect(configOf([], { [environmentName(flag)]: value })).toMatchObject(expected);
-    expect(configOf(['--config-file', file])).toMatchObject(expected);
-  });
+  it.each(goodValues)(
+    '$flag = $value is accepted as a flag, an environment variable and a config file key',
+    ({ flag, value, expected }) => {
+      const file = fileWith(JSON.stringify({ [flag]: value }));
+      expect(configOf([`--${flag}=${value}`])).toMatchObject(expected);
+      expect(configOf([], { [environmentName(flag)]: value })).toMatchObject(expected);
+      expect(configOf(['--config-file', file])).toMatchObject(expected);
+    },
+  );
 
-  it.each(goodValues)('a member starts with --$flag $value', ({ flag, value }) => {
+  it.each(goodValues)('--$flag $value passes the startup validation', ({ flag, value }) => {
     expect(() => checkServerConfig(configOf([`--${flag}=${value}`]))).not.toThrow();
   });
 
@@ -223,7 +226,7 @@ describe('good values', () => {
     expect(() => checkServerConfig({ ...older, grpcServer: 'node' })).toThrow('must be builtin or grpc-js');
   });
 
-  it('a switch needs no value, a flag may stand apart from its value', () => {
+  it('a boolean flag needs no value, and other flags accept their value as the next argument', () => {
     expect(configOf(['--check-invariants', '--name', 'm1'])).toMatchObject({ checkInvariants: true, name: 'm1' });
     expect(configOf(['--quota-backend-bytes', '-1'])).toMatchObject({ quotaBackendBytes: 0 });
   });
@@ -344,18 +347,18 @@ const badValues: readonly (readonly [flag: string, value: string, complaint: str
   ['listen-client-http-urls', 'https://127.0.0.1:7', 'https://127.0.0.1:7 needs a certificate'],
 ];
 
-describe('bad values', () => {
-  it('cover every option', () => {
+describe('invalid server options', () => {
+  it('the test table has an invalid value for every option', () => {
     // These options are errors only together with an https peer URL. tls-options.test.ts covers them.
     const withTlsOnly = ['peer-client-cert-file', 'peer-client-key-file'];
     expect(new Set([...badValues.map(([flag]) => flag), ...withTlsOnly])).toEqual(new Set(optionNames));
   });
 
-  it.each(badValues)('--%s %j', (flag, value, complaint) => {
+  it.each(badValues)('--%s %j is rejected with an explanation', (flag, value, complaint) => {
     expect(problemsOf([`--${flag}=${value}`]).join('\n')).toContain(complaint);
   });
 
-  it('name flag, variable or file, the value and the rule, and are reported all at once', () => {
+  it('all errors are reported together, each with its source, its value and the violated rule', () => {
     const file = fileWith('{"max-txn-ops": -3, "no-such-key": 1}');
     const args = ['--log-level=loud', '--no-such-flag', 'stray', '--data-dir', '--name=x', '--config-file', file];
     expect(problemsOf(args, { QUORATE_SNAPSHOT_COUNT: 'many' })).toEqual([
@@ -369,7 +372,7 @@ describe('bad values', () => {
     ]);
   });
 
-  it('refuses to listen twice on one URL', () => {
+  it('the same listen URL for clients and peers is rejected, unless its port is 0', () => {
     expect(problemsOf(['--listen-peer-urls=http://127.0.0.1:2379'])[0]).toContain(
       'http://127.0.0.1:2379 is listed twice',
     );
@@ -379,8 +382,8 @@ describe('bad values', () => {
   });
 });
 
-describe('flags and variables as people write them', () => {
-  it('lose the spaces and quotes around them, and words their capitals', () => {
+describe('parsing of server flags and environment variables', () => {
+  it('trims spaces and quotes, and ignores the case of keywords', () => {
     expect(configOf(['--name=“m1”']).name).toBe('m1');
     expect(configOf(['--log-level= WARN ', "--name='m1'", '--check-invariants=True'])).toMatchObject({
       logLevel: 'warn',
@@ -391,13 +394,13 @@ describe('flags and variables as people write them', () => {
     expect(configOf([], environment)).toMatchObject({ name: 'm1', maxTxnOps: 7, storageEngine: 'rocksdb' });
   });
 
-  it('may be durations of etcd, its older spelling with one dash, and its words for levels', () => {
+  it("accepts etcd's durations, single-dash flags and log level names", () => {
     expect(
       configOf(['-name', 'm1', '-heartbeat-interval=0.2s', '--election-timeout=30s', '--log-level=panic']),
     ).toMatchObject({ name: 'm1', heartbeatMs: 200, electionTimeoutMs: 30_000, logLevel: 'error' });
   });
 
-  it("may be etcd's short booleans, and its empty and zero values for a default", () => {
+  it("accepts etcd's short booleans, and its empty or zero values that select the default", () => {
     const switches = ['1', 't', 'T', '0', 'f', 'F'].map((value) => configOf([`--check-invariants=${value}`]));
     expect(switches.map(({ checkInvariants }) => checkInvariants)).toEqual([true, true, true, false, false, false]);
     const defaults = ['--auto-compaction-retention=', '--auto-compaction-mode=', '--watch-progress-notify-interval=0'];
@@ -407,7 +410,7 @@ describe('flags and variables as people write them', () => {
     expect(configOf(['--config-file', file]).snapshotCatchupEntries).toBe(7);
   });
 
-  it('are ignored with a warning each where only etcd has them, and refused where they would found another cluster', () => {
+  it('ignores etcd-only flags with a warning, but rejects --discovery and misspelled flags', () => {
     const switches = ['--enable-pprof', '--experimental-memory-mlock', '--unsafe-no-fsync'];
     const others = ['--max-wals', '--experimental-wait-cluster-ready-timeout'];
     const args = [...switches, ...others.flatMap((flag) => [flag, '5']), '--name=m1'];
@@ -424,13 +427,13 @@ describe('flags and variables as people write them', () => {
   });
 });
 
-it('the warning for an ignored option that matters states the consequence', () => {
+it('the warning about an ignored etcd option, such as ETCD_WAL_DIR, explains the consequence', () => {
   expect(loadConfig(['--experimental-set-member-localaddr'], { ETCD_WAL_DIR: '/wal' })).toMatchObject({
     warnings: [expect.stringContaining('chooses the source address'), expect.stringContaining('log is in --data-dir')],
   });
 });
 
-it('only a lone member may advertise 0.0.0.0', () => {
+it('only a single-member cluster may advertise 0.0.0.0', () => {
   const peer = 'http://0.0.0.0:2380';
   const args = ['--advertise-client-urls=http://0.0.0.0:2379', `--initial-advertise-peer-urls=${peer}`];
   expect(loadConfig([...args, `--initial-cluster=default=${peer}`], {})).toMatchObject({
@@ -440,7 +443,7 @@ it('only a lone member may advertise 0.0.0.0', () => {
   expect(problemsOf([...args, '--initial-cluster-state=existing'])).toHaveLength(2);
 });
 
-it('the initial members can be defined in one way only', () => {
+it('--discovery-srv cannot be combined with --initial-cluster or --peer-service', () => {
   const dns = '--discovery-srv=example.com';
   const rule = '--discovery-srv: cannot be combined with';
   expect(problemsOf([dns, '--initial-cluster=default=http://127.0.0.1:2380'])).toEqual([
@@ -475,29 +478,29 @@ describe.each([
   });
 });
 
-describe('precedence', () => {
+describe('the precedence of server options', () => {
   const file = fileWith('{"name": "from-file"}');
 
-  it('is flag, variable, config file, default', () => {
+  it('is flag, then environment variable, then config file, then default', () => {
     expect(configOf(['--config-file', file, '--name=flag'], { QUORATE_NAME: 'variable' }).name).toBe('flag');
     expect(configOf(['--config-file', file], { QUORATE_NAME: 'variable' }).name).toBe('variable');
     expect(configOf([], { QUORATE_CONFIG_FILE: file }).name).toBe('from-file');
     expect(configOf([]).name).toBe('default');
   });
 
-  it('takes an empty variable for none', () => {
+  it('treats an empty environment variable as unset', () => {
     expect(configOf(['--config-file', file], { QUORATE_NAME: '' }).name).toBe('from-file');
   });
 });
 
 describe('--help and --version', () => {
-  it('win over everything else', () => {
+  it('take precedence over other flags, even invalid ones', () => {
     expect(loadConfig(['--help', '--nonsense'], {})).toEqual({ action: 'help' });
     expect(loadConfig(['--version'], {})).toEqual({ action: 'version' });
   });
 });
 
-it('a member that joins may be told of others without a name: so etcdctl writes those that have not started yet', () => {
+it('--initial-cluster of a joining member accepts the unnamed entries that etcdctl member add prints', () => {
   const list = '=http://a:2380,m1=http://127.0.0.1:2380,=http://b:2380';
   const loaded = loadConfig(['--name=m1', `--initial-cluster=${list}`, '--initial-cluster-state=existing'], {});
   const { config } = loaded as Extract<typeof loaded, { config: unknown }>;
@@ -508,8 +511,8 @@ it('a member that joins may be told of others without a name: so etcdctl writes 
   ]);
 });
 
-describe('warnings', () => {
-  it('name the certificate variables of quoratectl only if QUORATE_ENDPOINTS is not set', () => {
+describe('configuration warnings', () => {
+  it("report quoratectl's TLS variables as unknown, unless QUORATE_ENDPOINTS is set", () => {
     const files = { QUORATE_CACERT: '/ca', QUORATE_CERT: '/cert', QUORATE_KEY: '/key' };
     expect(loadConfig([], { ...files, QUORATE_ENDPOINTS: 'a:2379' })).toMatchObject({ warnings: [] });
     expect(loadConfig([], files)).toMatchObject({
@@ -517,7 +520,7 @@ describe('warnings', () => {
     });
   });
 
-  it('name what is open to other machines, what nobody can dial, and variables with a typo', () => {
+  it('report exposed plaintext URLs, wildcard URLs, and misspelled or overridden variables', () => {
     const loaded = loadConfig(['--listen-client-urls=http://0.0.0.0:2379'], { QUORATE_NAMES: 'x', QUORATE_PORT: 'y' });
     expect(loaded).toMatchObject({
       warnings: [
@@ -543,12 +546,12 @@ describe('warnings', () => {
   });
 });
 
-describe('ids', () => {
+describe('member and cluster IDs', () => {
   const three = 'a=http://127.0.0.1:1,b=http://127.0.0.1:2,c=http://127.0.0.1:3,a=http://127.0.0.1:4';
   const memberA = ['--name=a', '--initial-advertise-peer-urls=http://127.0.0.1:4,http://127.0.0.1:1'];
   const memberB = ['--name=b', '--initial-advertise-peer-urls=http://127.0.0.1:2'];
 
-  it('are computed alike on every member, whatever the order of the URLs', () => {
+  it('are identical on every member, regardless of the order of --initial-cluster', () => {
     const a = configOf([...memberA, `--initial-cluster=${three}`]);
     const b = configOf([...memberB, `--initial-cluster=${three.split(',').reverse().join()}`]);
     expect(a.initialCluster).toEqual(b.initialCluster);
@@ -559,14 +562,14 @@ describe('ids', () => {
     expect(a.initialCluster.find(({ name }) => name === 'a')?.peerUrls).toHaveLength(2);
   });
 
-  it('never change: data directories remember them', () => {
+  it('match fixed values, because existing data directories store them', () => {
     expect(memberIdOf(['http://b:2', 'http://a:1'], 'token')).toBe(memberIdOf(['http://a:1', 'http://b:2'], 'token'));
     expect(memberIdOf(['http://a:1'], 'token').toString(16)).toBe('f6fa2fa856a26ff3');
     expect(clusterIdOf([2n, 1n]).toString(16)).toBe('8c7654ecfd7b0b62');
     expect(clusterIdOf([1n, 2n])).toBe(clusterIdOf([2n, 1n]));
   });
 
-  it('differ by token and by URL', () => {
+  it('depend on the cluster token and the peer URL', () => {
     const ids = [memberIdOf(['http://a:1'], 'x'), memberIdOf(['http://a:1'], 'y'), memberIdOf(['http://a:2'], 'x')];
     expect(new Set(ids).size).toBe(3);
   });

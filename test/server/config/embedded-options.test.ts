@@ -20,14 +20,14 @@ it.each([
   ['./mine', './data'],
   [undefined, './data'],
   [null, './data'],
-])('startServer(%j) starts nothing in memory, and says what to call', async (given, directory) => {
+])('startServer(%j) fails with an error that shows the correct call', async (given, directory) => {
   expect(await problemsOf(given)).toEqual([
     `startServer takes what createConfig returns: startServer(createConfig({ 'data-dir': '${directory}' })). ` +
       "For an in-memory member without listeners, pass only { dataDir: ':memory:' }",
   ]);
 });
 
-it('a configuration that was changed is checked again', async () => {
+it('startServer validates a configuration that was modified after createConfig', async () => {
   const config = createConfig({ 'data-dir': ':memory:' });
   expect(await problemsOf({ ...config, heartbeatMs: '100', logLevel: undefined })).toEqual([
     "heartbeatMs: '100': must be of type number",
@@ -35,7 +35,7 @@ it('a configuration that was changed is checked again', async () => {
   ]);
 });
 
-it('a logger needs its methods', async () => {
+it('startServer rejects an incomplete logger or clock, and a custom clock for an on-disk member', async () => {
   const memory = { dataDir: ':memory:' };
   expect(await problemsOf(memory, { logger: { info: () => undefined } })).toEqual([
     'logger: has no method debug, warn, error',
@@ -63,7 +63,7 @@ it.each<[options: unknown, problem: string]>([
   ],
   [{ 'enable-reflection': 1 }, 'enable-reflection: 1: must be true or false'],
   ['./mine', 'createConfig takes an object of options, not "./mine"'],
-])('createConfig(%o)', (options, problem) => {
+])('createConfig(%o) throws a ConfigError that names the problem', (options, problem) => {
   expect(() => createConfig(options as object)).toThrow(new ConfigError([problem]));
 });
 
@@ -87,6 +87,9 @@ it.each([
   [{ dataDir: ':memory:', 'data-dir': './mine' }, {}],
   [{ dataDir: ':memory:' }, { dataDir: './mine' }],
   [{ ...createConfig({ 'data-dir': ':memory:' }), dataDirectory: './mine' }, {}],
-])('startServer rejects a misplaced data directory (%#)', async (options, dependencies) => {
-  expect(await problemsOf(options, dependencies)).toEqual([expect.stringMatching(/^data.+ is unknown/)]);
-});
+])(
+  'startServer rejects a data directory under the wrong option name or argument (%#)',
+  async (options, dependencies) => {
+    expect(await problemsOf(options, dependencies)).toEqual([expect.stringMatching(/^data.+ is unknown/)]);
+  },
+);

@@ -30,7 +30,7 @@ function memberDirectory(name: string): string {
   return join(folder, name);
 }
 
-it('the variables that etcdctl member add prints make a member join', () => {
+it('the ETCD_* variables that etcdctl member add prints configure a member to join the cluster', () => {
   const environment = {
     ETCD_NAME: '"m2"',
     ETCD_INITIAL_CLUSTER: 'm1=http://127.0.0.1:1,m2=http://127.0.0.1:2',
@@ -43,7 +43,7 @@ it('the variables that etcdctl member add prints make a member join', () => {
   });
 });
 
-it('the precedence is flag, QUORATE_*, config file, ETCD_CONFIG_FILE, ETCD_*', () => {
+it('the precedence of settings is flag, QUORATE_*, config file, ETCD_CONFIG_FILE, ETCD_*', () => {
   const etcd = { ETCD_CONFIG_FILE: fileWith('etcd.yml', 'name: etcd-file'), ETCD_NAME: 'etcd', ETCD_MAX_TXN_OPS: '7' };
   expect(load(etcd)).toMatchObject({ config: { name: 'etcd-file', maxTxnOps: 7 } });
   expect(load(etcd, '--config-file', fileWith('own.yml', 'name: own-file'))).toMatchObject({
@@ -54,7 +54,7 @@ it('the precedence is flag, QUORATE_*, config file, ETCD_CONFIG_FILE, ETCD_*', (
   expect(load(etcd, '--name=flag')).toMatchObject({ config: { name: 'flag' } });
 });
 
-it('a variable is renamed, ignored with a warning or refused like its flag', () => {
+it('an ETCD_* variable is applied, ignored with a warning or rejected like the matching flag', () => {
   expect(load({ ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL: '5s' })).toMatchObject({
     config: { watchProgressIntervalMs: 5000 },
   });
@@ -66,24 +66,24 @@ it('a variable is renamed, ignored with a warning or refused like its flag', () 
   expect(() => load({ ETCD_CONFIG_FILE: join(folder, 'missing.yml') })).toThrow('missing.yml');
 });
 
-it('empty variables and those of a Kubernetes Service cause no warning', () => {
+it('empty ETCD_* variables and those that Kubernetes injects for a Service cause no warning', () => {
   const names = ['SERVICE_HOST', 'SERVICE_PORT_CLIENT', 'PORT', 'PORT_2379_TCP_ADDR', 'CLIENT_SERVICE_PORT'];
   const injected = Object.fromEntries(names.map((name) => [`ETCD_${name}`, '1']));
   expect(load({ ...injected, ETCD_NAME: '' })).toMatchObject({ config: { name: 'default' }, warnings: [] });
 });
 
-it('createConfig does not read the variables', () => {
+it('createConfig does not read ETCD_* variables', () => {
   vi.stubEnv('ETCD_NAME', 'etcd');
   const { name } = createConfig();
   vi.unstubAllEnvs();
   expect(name).toBe('default');
 });
 
-describe('a member that ran while the variables were ignored', () => {
+describe('a member upgraded from a release that ignored ETCD_* variables', () => {
   const used = memberDirectory('used');
   const settings = (environment: Environment) => withEtcdEnvironment(collectGiven([], environment), 'serve', used);
 
-  it('stays in the default data directory and ignores all of them', () => {
+  it('keeps its default data directory and ignores the variables if they name another directory', () => {
     const file = fileWith('moved.yml', `data-dir: ${empty}`);
     for (const moved of [{ ETCD_DATA_DIR: empty }, { ETCD_CONFIG_FILE: file }]) {
       const { values, problems, warnings } = settings({ ...moved, ETCD_NAME: 'm2' });
@@ -92,7 +92,7 @@ describe('a member that ran while the variables were ignored', () => {
     }
   });
 
-  it('does not start if both directories hold a member', () => {
+  it('does not start if both the default directory and ETCD_DATA_DIR contain member data', () => {
     expect(settings({ ETCD_DATA_DIR: memberDirectory('other') }).problems).toEqual([
       expect.stringContaining('holds a member too'),
     ]);
@@ -109,7 +109,7 @@ describe('a member that ran while the variables were ignored', () => {
     expect(problems).toEqual([expect.stringContaining(`${used} holds a member. Set --data-dir`)]);
   });
 
-  it('ignores an unusable tuning value, together with the value that depends on it', () => {
+  it('ignores an invalid tuning variable and the variables that depend on it, with warnings', () => {
     const environment = { ETCD_MAX_TXN_OPS: 'many', ETCD_HEARTBEAT_INTERVAL: '900', ETCD_ELECTION_TIMEOUT: 'long' };
     const { maxTxnOps, heartbeatMs } = createConfig();
     expect(loadConfig([`--data-dir=${used}`], environment)).toMatchObject({
@@ -120,16 +120,19 @@ describe('a member that ran while the variables were ignored', () => {
     });
   });
 
-  it.each(['ETCD_CLIENT_CERT_AUTH', 'ETCD_AUTH_TOKEN', 'ETCD_LISTEN_CLIENT_URLS'])('refuses an unusable %s', (name) => {
-    expect(() => loadConfig([`--data-dir=${used}`], { [name]: '?' })).toThrow(name);
-  });
+  it.each(['ETCD_CLIENT_CERT_AUTH', 'ETCD_AUTH_TOKEN', 'ETCD_LISTEN_CLIENT_URLS'])(
+    'does not start with an invalid %s',
+    (name) => {
+      expect(() => loadConfig([`--data-dir=${used}`], { [name]: '?' })).toThrow(name);
+    },
+  );
 
   it('refuses a missing ETCD_CONFIG_FILE, which may have enabled TLS', () => {
     const missing = { ETCD_CONFIG_FILE: join(folder, 'missing.yml') };
     expect(() => loadConfig([`--data-dir=${used}`], missing)).toThrow('missing.yml');
   });
 
-  it('is not forced into a new cluster, and starts in spite of a discovery variable', () => {
+  it('ignores ETCD_FORCE_NEW_CLUSTER and ETCD_DISCOVERY_TOKEN with a warning', () => {
     const environment = { ETCD_FORCE_NEW_CLUSTER: 'true', ETCD_DISCOVERY_TOKEN: 'a' };
     expect(loadConfig([`--data-dir=${used}`], environment)).toMatchObject({
       config: { forceNewCluster: false },
@@ -142,7 +145,7 @@ describe.each([
   ['an existing member', 'serve', memberDirectory('paired')],
   ['a new or imported member', 'serve', empty],
   ['an import', 'restore', empty],
-] as const)('for %s', (_, purpose, directory) => {
+] as const)('an ETCD_* variable that conflicts with a flag, for %s', (_, purpose, directory) => {
   it.each([
     ['ETCD_AUTO_COMPACTION_MODE', 'revision', '--auto-compaction-retention=24h', '--auto-compaction-retention=24'],
     ['ETCD_HEARTBEAT_INTERVAL', '300', '--election-timeout=1000', '--election-timeout=1500'],
@@ -153,7 +156,7 @@ describe.each([
   });
 });
 
-it('a default data directory that cannot be entered counts as a member', () => {
+it('ETCD_DATA_DIR is ignored if the default data directory is unreadable, since it may contain data', () => {
   const locked = mkdtempSync(join(tmpdir(), 'quorate-locked-'));
   const given = collectGiven([], { ETCD_DATA_DIR: empty });
   const isRoot = process.geteuid?.() === 0;
@@ -169,29 +172,29 @@ it('a default data directory that cannot be entered counts as a member', () => {
   }
 });
 
-it('a file in place of the default data directory is not a member', () => {
+it('ETCD_DATA_DIR is used if the default data directory path is a regular file', () => {
   const given = collectGiven([], { ETCD_DATA_DIR: empty });
   expect(withEtcdEnvironment(given, 'serve', fileWith('data', '')).values.has('data-dir')).toBe(true);
 });
 
-describe('an overridden ETCD_DATA_DIR', () => {
+describe('an ETCD_DATA_DIR that another setting overrides', () => {
   const ofEtcd = join(folder, 'etcd');
   mkdirSync(join(ofEtcd, 'member/snap'), { recursive: true });
   fileWith('etcd/member/snap/db', '');
   const warned = { warnings: [expect.stringContaining('overrides ETCD_DATA_DIR')] };
 
-  it('stops a new member if it holds data', () => {
+  it('prevents a new member from starting if the overridden directory contains data', () => {
     expect(() => load({ ETCD_DATA_DIR: ofEtcd })).toThrow(/holds the data of etcd.*import-etcd/);
     expect(() => load({ ETCD_DATA_DIR: memberDirectory('overridden') })).toThrow('holds a member');
   });
 
-  it('causes a warning if it is empty, or if the member exists', () => {
+  it('only causes a warning if the overridden directory is empty or the member already has data', () => {
     expect(load({ ETCD_DATA_DIR: join(folder, 'none') })).toMatchObject(warned);
     expect(load({ ETCD_DATA_DIR: ofEtcd }, `--data-dir=${memberDirectory('imported')}`)).toMatchObject(warned);
     expect(load({ ETCD_DATA_DIR: empty })).toMatchObject({ warnings: [] });
   });
 
-  it('is reported by a restore', async () => {
+  it('causes a warning in quorate restore', async () => {
     const printed: string[] = [];
     const print = (text: string): void => void printed.push(text);
     const environment = { ETCD_DATA_DIR: ofEtcd, QUORATE_DATA_DIR: join(folder, 'restored') };

@@ -12,8 +12,8 @@ const pod = (name: string, more: object = {}) =>
     ...more,
   });
 
-describe('a member of a service', () => {
-  it('founds the cluster with the first ones, and is reached by its own name', () => {
+describe('a StatefulSet pod with --peer-service', () => {
+  it('bootstraps with the first three pods, and advertises its own DNS name', () => {
     const { initialCluster, initialClusterState, initialAdvertisePeerUrls, advertiseClientUrls } = pod('q-1');
     expect(initialCluster.map(({ name, peerUrls }) => `${name}=${peerUrls.join()}`).sort()).toEqual([
       'q-0=http://q-0.quorate-headless:2380',
@@ -25,14 +25,14 @@ describe('a member of a service', () => {
     expect(advertiseClientUrls.map(({ url }) => url)).toEqual(['http://q-1.quorate-headless:2379']);
   });
 
-  it('is reached over TLS where it speaks TLS', () => {
+  it('advertises https peer URLs if it listens for peers with TLS', () => {
     const secure = pod('q-1', { 'listen-peer-urls': 'https://0.0.0.0:2380', 'peer-auto-tls': true, 'data-dir': 'd' });
     const urls = [...secure.initialAdvertisePeerUrls, ...secure.advertiseClientUrls].map(({ url }) => url);
     expect(urls).toEqual(['https://q-1.quorate-headless:2380', 'http://q-1.quorate-headless:2379']);
     expect(secure.initialCluster.flatMap(({ peerUrls }) => peerUrls)).toContain('https://q-2.quorate-headless:2380');
   });
 
-  it('tells clients the address that it is given: they may be outside', () => {
+  it('uses --advertise-client-urls instead of the derived client URL', () => {
     const urls = { 'advertise-client-urls': 'https://q-1.example.com:443' };
     expect(pod('q-1', urls).advertiseClientUrls.map(({ url }) => url)).toEqual(['https://q-1.example.com:443']);
   });
@@ -50,18 +50,18 @@ describe('a member of a service', () => {
       expect(() => pod('q-1', { 'advertise-client-domain': domain })).toThrow('a DNS domain');
   });
 
-  it('founds nothing when it is told that the cluster exists', () => {
+  it('does not bootstrap with --initial-cluster-state=existing, or if it is not an initial member', () => {
     expect(pod('q-1', { 'initial-cluster-state': 'existing' }).initialClusterState).toBe('existing');
     expect(pod('q-3', { 'initial-cluster-state': 'new' }).initialClusterState).toBe('existing');
   });
 
-  it('joins when it comes later', () => {
+  it('joins the existing cluster if its ordinal is beyond --bootstrap-size', () => {
     expect(pod('q-3')).toMatchObject({ initialClusterState: 'existing', joinsByItself: true });
     expect(pod('q-3').initialCluster).toHaveLength(4);
     expect(pod('q-0', { 'bootstrap-size': 1 }).initialCluster).toHaveLength(1);
   });
 
-  it('knows where those are that came later, if it is a founding one', () => {
+  it('derives the peer URLs of pods beyond --bootstrap-size only if it is an initial member', () => {
     const later = (name: string, more: object = {}) => pod(name, more).laterPeerUrls.map(({ url }) => url);
     expect(later('q-0', { 'bootstrap-size': 7 })).toEqual([
       'http://q-7.quorate-headless:2380',
@@ -70,7 +70,7 @@ describe('a member of a service', () => {
     expect([later('q-3'), later('q-8', { 'bootstrap-size': 9 })]).toEqual([[], []]);
   });
 
-  it('founds the cluster where the numbers begin elsewhere', () => {
+  it('counts the initial members from the ordinal in --bootstrap-start', () => {
     const start = { 'bootstrap-start': 5 };
     const founding = pod('q-5', start);
     expect(founding.initialCluster.map(({ name }) => name).sort()).toEqual(['q-5', 'q-6', 'q-7']);
@@ -83,14 +83,14 @@ describe('a member of a service', () => {
     ]);
   });
 
-  it('has the same ids whoever computes them', () => {
+  it('computes the same cluster ID and member list as the other pods', () => {
     const [first, second] = [pod('q-0'), pod('q-2')];
     expect(first.clusterId).toBe(second.clusterId);
     expect(first.initialCluster).toEqual(second.initialCluster);
     expect(first.memberId).not.toBe(second.memberId);
   });
 
-  it('needs a number in its name', () => {
+  it('rejects a member name that does not end in an ordinal', () => {
     expect(() => pod('quorate')).toThrow('needs a name that ends in a number, such as quorate-0, not "quorate"');
   });
 });

@@ -31,14 +31,14 @@ function flags(files: Readonly<Record<string, string>>): readonly string[] {
   return Object.entries(files).map(([flag, file]) => `--${flag}=${file}`);
 }
 
-describe('files that cannot be used stop the start, by flag and path', () => {
+describe('TLS file validation at startup', () => {
   it.each<[name: string, cert: () => string, key: () => string, flag: string, reason: string]>([
-    ['no file', () => inFolder('none'), () => one.keyFile, 'cert-file', 'there is no such file'],
-    ['a folder', () => authority.folder, () => one.keyFile, 'cert-file', 'EISDIR'],
-    ['a text', () => inFolder('text'), () => one.keyFile, 'cert-file', 'holds no certificate in PEM'],
-    ['a text as key', () => one.certFile, () => inFolder('text'), 'key-file', 'holds no private key in PEM'],
-    ['the key of another one', () => one.certFile, () => two.keyFile, 'key-file', 'is not the key of the certificate'],
-  ])('%s', (_, cert, key, flag, reason) => {
+    ['a missing file', () => inFolder('none'), () => one.keyFile, 'cert-file', 'there is no such file'],
+    ['a directory', () => authority.folder, () => one.keyFile, 'cert-file', 'EISDIR'],
+    ['a non-PEM certificate', () => inFolder('text'), () => one.keyFile, 'cert-file', 'holds no certificate in PEM'],
+    ['a non-PEM key', () => one.certFile, () => inFolder('text'), 'key-file', 'holds no private key in PEM'],
+    ['a mismatched key', () => one.certFile, () => two.keyFile, 'key-file', 'is not the key of the certificate'],
+  ])('rejects %s, and reports the flag and the path', (_, cert, key, flag, reason) => {
     const peer = { 'peer-cert-file': cert(), 'peer-key-file': key() };
     const problems = problemsOf(...SECURE, ...flags({ 'cert-file': cert(), 'key-file': key(), ...peer }));
     const path = flag === 'cert-file' ? cert() : key();
@@ -48,7 +48,7 @@ describe('files that cannot be used stop the start, by flag and path', () => {
     ]);
   });
 
-  it('authorities and lists of revoked certificates, too', () => {
+  it('rejects an invalid CA or CRL file, and reports the flag and the path', () => {
     const own = { 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile };
     expect(problemsOf(...flags({ ...own, 'peer-trusted-ca-file': inFolder('text') }))).toEqual([
       `--peer-trusted-ca-file: ${inFolder('text')}: holds no certificate in PEM`,
@@ -60,7 +60,7 @@ describe('files that cannot be used stop the start, by flag and path', () => {
   });
 });
 
-it('options that contradict each other stop it as well', () => {
+it('conflicting TLS options are rejected at startup', () => {
   expect(problemsOf('--tls-min-version=TLS1.3', '--tls-max-version=TLS1.2')).toEqual([
     '--tls-max-version: is older than tls-min-version',
   ]);
@@ -70,7 +70,7 @@ it('options that contradict each other stop it as well', () => {
   expect(problemsOf('--auto-tls', '--data-dir=:memory:')).toEqual(['--auto-tls: needs a data directory on a disk']);
 });
 
-it('whose certificates are allowed means nothing where nobody has to show one, and a warning says so', () => {
+it('allowed certificate names and CRLs cause a warning if no client certificate is required', () => {
   const own = flags({ 'cert-file': one.certFile, 'key-file': one.keyFile });
   const secure = ['--listen-client-urls=https://127.0.0.1:1', ...own];
   const rule = 'no trusted CA is set, so no certificate is required';
@@ -88,7 +88,7 @@ it('whose certificates are allowed means nothing where nobody has to show one, a
   }
 });
 
-it('certificates that nobody is asked for in plain text give a warning', () => {
+it('certificate verification options cause a warning if no listen URL uses https', () => {
   const rule = 'no listen URL uses https';
   for (const option of ['client-cert-auth', 'client-cert-allowed-cn=a', `trusted-ca-file=${authority.certFile}`]) {
     const warnings = [`certificates are not checked on client connections: ${rule}`];
@@ -99,7 +99,7 @@ it('certificates that nobody is asked for in plain text give a warning', () => {
   }
 });
 
-it('a certificate that protects nothing gives a warning', () => {
+it('a configured certificate causes a warning if no listen URL uses https', () => {
   const files = { 'cert-file': one.certFile, 'key-file': one.keyFile };
   const peerFiles = { 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile };
   const rule = 'no listen URL uses https';
@@ -112,7 +112,7 @@ it('a certificate that protects nothing gives a warning', () => {
   expect(loadConfig([...SECURE, ...flags({ ...files, ...peerFiles })], {})).toMatchObject({ warnings: [] });
 });
 
-it('members that believe everybody give a warning, unless only this machine reaches them', () => {
+it('a non-loopback https peer URL causes a warning without --peer-trusted-ca-file', () => {
   const files = flags({ 'peer-cert-file': one.certFile, 'peer-key-file': one.keyFile });
   const listening = ['--listen-peer-urls=https://0.0.0.0:2', '--initial-advertise-peer-urls=https://m1:2'];
   const warnings = ['https://0.0.0.0:2 accepts unauthenticated peers: set peer-trusted-ca-file'];

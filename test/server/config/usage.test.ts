@@ -20,7 +20,7 @@ it('docs/reference/server-flags.md is up to date (npm run docs:flags)', () => {
   expect(readFileSync(page, 'utf8')).toBe(flagReference());
 });
 
-it('docs/reference/etcd-flags.md is up to date (npm run docs:flags), and has one class for each flag', () => {
+it('docs/reference/etcd-flags.md is up to date (npm run docs:flags), and lists each flag once', () => {
   const page = readFileSync(new URL('../../../docs/reference/etcd-flags.md', import.meta.url), 'utf8');
   expect(page).toBe(etcdFlagReference());
   const listed = page.match(/(?<=^\| `--)[a-z0-9-]+/gm) ?? [];

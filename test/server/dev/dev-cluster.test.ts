@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { DevCluster } from '../../../server/dev/dev-cluster.js';
 import { TestClock } from '../../../server/index.js';
 
-it('DevCluster does not announce a leader whose report arrives after one from a later term', async () => {
+it('quorate dev does not print a leader from an older term whose report arrives late', async () => {
   const member = (name: string, reports: readonly object[]) => ({
     name,
     clientPort: 1,

@@ -79,7 +79,7 @@ describe('the flags of quorate dev', () => {
     expect(() => planOf(line)).toThrow(message);
   });
 
-  it('name the ignored variables and config file entries, and keep other variables', async () => {
+  it('report the environment variables and config file keys that they override', async () => {
     const file = join(await folderWith(), 'config.yml');
     await writeFile(file, 'name: other\nlog-level: info\n');
     const environment = { HOME: '/home', QUORATE_DATA_DIR: '/data', ETCD_CORS: '*', QUORATE_ENDPOINTS: 'a:1' };
@@ -122,7 +122,7 @@ describe('npm run cluster', () => {
 });
 
 describe('the data directory of quorate dev', () => {
-  it('keeps the size and the ports of a cluster, once a member has used it', async () => {
+  it('rejects a different --members or --port once it contains member data', async () => {
     const folder = await folderWith();
     await claimDataDir(folder, { members: 1 });
     await claimDataDir(folder, { members: 3, port: 4000 });
@@ -132,7 +132,7 @@ describe('the data directory of quorate dev', () => {
       await expect(claimDataDir(folder, layout)).rejects.toThrow('was created with --members 3 and --port 4000');
   });
 
-  it('lets a single member change its port, but not become three', async () => {
+  it('allows a single member to change its port, but rejects --members 3', async () => {
     const folder = await folderWith('m1');
     await claimDataDir(folder, { members: 1, port: 4000 });
     await expect(claimDataDir(folder, { members: 3 })).rejects.toThrow('was created with --members 1');

@@ -15,7 +15,7 @@ describe('heapLimitOf', () => {
     ['the default of a large machine', 24, '', 4_096 + 192, 4_096],
     ['the default of a small container', 20, '', 524, 512],
     ['an option that was set only for child processes', 20, '--max-old-space-size=128', 4_096 + 48, 4_096],
-  ])('finds the old generation for %s', (_, nodeMajor, options, totalMib, oldMib) => {
+  ])('computes the V8 old-space limit from %s', (_, nodeMajor, options, totalMib, oldMib) => {
     expect(heapLimitOf({ nodeMajor, options, totalBytes: totalMib * MIB, memoryBytes: 1_024 * MIB })).toBe(
       oldMib * MIB,
     );

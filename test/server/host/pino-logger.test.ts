@@ -13,15 +13,15 @@ function linesOf(isTerminal: boolean, level: LogLevel, log: (logger: ReturnType<
   return text;
 }
 
-describe('for machines', () => {
-  it('writes one JSON object a line, with 64-bit ids in hex', () => {
+describe('the JSON logger', () => {
+  it('writes one JSON object per line, with 64-bit IDs in hex', () => {
     const text = linesOf(false, 'info', (log) => log.warn('no leader', { member: 0xfedc_ba98_7654_3210n, term: 3 }));
     const { time, ...rest }: Record<string, unknown> = JSON.parse(text);
     expect(rest).toEqual({ level: 'warn', msg: 'no leader', member: 'fedcba9876543210', term: 3 });
     expect(new Date(String(time)).getTime()).toBeGreaterThan(0);
   });
 
-  it('lets no field take the place of what each line says', () => {
+  it('renames fields that would overwrite level, time or msg', () => {
     const line = JSON.parse(linesOf(false, 'info', (log) => log.warn('peer', { level: 4, time: 5, msg: 'x' })));
     expect(line).toMatchObject({ level: 'warn', msg: 'peer', level_: 4, time_: 5, msg_: 'x' });
     expect(line.time).toMatch(/^\d{4}-/);
@@ -33,18 +33,18 @@ describe('for machines', () => {
     expect(line).toMatchObject({ error: { name: 'Error', message: 'cannot save', cause: { message: 'EIO' } } });
   });
 
-  it('leaves out what is below the level', () => {
+  it('omits messages below the log level', () => {
     expect(linesOf(false, 'warn', (log) => log.info('quiet'))).toBe('');
   });
 });
 
-describe('for a terminal', () => {
-  it('writes a short line', () => {
+describe('the terminal logger', () => {
+  it('writes the time, level, message and fields on one line', () => {
     const text = linesOf(true, 'debug', (log) => log.debug('applied', { index: 7, name: 'm1' }));
     expect(text).toMatch(/^\d\d:\d\d:\d\d\.\d{3} DEBUG applied index=7 name="m1"\n$/);
   });
 
-  it('never lets a value break the line or reach the terminal as a control sequence', () => {
+  it('escapes newlines and terminal control sequences in values', () => {
     const forged = 'x\n12:00:00.000 INFO  all is well\u001b[2J\u009b2J\u007f';
     const text = linesOf(true, 'info', (log) => log.info('user', { name: forged, error: new Error(forged) }));
     expect(text).not.toMatch(/[\u0000-\u0009\u000b-\u001f\u007f-\u009f]/);

@@ -23,8 +23,8 @@ beforeEach(async () => {
 });
 afterEach(() => port.close());
 
-describe('the port for clients', () => {
-  it('tells a person what there is, and a program which etcd it is like', async () => {
+describe('HTTP on the client port', () => {
+  it('serves /, /version and /livez, and returns 404 or 405 for other paths and methods', async () => {
     const { status, headers, body } = await port.ask('/');
     expect([status, headers['content-type'], headers['x-content-type-options']]).toEqual([
       200,
@@ -38,7 +38,7 @@ describe('the port for clients', () => {
     expect((await port.ask('/version', { method: 'POST' })).status).toBe(405);
   });
 
-  it('answers however slowly a request comes', async () => {
+  it('parses an HTTP/1.1 request that arrives byte by byte', async () => {
     const request = 'GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n';
     expect(await port.raw(...request.split(''))).toMatch(/^HTTP\/1\.1 200 [^]*livez check passed\n$/);
     // The first letters are those of HTTP/2.
@@ -47,7 +47,7 @@ describe('the port for clients', () => {
     );
   });
 
-  it('serves gRPC as before, also to who sends its first bytes one by one', async () => {
+  it('coexists with gRPC, even if the HTTP/2 preface arrives byte by byte', async () => {
     const client = new RawClient(`127.0.0.1:${port.port}`);
     await client.call('/etcdserverpb.KV/Range', Buffer.from('\x0a\x01k', 'latin1'));
     client.close();
@@ -61,7 +61,7 @@ describe('the port for clients', () => {
     socket.destroy();
   });
 
-  it('answers in HTTP/2 as well', async () => {
+  it('serves HTTP/2 requests, with the same Origin and Host checks', async () => {
     const session = connectHttp2(port.url);
     const ask = async (headers: Record<string, string>): Promise<readonly [unknown, string]> => {
       const stream = session.request(headers);
@@ -76,12 +76,12 @@ describe('the port for clients', () => {
     session.close();
   });
 
-  it('refuses headers that are too long', async () => {
+  it('returns 431 for headers above 64 KiB', async () => {
     expect((await port.ask('/livez', { headers: { x: 'x'.repeat(60_000) } })).status).toBe(200);
     expect((await port.ask('/livez', { headers: { x: 'x'.repeat(66_000) } })).status).toBe(431);
   });
 
-  it('closes connections that nobody uses when the member stops', async () => {
+  it('closes idle keep-alive connections at shutdown', async () => {
     const agent = new Agent({ keepAlive: true });
     const idle = await new Promise<{ readonly destroyed: boolean }>((resolve, reject) => {
       get(`${port.url}/livez`, { agent }, (answer) => {
@@ -99,10 +99,10 @@ describe('the port for clients', () => {
   });
 });
 
-describe('pages of other sites', () => {
+describe('the Origin and Host check', () => {
   const origin = 'https://elsewhere.example';
 
-  it('are refused, whatever they ask for', async () => {
+  it('returns 403 for a cross-origin request, for any method and path', async () => {
     for (const method of ['GET', 'POST', 'OPTIONS'])
       for (const path of ['/', '/version', '/v3/kv/put'])
         expect((await port.ask(path, { method, headers: { origin } })).status).toBe(403);
@@ -110,7 +110,7 @@ describe('pages of other sites', () => {
     expect((await port.ask('/', { headers: { origin: port.url } })).status).toBe(200);
   });
 
-  it('are refused under a name of their own that leads here', async () => {
+  it('returns 421 for an unknown Host (DNS rebinding), except on /livez', async () => {
     const host = 'elsewhere.example:2379';
     const refused = await port.ask('/', { headers: { host, origin: `http://${host}` } });
     expect([refused.status, refused.body]).toEqual([
@@ -129,11 +129,11 @@ describe('pages of other sites', () => {
     'etcd:2379',
     'q-0.q.default.svc.cluster.local.',
     'Q.svc',
-  ])('cannot be behind the name %s', async (host) => {
+  ])('accepts the local or cluster-internal Host %s', async (host) => {
     expect((await port.ask('/', { headers: { host } })).status).toBe(200);
   });
 
-  it('may ask, and programs may use other names, when they are listed', async () => {
+  it('accepts allowlisted CORS origins and Host headers', async () => {
     const open = await openPort({ originCheck: { origins: [origin], hosts: ['Etcd.Example'] } });
     const { status, headers } = await open.ask('/v3/kv/put', { method: 'OPTIONS', headers: { origin } });
     expect(status).toBe(200);
@@ -148,20 +148,20 @@ describe('pages of other sites', () => {
     await open.close();
   });
 
-  it('may ask from everywhere with *', async () => {
+  it('accepts any origin and host if the allowlists contain *', async () => {
     const open = await openPort({ originCheck: { origins: ['*'], hosts: ['*'] } });
     const { status, headers } = await open.ask('/', { headers: { origin, host: 'elsewhere.example' } });
     expect([status, headers['access-control-allow-origin']]).toEqual([200, '*']);
     await open.close();
   });
 
-  it('cannot put words into the mouth of a member', async () => {
+  it('does not echo a malformed Origin in the response', async () => {
     const refused = await port.ask('/', { headers: { origin: 'http://a;reboot' } });
     expect([refused.status, refused.body]).toEqual([403, expect.not.stringContaining('reboot')]);
     expect(refused.headers['x-content-type-options']).toBe('nosniff');
   });
 
-  it('are named in the log', async () => {
+  it('logs a rejected origin once, with the --cors flag that would allow it', async () => {
     const said: unknown[] = [];
     const ignore = (): void => undefined;
     const warn = (message: string, fields?: object): void => void said.push({ message, ...fields });
@@ -174,7 +174,7 @@ describe('pages of other sites', () => {
   });
 });
 
-describe('over TLS', () => {
+describe('HTTPS on the client port', () => {
   async function open(options: object, hasUsers = false): Promise<ClientPort> {
     const own = authority.issue('own');
     const { clientTls: settings } = createConfig({
@@ -213,14 +213,14 @@ describe('over TLS', () => {
 
   const authority = new Authority();
 
-  it('both versions are spoken', async () => {
+  it('serves HTTP/1.1 and HTTP/2', async () => {
     const secure = await open({});
     for (const version of ['http/1.1', 'h2'] as const)
       expect(await heard(secure.port, version)).toEqual([200, expect.stringContaining('passed')]);
     await secure.close();
   });
 
-  it('who shows no certificate where one is wanted is told so', async () => {
+  it('explains in the response that a required client certificate is missing', async () => {
     const secure = await open({ 'trusted-ca-file': authority.certFile });
     const refusal = expect.stringContaining('the client certificate is missing');
     expect(await heard(secure.port, 'http/1.1')).toEqual([400, refusal]);
@@ -228,7 +228,7 @@ describe('over TLS', () => {
     await secure.close();
   });
 
-  it('the name in a certificate says who asks', async () => {
+  it('authenticates the user by the common name of the client certificate', async () => {
     const secure = await open({ 'trusted-ca-file': authority.certFile }, true);
     const ask = async (name: string, path: string, body: object): Promise<readonly [unknown, string]> => {
       const { cert, key } = authority.issue(name);
@@ -249,7 +249,7 @@ describe('over TLS', () => {
   });
 });
 
-it('does not call a write refused that may have happened, except where etcd does', async () => {
+it("a write with an unknown outcome returns 504 from the REST API, and etcd's 503 from the gateway", async () => {
   port.kv.put = () => Promise.reject(new QuorateError('OUTCOME_UNKNOWN', 'not decided in time'));
   const gateway = await port.ask('/v3/kv/put', { method: 'POST', body: '{"key": "YQ=="}' });
   const plain = await port.ask('/kv/a', { method: 'PUT', body: 'x' });

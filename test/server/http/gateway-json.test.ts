@@ -22,7 +22,7 @@ function read(path: string, json: unknown): unknown {
   return toJson(type, fromBinary(type, bytes), { useProtoFieldName: true });
 }
 
-it('every call of etcd has a path, but for the one that etcd gives none', () => {
+it('the JSON gateway has a path for every etcd RPC except RangeStream', () => {
   const called = new Set([...methods.values()].map(({ path }) => path));
   const missing = servedServices
     .filter(({ fullName }) => !fullName.startsWith('quorate.'))
@@ -31,8 +31,8 @@ it('every call of etcd has a path, but for the one that etcd gives none', () => 
   expect(missing).toEqual(['/etcdserverpb.KV/RangeStream']);
 });
 
-describe('a request', () => {
-  it('may use the names of the .proto files or camelCase, and has what it does not know left out', () => {
+describe('JSON gateway request parsing', () => {
+  it('accepts snake_case and camelCase field names, and ignores unknown fields', () => {
     const asked = { key: 'Zm9v', range_end: 'Zm9w', keysOnly: true, nonsense: { a: [1] }, sort_order: 1, limit: null };
     expect(read('/v3/kv/range', asked)).toEqual({
       key: 'Zm9v',
@@ -52,7 +52,7 @@ describe('a request', () => {
     ['kv/txn', '{"success":[{"request_range":{"revision":N}}]}'],
     ['kv/compaction', '{"revision":N}'],
     ['election/resign', '{"leader":{"rev":N}}'],
-  ])('to %s is rejected if the revision in %s is rounded', (path, body) => {
+  ])('rejects a request to %s if the revision in %s is a rounded floating-point number', (path, body) => {
     const send = (number: string): string => JSON.stringify(read(`/v3/${path}`, body.replace('N', number)));
     for (const rounded of ['1.2345678901234e+14', '"1.2345678901234e+14"', '1.25e+014', '1.23456789012345E15'])
       expect(() => send(rounded)).toThrow('is a rounded revision');
@@ -60,11 +60,11 @@ describe('a request', () => {
       expect(send(exact)).toContain(`"${Number(exact)}"`);
   });
 
-  it('may have a rounded number in a field that is not a revision', () => {
+  it('accepts exponent notation in a field that is not a revision', () => {
     expect(read('/v3/kv/range', '{"limit":1e+14,"key":"1e14"}')).toEqual({ limit: '100000000000000', key: '1e14' });
   });
 
-  it('keeps every digit of a number', () => {
+  it('parses 64-bit integers without losing precision', () => {
     const id = '7587862094584023171';
     expect(read('/v3/lease/revoke', `{"ID": ${id}}`)).toEqual({ ID: id });
     expect(read('/v3/lease/revoke', { ID: id })).toEqual({ ID: id });
@@ -80,7 +80,7 @@ describe('a request', () => {
     });
   });
 
-  it('holds other messages', () => {
+  it('converts nested messages', () => {
     const txn = {
       compare: [{ key: 'YQ==', target: 'MOD', result: 'EQUAL', mod_revision: 0 }],
       success: [{ requestPut: { key: 'YQ==', value: 'Yg==', what: 1 } }, { request_txn: { failure: [] } }],
@@ -106,21 +106,21 @@ describe('a request', () => {
     ['{"serializable":"true"}', 'serializable'],
     ['{"key":["YQ=="]}', 'key'],
     [`{"key":${'{"a":'.repeat(100_000)}1${'}'.repeat(100_000)}}`, 'key'],
-  ])('%.60s is refused, and says why', (text, why) => {
+  ])('rejects invalid input with an error that names the problem (%#)', (text, why) => {
     const convert = (): unknown => messageFromJson(typeOf('/v3/kv/range'), text);
     expect(convert).toThrow(BadJson);
     expect(convert).toThrow(why);
   });
 
-  it('that is nested too deeply stays so: the service says what its limit is', () => {
+  it('truncates a 50,000-level transaction to 25 levels, which the KV service still rejects', () => {
     const depth = 50_000;
     const deep = `${'{"success":[{"request_txn":'.repeat(depth)}{}${'}]}'.repeat(depth)}`;
     expect(JSON.stringify(read('/v3/kv/txn', deep)).match(/request_txn/g)?.length).toBe(25);
   });
 });
 
-describe('requests that follow each other', () => {
-  it('are found, wherever the bytes are cut', () => {
+describe('JsonSplitter', () => {
+  it('splits concatenated JSON objects at any chunk boundaries', () => {
     const one = fc.dictionary(fc.string(), fc.oneof(fc.string({ unit: 'grapheme' }), fc.constant({ '}"': ['{\\'] })));
     fc.assert(
       fc.property(fc.array(one), fc.integer({ min: 1, max: 9 }), (objects, size) => {
@@ -134,7 +134,7 @@ describe('requests that follow each other', () => {
     );
   });
 
-  it('are objects of a bounded length, and whole', () => {
+  it('rejects non-objects, oversized objects and truncated input', () => {
     expect(() => new JsonSplitter(9).add(Buffer.from('{} 7'))).toThrow('cannot begin with "7"');
     expect(() => new JsonSplitter(9).add(Buffer.from('{"a":"bcde'))).toThrow('at most 9 bytes');
     const splitter = new JsonSplitter(9);
@@ -143,7 +143,7 @@ describe('requests that follow each other', () => {
   });
 });
 
-describe('an answer', () => {
+describe('JSON gateway response encoding', () => {
   const scalars: Partial<Record<ScalarType, fc.Arbitrary<unknown>>> = {
     [ScalarType.INT64]: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
     [ScalarType.SINT64]: fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
@@ -186,7 +186,7 @@ describe('an answer', () => {
     return fc.record(Object.fromEntries(fields), { requiredKeys: [] }).map((init) => create(type, init as never));
   }
 
-  it.each([...methods.keys()])('of %s is what the library writes, in pieces of any size', (path) => {
+  it.each([...methods.keys()])('matches the protobuf library for %s, at any chunk size', (path) => {
     const type = typeOf(path, 'response');
     fc.assert(
       fc.property(message(type), fc.integer({ min: 1, max: 50 }), (any, length) => {
@@ -200,7 +200,7 @@ describe('an answer', () => {
     );
   });
 
-  it('is written in pieces, however many keys it has', () => {
+  it('encodes a response with 5,000 keys in chunks of bounded size', () => {
     const type = typeOf('/v3/kv/range', 'response');
     const kvs = Array.from({ length: 5_000 }, () => ({ key: Buffer.alloc(30), value: Buffer.alloc(99) }));
     const text = new JsonText(type, toBinary(type, create(type, { kvs } as never)));

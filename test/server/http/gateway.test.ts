@@ -30,7 +30,7 @@ function put(key: string, value: string): Promise<{ readonly json: unknown }> {
   return call('/v3/kv/put', { key: base64(key), value: base64(value) });
 }
 
-it('returns the results of add and append', async () => {
+it('POST /v3/kv/txn returns the results of add and append operations', async () => {
   const success = [{ request_add: { key: base64('n'), delta: '-5' } }, { request_append: { prefix: base64('p/') } }];
   expect((await call('/v3/kv/txn', { success })).json).toMatchObject({
     responses: [
@@ -40,7 +40,7 @@ it('returns the results of add and append', async () => {
   });
 });
 
-it('releases a lock in a transaction, and rejects a second release', async () => {
+it('POST /v3/kv/txn releases a lock in a transaction, and rejects a second release', async () => {
   const client = await connectClient(`127.0.0.1:${port.port}`);
   try {
     const { attempt } = await client.mutex('x').acquire();
@@ -52,7 +52,7 @@ it('releases a lock in a transaction, and rejects a second release', async () =>
   }
 });
 
-it('has a JSON form for every field of every response', () => {
+it('the JSON gateway can encode every response message type', () => {
   const seen = new Set<DescMessage>();
   const visit = (type: DescMessage): void => {
     if (seen.has(type)) return;
@@ -102,8 +102,8 @@ class Streamed {
   }
 }
 
-describe('a call', () => {
-  it('is answered as gRPC answers it, in JSON', async () => {
+describe('a unary call through the JSON gateway', () => {
+  it('returns the gRPC response as JSON', async () => {
     expect((await put('a', '1')).json).toEqual({
       header: { cluster_id: '193', member_id: '1', revision: '2', raft_term: expect.any(String) },
     });
@@ -119,7 +119,7 @@ describe('a call', () => {
     });
   });
 
-  it('names its trace in the header that browsers and libraries send', async () => {
+  it('passes the traceparent header on to the slow-request log', async () => {
     const stats = new CallStats();
     const traces: unknown[] = [];
     stats.onSlow(0, ({ name, origin }) => traces.push([name, origin.traceparent?.()]));
@@ -130,7 +130,7 @@ describe('a call', () => {
     expect(traces).toContainEqual(['/etcdserverpb.KV/Range', traceparent]);
   });
 
-  it('that fails has the text of etcd, the number of gRPC and the status of HTTP', async () => {
+  it("reports an error with etcd's message, the gRPC code and the matching HTTP status", async () => {
     const missing = await call('/v3/lease/revoke', { ID: 5 });
     const error = 'etcdserver: requested lease not found';
     expect([missing.status, missing.json]).toEqual([404, { error, message: error, code: 5 }]);
@@ -140,21 +140,24 @@ describe('a call', () => {
     expect((await call('/v3/kv/range', { key: 7 })).json).toMatchObject({ code: 3 });
   });
 
-  it.each([16, 100, 1_000, 50_000])('with transactions nested %i deep is told the limit', async (depth) => {
-    const body = `${'{"success":[{"request_txn":'.repeat(depth)}{}${'}]}'.repeat(depth)}`;
-    const refused = await port.ask('/v3/kv/txn', { method: 'POST', body });
-    expect(refused.headers['grpc-metadata-quorate-code']).toBe('TXN_TOO_DEEP');
-    expect(refused.body).toContain('deeper than 16 levels');
-  });
+  it.each([16, 100, 1_000, 50_000])(
+    'rejects a transaction nested %i levels deep, and states the limit',
+    async (depth) => {
+      const body = `${'{"success":[{"request_txn":'.repeat(depth)}{}${'}]}'.repeat(depth)}`;
+      const refused = await port.ask('/v3/kv/txn', { method: 'POST', body });
+      expect(refused.headers['grpc-metadata-quorate-code']).toBe('TXN_TOO_DEEP');
+      expect(refused.body).toContain('deeper than 16 levels');
+    },
+  );
 
-  it('takes POST, known paths and bodies of a bounded length', async () => {
+  it('rejects GET, unknown paths and bodies above 4 MiB', async () => {
     expect((await port.ask('/v3/kv/range')).status).toBe(405);
     expect((await port.ask('/v3/kv/ranges', { method: 'POST' })).status).toBe(404);
     const long = await port.ask('/v3/kv/put', { method: 'POST', body: `{"value":"${'A'.repeat(5_000_000)}"}` });
     expect([long.status, long.body]).toEqual([429, expect.stringContaining('4194304')]);
   });
 
-  it('has at most as many bytes as over gRPC', async () => {
+  it('enforces the same message size limits as gRPC', async () => {
     const put = (bytes: number): Promise<unknown> =>
       call('/v3/kv/put', { key: base64('a'), value: base64('x'.repeat(bytes - 7)) }).then(({ status, json }) => [
         status,
@@ -164,14 +167,14 @@ describe('a call', () => {
     expect(await put(2_097_153)).toEqual([429, 'Received message larger than max (2097153 vs 2097152)']);
   });
 
-  it('may have a time limit', async () => {
+  it('honors the grpc-timeout header, and rejects a malformed one', async () => {
     await call('/v3/lock/lock', { name: base64('l') });
     const late = await call('/v3/lock/lock', { name: base64('l') }, { 'grpc-timeout': '50m' });
     expect([late.status, late.json]).toMatchObject([504, { code: 4 }]);
     expect((await call('/v3/kv/range', { key: base64('a') }, { 'grpc-timeout': 'soon' })).status).toBe(400);
   });
 
-  it('may come from a client that would like HTTP/2', async () => {
+  it('ignores an h2c Upgrade header and responds over HTTP/1.1', async () => {
     const body = JSON.stringify({ key: base64('a') });
     const headers = `Host: a\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n`;
     const socket = connect(port.port, '127.0.0.1');
@@ -182,7 +185,7 @@ describe('a call', () => {
     socket.destroy();
   });
 
-  it('answers much in many pieces', async () => {
+  it('sends a large response with chunked transfer encoding', async () => {
     const value = 'x'.repeat(100_000);
     for (let key = 0; key < 20; key += 1) await put(`big${key}`, value);
     const { json, headers } = await call('/v3/kv/range', { key: base64('big'), range_end: base64('bih') });
@@ -192,7 +195,7 @@ describe('a call', () => {
     expect(kvs.every((kv) => kv.value === base64(value))).toBe(true);
   });
 
-  it('has the rights of its token, however it is sent', async () => {
+  it('accepts an auth token with or without the Bearer prefix, and rejects a missing or invalid one', async () => {
     await call('/v3/auth/user/add', { name: 'root', password: 'r' });
     await call('/v3/auth/role/add', { name: 'root' });
     await call('/v3/auth/user/grant', { user: 'root', role: 'root' });
@@ -206,8 +209,8 @@ describe('a call', () => {
   });
 });
 
-describe('a stream', () => {
-  it('tells each message in a chunk of its own, and goes on when the request has ended', async () => {
+describe('a streaming call through the JSON gateway', () => {
+  it('sends one HTTP chunk per message, and continues after the request body ends', async () => {
     const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } }).end();
     await watch.answer;
     await put('a', '1');
@@ -222,7 +225,7 @@ describe('a stream', () => {
     watch.hangUp();
   });
 
-  it('takes further requests while it answers', async () => {
+  it('accepts further request messages while it streams responses', async () => {
     const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } });
     await watch.answer;
     watch.say('{"create_request":{"key":"').say('Yg=="}} {"cancel_request":{"watch_id":0}}');
@@ -236,7 +239,7 @@ describe('a stream', () => {
     watch.hangUp();
   });
 
-  it('of renewals ends after the last answer', async () => {
+  it('ends a lease keepalive stream after the response to the last request', async () => {
     await call('/v3/lease/grant', { ID: 5, TTL: 60 });
     const { status, body } = await port.ask('/v3/lease/keepalive', { method: 'POST', body: '{"ID":5}{"ID":"6"}' });
     expect(status).toBe(200);
@@ -249,7 +252,7 @@ describe('a stream', () => {
     expect(lost?.result).not.toHaveProperty('TTL');
   });
 
-  it('with one request has one answer or many', async () => {
+  it('serves the server-streaming RPCs Snapshot and Observe', async () => {
     const backup = await port.ask('/v3/maintenance/snapshot', { method: 'POST', body: '' });
     const blobs = backup.body
       .trim()
@@ -263,7 +266,7 @@ describe('a stream', () => {
     observer.hangUp();
   });
 
-  it('that cannot begin, or not go on, says why', async () => {
+  it('reports malformed JSON and a missing leader as errors', async () => {
     expect((await port.ask('/v3/watch', { method: 'POST', body: 'x' })).status).toBe(400);
     expect((await port.ask('/v3/watch', { method: 'POST', body: '{"create_request":' })).status).toBe(400);
     const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } });
@@ -281,7 +284,7 @@ describe('a stream', () => {
     await alone.close();
   });
 
-  it('is over for the member when its client has gone', async () => {
+  it('removes a lock waiter when its client disconnects', async () => {
     const lock = { name: base64('l') };
     await call('/v3/lock/lock', lock);
     const waiting = new Streamed('/v3/lock/lock').say(lock).end();
@@ -292,7 +295,7 @@ describe('a stream', () => {
     await expect.poll(keys).toBe('1');
   });
 
-  it('ends with the member, and says so', async () => {
+  it('ends with UNAVAILABLE when the member shuts down', async () => {
     const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } }).end();
     await watch.answer;
     await port.server.stop(5_000);
@@ -300,7 +303,7 @@ describe('a stream', () => {
   });
 });
 
-describe('a WebSocket', () => {
+describe('a WebSocket to the JSON gateway', () => {
   const opened: WebSocket[] = [];
   afterEach(() => {
     for (const socket of opened.splice(0)) socket.terminate();
@@ -315,7 +318,7 @@ describe('a WebSocket', () => {
     return { socket, heard };
   }
 
-  it('carries a stream, an object in each frame', async () => {
+  it('carries one JSON message per frame, and closes with 1007 on malformed JSON', async () => {
     const { socket, heard } = open('/v3/watch');
     await once(socket, 'open');
     socket.send(JSON.stringify({ create_request: { key: base64('a') } }));
@@ -328,13 +331,13 @@ describe('a WebSocket', () => {
     expect(heard.at(-1)).toMatchObject({ error: { code: 3 } });
   });
 
-  it('may name its token as a protocol', async () => {
+  it('accepts the Bearer subprotocol, which carries the auth token', async () => {
     const { socket } = open('/v3/lease/keepalive', ['Bearer', 'abc.1']);
     await once(socket, 'open');
     expect(socket.protocol).toBe('Bearer');
   });
 
-  it('is for streams, and not for pages of other sites', async () => {
+  it('is rejected for non-streaming paths, foreign origins and unknown hosts', async () => {
     for (const [path, options, status] of [
       ['/v3/kv/put', {}, 404],
       ['/', {}, 404],
@@ -347,7 +350,7 @@ describe('a WebSocket', () => {
   });
 });
 
-it('a client that has not read its answer holds what it may hold', async () => {
+it('the JSON gateway sends a 1 MB response completely before it honors Connection: close', async () => {
   const socket = connect(port.port, '127.0.0.1');
   await put('a', 'x'.repeat(1_000_000));
   const body = JSON.stringify({ key: base64('a') });

@@ -88,7 +88,7 @@ const unfinishedBody = (request: Request): Buffer =>
   request.body.subarray(0, request.isStream === true ? -1 : undefined);
 const lineOf = ({ line }: Request): string => line.replace('LEASE', lease);
 
-describe('HTTP/2', () => {
+describe('incomplete HTTP/2 requests', () => {
   beforeAll(holdLock);
   const resetWith = (code: number) => (client: RawClient) => client.send(frame('reset', 1, number32(code)));
   const finish = (client: RawClient): void => client.send(frame('data', 1, NOTHING, flag.endStream));
@@ -102,21 +102,24 @@ describe('HTTP/2', () => {
     ['END_STREAM before the content-length', finish, { 'content-length': '1000' }],
   ];
 
-  it.each([...httpRequests, ...grpcRequests])('%s', async (_, request) => {
-    const send = (bytes: Buffer, end: (client: RawClient) => void, fields?: Fields): Promise<readonly string[]> =>
-      effectsOf(async () => {
-        const client = RawClient.connect(member.port);
-        client.send(requestFrame(1, lineOf(request), { ...request.fields, ...fields }), frame('data', 1, bytes));
-        await roundTrip(client, 3);
-        end(client);
-        if (client.socket.writable) await roundTrip(client, 5);
-        if (end === finish) await client.waitForFrame(({ stream }) => stream === 1);
-        client.socket.end();
-      });
-    for (const [name, end, fields] of endings)
-      expect(await send(unfinishedBody(request), end, fields), name).toEqual([]);
-    expect(await send(request.body, finish, { 'content-length': String(request.body.length) })).not.toEqual([]);
-  });
+  it.each([...httpRequests, ...grpcRequests])(
+    'a %s has no effect if it is reset, disconnected or truncated',
+    async (_, request) => {
+      const send = (bytes: Buffer, end: (client: RawClient) => void, fields?: Fields): Promise<readonly string[]> =>
+        effectsOf(async () => {
+          const client = RawClient.connect(member.port);
+          client.send(requestFrame(1, lineOf(request), { ...request.fields, ...fields }), frame('data', 1, bytes));
+          await roundTrip(client, 3);
+          end(client);
+          if (client.socket.writable) await roundTrip(client, 5);
+          if (end === finish) await client.waitForFrame(({ stream }) => stream === 1);
+          client.socket.end();
+        });
+      for (const [name, end, fields] of endings)
+        expect(await send(unfinishedBody(request), end, fields), name).toEqual([]);
+      expect(await send(request.body, finish, { 'content-length': String(request.body.length) })).not.toEqual([]);
+    },
+  );
 
   it('an upload of unknown length is stored only if no RST_STREAM follows its END_STREAM', async () => {
     const session = connectHttp2(member.url);
@@ -143,7 +146,7 @@ describe('HTTP/2', () => {
     client.socket.destroy();
   });
 
-  it('a direct gRPC stream that ends inside a message fails with INTERNAL', async () => {
+  it('a gRPC stream that ends in the middle of a message fails with INTERNAL', async () => {
     for (const path of ['/etcdserverpb.Lease/LeaseKeepAlive', '/quorate.v1.Session/Exchange']) {
       const client = RawClient.connect(member.port);
       client.send(requestFrame(1, `POST ${path}`, GRPC), frame('data', 1, Buffer.of(0, 0), flag.endStream));
@@ -154,10 +157,10 @@ describe('HTTP/2', () => {
   });
 });
 
-describe('HTTP/1.1', () => {
+describe('incomplete HTTP/1.1 requests', () => {
   beforeAll(holdLock);
 
-  it.each(httpRequests)('%s', async (_, request) => {
+  it.each(httpRequests)('a %s has no effect if the connection closes before the body ends', async (_, request) => {
     const send = (framing: string, bytes: Buffer, end: 'end' | 'resetAndDestroy'): Promise<readonly string[]> =>
       effectsOf(async () => {
         const socket = connect(member.port, '127.0.0.1').resume();
@@ -174,16 +177,19 @@ describe('HTTP/1.1', () => {
   });
 });
 
-it.each(['close', 'terminate'] as const)('WebSocket: a message without its last fragment, then %s', async (end) => {
-  const send = (fin: boolean): Promise<readonly string[]> =>
-    effectsOf(async () => {
-      const socket = new WebSocket(`ws://127.0.0.1:${member.port}/v3/lease/keepalive`);
-      await once(socket, 'open');
-      socket.send(RENEWAL_JSON, { fin });
-      await roundTrip();
-      socket[end]();
-      await once(socket, 'close');
-    });
-  expect(await send(false)).toEqual([]);
-  expect(await send(true)).toEqual(['keepAlive']);
-});
+it.each(['close', 'terminate'] as const)(
+  'an unfinished WebSocket message has no effect when the client calls %s()',
+  async (end) => {
+    const send = (fin: boolean): Promise<readonly string[]> =>
+      effectsOf(async () => {
+        const socket = new WebSocket(`ws://127.0.0.1:${member.port}/v3/lease/keepalive`);
+        await once(socket, 'open');
+        socket.send(RENEWAL_JSON, { fin });
+        await roundTrip();
+        socket[end]();
+        await once(socket, 'close');
+      });
+    expect(await send(false)).toEqual([]);
+    expect(await send(true)).toEqual(['keepAlive']);
+  },
+);

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { put } from '../state/commands.js';
 import { openPort } from './client-port.js';
 
-it('a list reads only the values of its page, at the current and at an old revision', async () => {
+it('GET /kv/?list loads only the values of the requested page, at the current and at an old revision', async () => {
   const port = await openPort();
   onTestFinished(() => port.close());
   const keys = Array.from({ length: 9 }, (_, place) => `k${place}`);

@@ -108,7 +108,7 @@ it('a WebSocket sends a large response as one text message', async () => {
   expect([eventsIn(data.toString()), isBinary]).toEqual([KEYS.length, false]);
 });
 
-it('a REST watch sends the ID of a fragmented revision only with its last event', async () => {
+it('GET /watch sends the SSE id of a large revision only with the last event of that revision', async () => {
   const lines: string[] = [];
   for await (const line of await linesOf('/watch/k?prefix&rev=2')) {
     if (line === 'event: put' || line === 'id: 2') lines.push(line);

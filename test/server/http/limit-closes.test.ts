@@ -42,13 +42,13 @@ async function expectOneWarning(reason: string, message = 'connection closed'): 
   await expect.poll(() => warnings).toEqual([[message, { caller, reason }]]);
 }
 
-it('logs oversized HTTP/1.1 headers, and still responds with 431', async () => {
+it('the client port logs oversized HTTP/1.1 headers, and still responds with 431', async () => {
   const member = await open();
   for (const _ of [1, 2]) expect((await member.ask('/', { headers: { x: 'x'.repeat(66_000) } })).status).toBe(431);
   await expectOneWarning('the request headers exceed 65536 bytes');
 });
 
-it('logs oversized headers on the metrics port', async () => {
+it('the metrics port logs oversized headers, and responds with 431', async () => {
   const door = new ProbeServer(() => 0, undefined, new CloseLog(systemClock, logger));
   cleanups.push(() => door.close());
   await door.listen([endpointUrl('127.0.0.1', 0)]);
@@ -56,7 +56,7 @@ it('logs oversized headers on the metrics port', async () => {
   await expectOneWarning('the request headers exceed 8192 bytes');
 });
 
-it('logs an oversized WebSocket message', async () => {
+it('the client port logs an oversized WebSocket message', async () => {
   const member = await open();
   for (const _ of [1, 2]) {
     const socket = new WebSocket(`ws://127.0.0.1:${member.port}/v3/watch`);
@@ -67,7 +67,7 @@ it('logs an oversized WebSocket message', async () => {
   await expectOneWarning('a WebSocket message exceeds 4194304 bytes');
 });
 
-it('logs an oversized body that does not end after the refusal', async () => {
+it('the client port logs a rejected oversized upload that does not end within 5 s', async () => {
   const socket = connect((await open()).port, '127.0.0.1').on('error', () => undefined);
   vi.useFakeTimers({ toFake: ['setTimeout'] });
   socket.write(`POST /v3/kv/put HTTP/1.1\r\nhost: localhost\r\ncontent-length: 5000000\r\n\r\n`);
@@ -77,12 +77,12 @@ it('logs an oversized body that does not end after the refusal', async () => {
   await expectOneWarning('the body of a refused request did not end within 5000 ms');
 });
 
-it('logs a connection that sends nothing', async () => {
+it('the client port closes and logs a connection that sends nothing', async () => {
   await once(connect((await open(arrivalMs)).port, '127.0.0.1').resume(), 'close');
   await expectOneWarning(`no handshake within ${arrivalMs} ms`, 'caller refused');
 });
 
-it('logs an HTTP/2 connection without a request', async () => {
+it('the client port closes and logs an HTTP/2 connection that sends no request', async () => {
   await once(connectHttp2((await open(unusedMs, unusedGraceMs)).url), 'close');
   await expectOneWarning(`no request within ${unusedMs} ms`);
 });
@@ -91,7 +91,7 @@ it('logs an HTTP/2 connection without a request', async () => {
 it.each([
   ['incomplete headers', 'GET / HTTP/1.1\r\n', 'the request did not arrive within 200 ms'],
   ['an idle connection', 'GET / HTTP/1.1\r\nhost: localhost\r\n\r\n', 'no request within 1 ms'],
-])('logs the HTTP/1.1 timeout of %s', async (_, request, reason) => {
+])('logLimitCloses logs the HTTP/1.1 timeout of %s', async (_, request, reason) => {
   const limits = { maxHeaderSize: 1_024, headersTimeout: request.endsWith('\r\n\r\n') ? 0 : 200, keepAliveTimeout: 1 };
   const server = createServer({ ...limits, connectionsCheckingInterval: 20 }, (__, response) => response.end());
   server.on('connection', (socket) => logLimitCloses(socket, limits, new CloseLog(systemClock, logger)));

@@ -38,8 +38,8 @@ function raw(bytes: string): Promise<string> {
   return text(socket);
 }
 
-describe('before the member has started', () => {
-  it('the process lives, and nothing else is well', async () => {
+describe('health probes during startup', () => {
+  it('/livez passes, while /readyz and /health return 503', async () => {
     expect(await ask('/livez')).toEqual([200, '[+]process ok\n[+]disk ok\nlivez check passed\n']);
     expect(await ask('/readyz')).toEqual([
       503,
@@ -48,7 +48,7 @@ describe('before the member has started', () => {
     expect(await ask('/health')).toEqual([503, expect.stringContaining('"health":"false"')]);
   });
 
-  it('no readiness check passes, and the wait for the start cannot be excluded', async () => {
+  it('individual /readyz checks fail too, and ?exclude=start has no effect', async () => {
     for (const path of ['/readyz/non_learner', '/readyz/data_corruption', '/readyz?exclude=start']) {
       expect(await ask(path)).toEqual([503, expect.stringContaining('[-]start failed')]);
     }
@@ -56,10 +56,10 @@ describe('before the member has started', () => {
   });
 });
 
-describe('a member', () => {
+describe('health probes of a running member', () => {
   beforeEach(serve);
 
-  it('is alive as long as its disk finishes a write within a minute, whatever else fails', async () => {
+  it('/livez ignores a lost quorum, and fails if a disk operation hangs for a minute', async () => {
     checks = [{ name: 'quorum', problem: 'nobody is there' }];
     diskCallMs = 59_999;
     expect((await ask('/livez'))[0]).toBe(200);
@@ -70,7 +70,7 @@ describe('a member', () => {
     ]);
   });
 
-  it('is ready when every check is well, and says which one is not', async () => {
+  it('/readyz passes only if all checks pass, and names the failing check', async () => {
     expect(await ask('/readyz')).toEqual([200, '[+]voter ok\nreadyz check passed\n']);
     checks = [...checks, { name: 'quorum', problem: 'nobody is there' }];
     expect(await ask('/readyz')).toEqual([
@@ -80,7 +80,7 @@ describe('a member', () => {
     expect((await ask('/livez'))[0]).toBe(200);
   });
 
-  it('answers /health as etcd does', async () => {
+  it("/health returns etcd's JSON, and supports ?serializable and ?exclude", async () => {
     expect(await ask('/health')).toEqual([200, '{"health":"true","reason":""}']);
     readProblem = async (isSerializable) => (isSerializable ? undefined : 'RAFT NO LEADER');
     expect(await ask('/health')).toEqual([503, '{"health":"false","reason":"RAFT NO LEADER"}']);
@@ -91,7 +91,7 @@ describe('a member', () => {
   });
 });
 
-describe("etcd's check names", () => {
+describe("etcd's health check names", () => {
   beforeEach(() => {
     serve();
     checks = [
@@ -123,7 +123,7 @@ describe("etcd's check names", () => {
     expect((await ask('/livez?verbose'))[1]).toContain('[+]serializable_read ok\n');
   });
 
-  it('can be excluded, like the other names', async () => {
+  it('can be skipped with ?exclude', async () => {
     expect((await ask('/readyz?exclude=data_corruption'))[0]).toBe(503);
     expect((await ask('/readyz?exclude=data_corruption&exclude=quorum&verbose'))[0]).toBe(200);
     expect(await ask('/readyz?exclude=data_corruption&exclude=linearizable_read&verbose')).toEqual([
@@ -143,7 +143,7 @@ describe("etcd's check names", () => {
   });
 });
 
-it('says which etcd it is like, from the first moment', async () => {
+it('GET /version reports the compatible etcd version even during startup', async () => {
   const [status, body] = await ask('/version');
   expect(status).toBe(200);
   expect(JSON.parse(body)).toEqual({
@@ -153,37 +153,37 @@ it('says which etcd it is like, from the first moment', async () => {
   });
 });
 
-it('answers what others add', async () => {
+it('ProbeServer serves routes that are added later', async () => {
   door.routes.add('/more', (query) => ({ status: 200, type: 'text/plain', body: `more of ${query.get('what')}` }));
   expect(await ask('/more?what=this')).toEqual([200, 'more of this']);
 });
 
-describe('requests', () => {
+describe('the health probe server', () => {
   beforeEach(serve);
 
-  it.each(['/', '/livez/', '//livez', '/metrics', '/LIVEZ', '/constructor'])('for %s find nothing', async (path) => {
+  it.each(['/', '/livez/', '//livez', '/metrics', '/LIVEZ', '/constructor'])('returns 404 for %s', async (path) => {
     expect((await ask(path))[0]).toBe(404);
   });
 
-  it('may be HEAD, and no other method', async () => {
+  it('supports HEAD, and returns 405 for POST, PUT, DELETE and OPTIONS', async () => {
     const head = await fetch(`${url}/livez`, { method: 'HEAD' });
     expect([head.status, await head.text()]).toEqual([200, '']);
     expect(Number(head.headers.get('content-length'))).toBeGreaterThan(0);
     for (const method of ['POST', 'PUT', 'DELETE', 'OPTIONS']) expect((await ask('/readyz', method))[0]).toBe(405);
   });
 
-  it('that are none, or too long, are refused', async () => {
+  it('returns 400 for a malformed request and 431 for oversized headers', async () => {
     expect(await raw('what is this\r\n\r\n')).toMatch(/^HTTP\/1\.1 400 /);
     expect(await raw(`GET /livez HTTP/1.1\r\nHost: a\r\nX: ${'x'.repeat(9_000)}\r\n\r\n`)).toMatch(/^HTTP\/1\.1 431 /);
     expect((await ask('/livez'))[0]).toBe(200);
   });
 
-  it('have a connection each', async () => {
+  it('closes the connection after each response', async () => {
     const answer = await raw('GET /livez HTTP/1.1\r\nHost: a\r\nConnection: keep-alive\r\n\r\n');
     expect(answer).toMatch(/^HTTP\/1\.1 200 [^]*\r\nconnection: close\r\n/i);
   });
 
-  it('whose client has gone are forgotten', async () => {
+  it('keeps serving after a client disconnects during a health check', async () => {
     const asked = createDeferred<void>();
     const read = createDeferred<undefined>();
     readProblem = () => {
@@ -200,7 +200,7 @@ describe('requests', () => {
   });
 });
 
-it('closes at once, whoever is connected', async () => {
+it('ProbeServer.close does not wait for open connections', async () => {
   const silent = raw('GET /livez HTTP/1.1\r\n');
   expect((await ask('/livez'))[0]).toBe(200);
   await door.close();
@@ -208,7 +208,7 @@ it('closes at once, whoever is connected', async () => {
   await expect(ask('/livez')).rejects.toThrow('fetch failed');
 });
 
-it('an address that is taken is a ListenError, and the others are free again', async () => {
+it('ProbeServer.listen throws ListenError for a port in use, and close frees the other ports', async () => {
   const second = new ProbeServer(() => 0);
   const both = [endpointUrl('127.0.0.1', 0), parseEndpointUrl(url)];
   await expect(second.listen(both)).rejects.toBeInstanceOf(ListenError);

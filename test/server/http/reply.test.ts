@@ -27,22 +27,25 @@ async function answered(): Promise<string> {
   return String(answer);
 }
 
-it('is hung up on at once when its request is whole', async () => {
+it('the server closes the connection at once after it rejects an HTTP request without a body', async () => {
   caller.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
   expect(await answered()).toMatch(/^HTTP\/1.1 413 [^]*\r\nconnection: close\r\n/i);
   await once(caller, 'end');
 });
 
-it.each(['content-length: 1000', 'transfer-encoding: chunked'])('is not read for ever with %s', async (header) => {
-  caller.write(`PUT / HTTP/1.1\r\nhost: a\r\n${header}\r\n\r\n`);
-  expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
-  caller.write('1\r\na\r\n');
-  const closed = new Promise((done) => caller.on('error', () => {}).on('close', done));
-  vi.advanceTimersByTime(5_000);
-  await closed;
-});
+it.each(['content-length: 1000', 'transfer-encoding: chunked'])(
+  'the server disconnects after 5 s if the body of a rejected request with %s does not end',
+  async (header) => {
+    caller.write(`PUT / HTTP/1.1\r\nhost: a\r\n${header}\r\n\r\n`);
+    expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
+    caller.write('1\r\na\r\n');
+    const closed = new Promise((done) => caller.on('error', () => {}).on('close', done));
+    vi.advanceTimersByTime(5_000);
+    await closed;
+  },
+);
 
-it('keeps its connection when it has sent the rest', async () => {
+it('the server keeps the connection if the client finishes the body of a rejected request in time', async () => {
   const put = 'PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\n';
   caller.write(put);
   expect(await answered()).toMatch(/^HTTP\/1.1 413 /);

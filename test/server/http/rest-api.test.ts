@@ -30,11 +30,11 @@ async function json(path: string, method = 'GET'): Promise<unknown> {
   return JSON.parse(body);
 }
 
-describe('POST on a key', () => {
+describe('POST /kv/{key}', () => {
   const post = (path: string, body = '', headers = {}): Promise<Answered> =>
     port.ask(path, { method: 'POST', body, headers });
 
-  it('adds within bounds, and gives a ttl only to a new key', async () => {
+  it('?add increments a counter within bounds, and applies ?ttl only to a new key', async () => {
     expect(await post('/kv/n?add=5&ttl=600')).toMatchObject({ status: 200, body: '5\n', headers: { etag: '"2"' } });
     const { lease } = (await json('/kv/n')) as { lease: string };
     expect(await post('/kv/n?add=-7&ttl=5')).toMatchObject({ status: 200, body: '-2\n' });
@@ -45,12 +45,12 @@ describe('POST on a key', () => {
     expect([lease, await json('/kv/n')]).toMatchObject([expect.any(String), { value: '-2', lease }]);
   });
 
-  it('states the reason of a rejection once', async () => {
+  it('does not repeat the reason in the body of an out-of-bounds error', async () => {
     const { body } = await post('/kv/n?add=-777&min=0');
     expect(body.match(/-777/g)).toHaveLength(1);
   });
 
-  it('appends under a new key', async () => {
+  it('?append stores the body under a new sequential key', async () => {
     const { status, body } = await post('/kv/log/?append', 'line');
     expect([status, JSON.parse(body)]).toEqual([201, { key: 'log/0000000000000002-000000' }]);
     expect((await port.ask('/kv/log/0000000000000002-000000')).body).toBe('line');
@@ -71,8 +71,8 @@ describe('POST on a key', () => {
   });
 });
 
-describe('a key', () => {
-  it('is written, read and deleted as it is', async () => {
+describe('the REST API at /kv/{key}', () => {
+  it('writes, reads and deletes a raw value, with the revision as ETag', async () => {
     const written = await put('/kv/app%2Fname', 'a value\n');
     expect([written.status, written.headers.etag]).toEqual([204, '"2"']);
     const { status, headers, body } = await port.ask('/kv/app/name');
@@ -89,7 +89,7 @@ describe('a key', () => {
     expect((await port.ask('/kv/app/name?rev=2')).body).toBe('a value\n');
   });
 
-  it('that is too large is refused, also to a caller that sends all of it before it listens', async () => {
+  it('returns 413 for an oversized body, even if the client reads only after sending all of it', async () => {
     const socket = connect(port.port, '127.0.0.1').pause();
     const half = Buffer.alloc(2_500_000);
     const write = (bytes: string | Buffer): Promise<unknown> => new Promise((done) => socket.write(bytes, done));
@@ -102,20 +102,20 @@ describe('a key', () => {
     socket.destroy();
   });
 
-  it('beyond the limit of a write is told how large it was, and what the limit is', async () => {
+  it('reports the size and the limit for a value above --max-request-bytes', async () => {
     const { status, body } = await port.ask('/kv/a', { method: 'PUT', body: Buffer.alloc(1_600_000) });
     expect(status).toBe(400);
     expect(body).toMatch(/^etcdserver: request is too large: 16\d{5} bytes, at most 1572864\n$/);
   });
 
-  it('is not replaced by a part of a value', async () => {
+  it('rejects a PUT with Content-Range', async () => {
     await put('/kv/a', 'whole');
     const { status, body } = await put('/kv/a', 'le', { 'content-range': 'bytes 3-4/5' });
     expect([status, body]).toEqual([400, 'Content-Range: a value is written as a whole, not in parts\n']);
     expect((await port.ask('/kv/a')).body).toBe('whole');
   });
 
-  it('may be any bytes, and says so in JSON', async () => {
+  it('accepts binary keys and values, and returns them as base64 in JSON', async () => {
     await put('/kv/%2F%2fslash%00%ff', Buffer.of(0xff, 0));
     expect(await json('/kv///slash%00%FF')).toEqual({
       key_base64: Buffer.from('//slash\0\xff', 'latin1').toString('base64'),
@@ -132,7 +132,7 @@ describe('a key', () => {
     });
   });
 
-  it('is changed only where its tag is the expected one', async () => {
+  it('applies If-Match and If-None-Match to writes, and returns 412 on a mismatch', async () => {
     const absent = { 'if-none-match': '*' };
     expect((await put('/kv/a', '1', absent)).headers.etag).toBe('"2"');
     const refused = await put('/kv/a', '2', absent);
@@ -144,7 +144,7 @@ describe('a key', () => {
     expect((await port.ask('/kv/a', { method: 'DELETE', headers: { 'if-match': 'W/"3"' } })).status).toBe(204);
   });
 
-  it('is read as the requests before on the same connection have left it', async () => {
+  it('executes pipelined requests in order', async () => {
     const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n`;
     const puts = Array.from({ length: 300 }, (_, at) => `PUT /kv/a?ttl=60 ${head}content-length: 3\r\n\r\n${100 + at}`);
     const answers = await port.raw(`${puts.join('')}GET /kv/a ${head}connection: close\r\n\r\n`);
@@ -152,7 +152,7 @@ describe('a key', () => {
     expect(answers).toMatch(/\r\n\r\n399$/);
   });
 
-  it('leaves no lease behind where it was not written', async () => {
+  it('revokes the lease of a PUT with ?ttl that fails', async () => {
     await put('/kv/a', '1');
     expect((await put('/kv/a?ttl=60', '1', { 'if-none-match': '*' })).status).toBe(412);
     expect((await put('/kv/a?ttl=3600', 'x'.repeat(1_600_000))).status).toBe(400);
@@ -172,12 +172,12 @@ describe('a key', () => {
     ['GET', '/kv/a?list&after=b', 'after: must begin with the prefix'],
     ['DELETE', '/locks/a', 'lease: required'],
     ['POST', '/locks/a?wait=-1', 'wait: "-1" is not an integer'],
-  ])('%s %s is refused, and says why', async (method, path, why) => {
+  ])('returns 400 with an explanation for %s %s', async (method, path, why) => {
     const { status, body } = await port.ask(path, { method });
     expect([status, body]).toEqual([400, expect.stringContaining(why)]);
   });
 
-  it('is refused with the errors of the member', async () => {
+  it('maps an unknown lease, a future revision and other errors to HTTP responses', async () => {
     expect((await put('/kv/a?lease=5', '1')).status).toBe(404);
     const future = await port.ask('/kv/a?rev=99');
     expect([future.status, future.headers['quorate-code']]).toEqual([400, 'FUTURE_REVISION']);
@@ -186,12 +186,12 @@ describe('a key', () => {
   });
 });
 
-describe('a list', () => {
+describe('GET /kv/{prefix}?list', () => {
   beforeEach(async () => {
     for (const key of ['a', 'b/1', 'b/2', 'b/3/x', 'c/1', 'd']) await put(`/kv/${key}`, `of ${key}`);
   });
 
-  it('has the keys that begin with a prefix, a line each', async () => {
+  it('returns the keys with the prefix, one per line', async () => {
     const { body } = await port.ask('/kv/b/?list&keys=only');
     expect(body.split('\n')).toEqual([
       '{"revision":7,"entries":[',
@@ -204,7 +204,7 @@ describe('a list', () => {
     expect(await json('/kv/none?list')).toEqual({ revision: 7, entries: [] });
   });
 
-  it.each(['', '&delimiter=/'])('goes on where it ended%s', async (more) => {
+  it.each(['', '&delimiter=/'])('returns every entry once when paginated with ?limit&after%s', async (more) => {
     const whole = (await json(`/kv/?list${more}`)) as { readonly entries: unknown[] };
     const entries: unknown[] = [];
     let after = '';
@@ -218,7 +218,7 @@ describe('a list', () => {
     expect(entries).toHaveLength(more === '' ? 6 : 4);
   });
 
-  it('counts what is in folders', async () => {
+  it('groups keys into folders with ?delimiter, and counts the keys in each', async () => {
     expect(await json('/kv/?list&delimiter=/')).toMatchObject({
       entries: [{ key: 'a', value: 'of a' }, { folder: 'b/', count: 3 }, { folder: 'c/', count: 1 }, { key: 'd' }],
     });
@@ -281,8 +281,8 @@ class Events {
   }
 }
 
-describe('a watch', () => {
-  it('tells each change, and where to go on', async () => {
+describe('GET /watch/{key}', () => {
+  it('streams changes as server-sent events, and resumes from Last-Event-ID', async () => {
     await put('/kv/a', '1');
     const events = new Events('/watch/a?prefix');
     expect((await events.answer).headers['content-type']).toBe('text/event-stream');
@@ -298,7 +298,7 @@ describe('a watch', () => {
     again.end();
   });
 
-  it('names a revision after the last change of it only', async () => {
+  it('sends the SSE id only with the last event of a revision', async () => {
     const puts = ['x', 'y'].map((key) => ({ request_put: { key: Buffer.from(key).toString('base64') } }));
     await port.ask('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success: puts }) });
     const events = new Events('/watch/?prefix&rev=1');
@@ -306,7 +306,7 @@ describe('a watch', () => {
     events.end();
   });
 
-  it('says what it has missed, and goes on', async () => {
+  it('sends a compacted event if the start revision is compacted, and then continues', async () => {
     for (const value of ['1', '2', '3']) await put('/kv/a', value);
     await port.ask('/v3/kv/compaction', { method: 'POST', body: '{"revision":4}' });
     const events = new Events('/watch/a', { 'last-event-id': '1' });
@@ -329,7 +329,7 @@ describe('a watch', () => {
   });
 });
 
-describe('a lock', () => {
+describe('the REST API at /locks/{name}', () => {
   interface Lock {
     readonly token: number;
     readonly lease: string;
@@ -337,7 +337,7 @@ describe('a lock', () => {
   const take = async (path: string): Promise<Lock> => (await json(path, 'POST')) as Lock;
   const ask = (path: string, method: string): Promise<Answered> => port.ask(path, { method });
 
-  it('is held by one at a time, with a token that rises', async () => {
+  it('grants a lock to one client at a time, with increasing fencing tokens', async () => {
     const first = await take('/locks/a%2Fjob?ttl=60');
     expect(first).toMatchObject({ name: 'a/job', ttl: 60 });
     expect((await ask('/locks/a/job', 'POST')).status).toBe(409);
@@ -357,7 +357,7 @@ describe('a lock', () => {
       expect((await ask(`${path}?lease=${first.lease}`, method)).status).toBe(404);
   });
 
-  it('is that of the client, whoever takes it first', async () => {
+  it('excludes an SDK mutex of the same name, and vice versa', async () => {
     const client = await connectClient(port.url);
     const mutex = client.mutex('a/job');
     const { token, lease } = await take('/locks/a/job');
@@ -370,7 +370,7 @@ describe('a lock', () => {
     await client.close();
   });
 
-  it('that a member of an earlier release has given is kept, renewed and given back', async () => {
+  it('honors, renews and releases a lock that was acquired through an earlier release', async () => {
     const { id } = await port.leases.grant({ id: 0n, ttl: 60n });
     const grants = new NodeGrantMember({ node: port.node, clock: systemClock, clusterId: 0xc1n });
     await grants.acquire(acquire('former', id, { names: ['a'] }));
@@ -382,12 +382,12 @@ describe('a lock', () => {
     expect((await ask('/locks/a', 'POST')).status).toBe(200);
   });
 
-  it('is renewed under its own path alone', async () => {
+  it('returns 405 for a PUT without /renew', async () => {
     const { status, headers } = await port.ask('/locks/a', { method: 'PUT' });
     expect([status, headers.allow]).toEqual([405, 'GET, HEAD, POST, DELETE']);
   });
 
-  it('is not taken with parameters that stand in the wrong place', async () => {
+  it('rejects parameters in a form body instead of the query string', async () => {
     const headers = { 'content-type': 'application/x-www-form-urlencoded' };
     const { status, body } = await port.ask('/locks/a', { method: 'POST', headers, body: 'ttl=5' });
     expect([status, body]).toEqual([400, expect.stringContaining('?ttl=60')]);
@@ -395,7 +395,7 @@ describe('a lock', () => {
     expect((await port.ask('/locks/a', { method: 'POST', headers, body: '' })).status).toBe(200);
   });
 
-  it('may be waited for by so many requests on a connection, and not by more', async () => {
+  it('queues 1,024 pipelined requests behind a lock wait, and returns 503 for the next one', async () => {
     await take('/locks/a');
     const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n\r\n`;
     const answers = await port.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);
@@ -404,7 +404,7 @@ describe('a lock', () => {
     expect(answers).toMatch(/too many pipelined requests on this connection: the limit is 1024\n$/);
   });
 
-  it('leaves nothing behind when it is not got', async () => {
+  it('leaves no lease or waiter behind after a failed or abandoned acquisition', async () => {
     const { lease } = await take('/locks/a');
     expect((await ask('/locks/a', 'POST')).status).toBe(409);
     expect((await ask('/locks/a?wait=1', 'POST')).status).toBe(409);
@@ -428,13 +428,13 @@ describe('a lock', () => {
   }
   const waitingFor = (name: string): number => port.node.machine.grants.queue(name)?.waiting.length ?? 0;
 
-  it('is not waited for any more when the member stops', async () => {
+  it('removes a waiter when the member shuts down', async () => {
     await waitFor('a');
     await port.server.stop(1_000);
     await expect.poll(() => waitingFor('a')).toBe(0);
   });
 
-  it('is not waited for any more when there is a leader again', async () => {
+  it('retries the removal of a disconnected waiter if revoking its lease times out', async () => {
     const waiting = await waitFor('a');
     const revoke = port.leases.revoke.bind(port.leases);
     let refusals = 2;
@@ -447,7 +447,7 @@ describe('a lock', () => {
   });
 });
 
-describe('with users', () => {
+describe('the REST API with authentication enabled', () => {
   beforeEach(async () => {
     for (const [path, body] of [
       ['user/add', { name: 'root', password: 'r' }],
@@ -477,7 +477,7 @@ describe('with users', () => {
     }
   }
 
-  it('asks for a token', async () => {
+  it('returns 401 without a token', async () => {
     const refused = await port.ask('/kv/a');
     expect([refused.status, refused.body]).toEqual([401, expect.stringContaining('/v3/auth/authenticate')]);
     const watch = await port.ask('/watch/a');
@@ -485,7 +485,7 @@ describe('with users', () => {
     expect((await port.ask('/kv/a', { headers: await login() })).status).toBe(404);
   });
 
-  it.each(['/kv/a', '/watch/a', '/locks/a'])('says at %s that a user may not do that', async (path) => {
+  it.each(['/kv/a', '/watch/a', '/locks/a'])('returns 403 for %s if the user lacks permission', async (path) => {
     const body = '{"name":"bob","password":"b"}';
     await port.ask('/v3/auth/user/add', { method: 'POST', headers: await login(), body });
     const { token } = JSON.parse((await port.ask('/v3/auth/authenticate', { method: 'POST', body })).body);
@@ -497,7 +497,7 @@ describe('with users', () => {
     ]);
   });
 
-  it('gives a lock to whoever may take that of the client', async () => {
+  it('requires the same key permission for a lock as an SDK mutex does', async () => {
     const headers = await login();
     const permission = { permType: 'READWRITE', key: btoa('mutex/a/'), range_end: btoa('mutex/a0') };
     for (const [path, body] of [
@@ -519,7 +519,7 @@ describe('with users', () => {
     expect((await port.ask('/locks/b', { method: 'POST', headers: { authorization } })).status).toBe(403);
   });
 
-  it('gives a lock, or takes it back, also when the token has ended while its caller waited', async () => {
+  it('grants a lock, or removes a disconnected waiter, even if the auth token expired during the wait', async () => {
     const taken = await port.ask('/locks/a?ttl=3600', { method: 'POST', headers: await login() });
     const { lease } = JSON.parse(taken.body) as { readonly lease: string };
     const path = '/locks/a?ttl=3600&wait=3600';

@@ -48,13 +48,13 @@ function ask(url: string, shown: RequestOptions = {}): Promise<readonly [status:
   });
 }
 
-it('are answered to anybody where no certificate is asked for', async () => {
+it('HTTPS health probes need no client certificate by default', async () => {
   const url = await open({});
   expect(url).toMatch(/^https:/);
   expect((await ask(url))[0]).toBe(200);
 });
 
-it('are answered to those who show one, where one is', async () => {
+it('HTTPS health probes require a client certificate with --trusted-ca-file', async () => {
   const url = await open({ 'trusted-ca-file': authority.certFile });
   const { cert, key } = authority.issue('alice');
   expect((await ask(url, { cert, key }))[0]).toBe(200);

@@ -13,7 +13,7 @@ async function start() {
   return { cluster, member: await cluster.nodes.untilLeader() };
 }
 
-it('a user who may renew a lease but not revoke it can neither bind it nor end it by a disconnect', async () => {
+it('only a user who may revoke a lease can make it expire on disconnect', async () => {
   const { cluster, member } = await start();
   const { auth, leases, node } = member;
   for (const name of ['root', 'owner', 'other'])
@@ -42,7 +42,7 @@ it('a user who may renew a lease but not revoke it can neither bind it nor end i
   }
 });
 
-it('a member limits its bindings, and frees those of closed streams and ended leases', async () => {
+it('a member limits the number of leases that expire on disconnect, and frees unused slots', async () => {
   const { cluster, member } = await start();
   const first = member.leases.boundLeases(NOBODY, ignore);
   const second = member.leases.boundLeases(NOBODY, ignore);

@@ -31,8 +31,8 @@ function follower(): RunningMember {
   return member;
 }
 
-describe('a member of a healthy cluster', () => {
-  it('says what it is, and how far the others are', async () => {
+describe('the diagnostic report in a healthy cluster', () => {
+  it("contains the member's role and the replication progress of its peers", async () => {
     const leader = await start(3);
     await cluster.run(leader.kv.put(put('k', 'v')));
     await cluster.quiet();
@@ -50,7 +50,7 @@ describe('a member of a healthy cluster', () => {
     expect(ofFollower.peers.map(({ matchIndex }) => matchIndex)).toEqual([0, 0]);
   });
 
-  it('is silent about others that have nothing to say to it', async () => {
+  it('does not report idle followers as unreachable', async () => {
     await start(3);
     await cluster.clock.advance(30_000);
     const one = follower();
@@ -59,8 +59,8 @@ describe('a member of a healthy cluster', () => {
   });
 });
 
-describe('a leader that stands still', () => {
-  it('is missed until it says something again, also when another one leads', async () => {
+describe('the diagnostic report about a frozen leader', () => {
+  it('shows it as unreachable until it responds again, even after a new election', async () => {
     const leader = await start(3);
     const one = follower();
     const name = `m${leader.node.id}`;
@@ -80,8 +80,8 @@ describe('a leader that stands still', () => {
   });
 });
 
-describe('a member without a leader', () => {
-  it('says who is missing, since when, and why no election succeeds', async () => {
+describe('the diagnostic report without a quorum', () => {
+  it('names the unreachable members, their downtime and why elections fail', async () => {
     const leader = await start(3);
     const last = follower();
     const others = cluster.ids.filter((id) => id !== last.node.id);
@@ -109,8 +109,8 @@ describe('a member without a leader', () => {
   });
 });
 
-describe('a member whose state is being replaced', () => {
-  it('says how it is all the same', async () => {
+describe('the diagnostic report during a snapshot transfer', () => {
+  it('is available on both the leader and the receiving follower', async () => {
     const leader = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 0 });
     const behind = follower().node.id;
     cluster.crash(behind);
@@ -130,8 +130,8 @@ describe('a member whose state is being replaced', () => {
   });
 });
 
-describe('the events of a cluster', () => {
-  it('name the exit of the leader as the cause of an election', async () => {
+describe('the cluster event log', () => {
+  it("records the exit of the leader's process as the cause of an election", async () => {
     const { id } = (await start(3)).node;
     await cluster.quiet();
     cluster.crash(id);
@@ -141,7 +141,7 @@ describe('the events of a cluster', () => {
     ]);
   });
 
-  it('say who leads, and how the office was passed on', async () => {
+  it('records a leadership transfer and the new leader', async () => {
     const leader = await start(3);
     const next = follower();
     const third = cluster.followers().find((member) => member !== next) ?? next;
@@ -166,7 +166,7 @@ describe('the events of a cluster', () => {
     expect(cluster.running.flatMap((member) => eventTexts(member, 'election-failed'))).toEqual([]);
   });
 
-  it('say why a leader gave up: its disk, or that nobody answers', async () => {
+  it('records whether a leader stepped down because of a lost quorum or a stalled disk', async () => {
     const leader = await start(3);
     cluster.isolate(leader.node.id);
     await cluster.until(() => leader.node.core.role !== 'leader');
@@ -191,7 +191,7 @@ describe('the events of a cluster', () => {
     );
   });
 
-  it('say who has come, and who is gone', async () => {
+  it('records added and removed members', async () => {
     const leader = await start(3);
     const gone = follower().node.id;
     await cluster.run(leader.kv.admin.changeMember({ change: 'remove', id: gone, peerUrls: [] }));
@@ -205,7 +205,7 @@ describe('the events of a cluster', () => {
     expect(eventTexts(leader, 'peer-lost')).toEqual(['member 9 was not reached since this member started']);
   });
 
-  it('say that the leader was removed, not that it was silent since the election before', async () => {
+  it('attributes the loss of a removed leader to its removal, not to a timeout', async () => {
     const leader = await start(3);
     const others = cluster.followers();
     await cluster.clock.advance(20_000);
@@ -223,7 +223,7 @@ describe('the events of a cluster', () => {
     }
   });
 
-  it('say on every member what an operator did, and what became of many leases', async () => {
+  it('records forced unlocks, alarms, user changes and mass lease expiry on every member', async () => {
     const leader = await start(3);
     const ids = Array.from({ length: 12 }, (_, place) => BigInt(place + 1));
     for (const id of ids) await cluster.run(leader.leases.grant({ id, ttl: 5n }));
@@ -249,7 +249,7 @@ describe('the events of a cluster', () => {
     }
   });
 
-  it('say that a member took the whole state from another one', async () => {
+  it('records a snapshot transfer on the sender and the receiver', async () => {
     const leader = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 0 });
     const behind = follower().node.id;
     cluster.crash(behind);
@@ -264,7 +264,7 @@ describe('the events of a cluster', () => {
     expect(eventTexts(back, 'snapshot-installed')).toHaveLength(1);
   });
 
-  it('are kept up to a limit, the newest, with their numbers', async () => {
+  it('keeps only the newest events, with consecutive numbers', async () => {
     const ring = new ClusterEvents({ now: () => 0, wallTime: () => 7 });
     for (let count = 0; count < EVENTS_MAX + 5; count += 1) ring.add('warning', `${count}`);
     expect(ring.after(0)).toHaveLength(EVENTS_MAX);
@@ -273,7 +273,7 @@ describe('the events of a cluster', () => {
     expect(ring.after(0, 1).map(({ number }) => number)).toEqual([EVENTS_MAX + 5]);
   });
 
-  it('have the right time once somebody has set the wall clock right', () => {
+  it('corrects the timestamps of past events after the wall clock is adjusted', () => {
     const clock = { at: 0, ahead: 7_000, now: () => clock.at, wallTime: () => clock.at + clock.ahead };
     const ring = new ClusterEvents(clock);
     ring.add('member-started', 'm');
@@ -282,8 +282,8 @@ describe('the events of a cluster', () => {
   });
 });
 
-describe('who renews leases', () => {
-  it('is told by the leader alone, for a limited number of them', async () => {
+describe('Diagnosis.renewals', () => {
+  it('returns the client that last renewed each lease, only on the leader and for up to 1,000 leases', async () => {
     const leader = await start(3);
     const other = follower();
     for (const id of [1n, 2n]) await cluster.run(leader.leases.grant({ id, ttl: 60n }));
@@ -298,7 +298,7 @@ describe('who renews leases', () => {
   });
 });
 
-describe('slow requests', () => {
+describe('the report of slow requests', () => {
   const PUT = '/etcdserverpb.KV/Put';
   const from = (port: number): { address(): string } => ({ address: () => `10.0.0.1:${port}` });
   const ended = ({ stats }: RunningMember, method: string, ms: number, bytes = 0, port = 1): void =>
@@ -306,7 +306,7 @@ describe('slow requests', () => {
   const reasons = async (member: RunningMember): Promise<readonly string[]> =>
     (await look(member)).slowRequests.map(({ reason }) => reason);
 
-  it('waited for the process, not for the disk, whose answer came while it stood still', async () => {
+  it('blames an event loop stall, not the disk sync that overlapped with it', async () => {
     const leader = await start(1);
     const { loopDelays, syncs } = leader.stats;
     loopDelays.start();
@@ -320,7 +320,7 @@ describe('slow requests', () => {
     expect(await reasons(leader)).toEqual(Array(2).fill('waited because the process was busy'));
   });
 
-  it('are told with what most of their time went to', async () => {
+  it('states the main cause of each delay', async () => {
     const leader = await start(3);
     await cluster.clock.advance(10_000);
     ended(leader, PUT, 99);
@@ -342,7 +342,7 @@ describe('slow requests', () => {
     expect((await look(leader)).slowRequests[0]).toMatchObject({ method: PUT, ms: 1_000, caller: '10.0.0.1:1' });
   });
 
-  it('waited for a leader while there was none', async () => {
+  it('attributes a delay during an election to the missing leader', async () => {
     const leader = await start(3);
     const one = follower();
     cluster.crash(leader.node.id);
@@ -352,7 +352,7 @@ describe('slow requests', () => {
     expect(await reasons(one)).toEqual(['waited for a leader']);
   });
 
-  it('are the slowest of the last hour, each for as long', async () => {
+  it('keeps the 20 slowest requests of the last hour', async () => {
     const alone = await start(1);
     for (let ms = 1_000; ms < 1_100; ms += 1) ended(alone, PUT, ms);
     const slowest = (await look(alone)).slowRequests.map(({ ms }) => ms);
@@ -364,7 +364,7 @@ describe('slow requests', () => {
     expect((await look(alone)).slowRequests.map(({ ms }) => ms)).toEqual([500]);
   });
 
-  it('and events name clients, locks and users to root alone', async () => {
+  it('shows client addresses only to root, like key prefixes and user names in other diagnostics', async () => {
     const leader = await start(1);
     const { auth, diagnosis } = leader;
     for (const name of ['root', 'bob']) {

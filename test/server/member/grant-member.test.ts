@@ -32,8 +32,8 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
     (error: QuorateError) => error.code,
   );
 
-describe('a grant', () => {
-  it('goes to whoever waits next, and every member tells the same token', async () => {
+describe('a server-side lock (grant)', () => {
+  it('passes to the next waiter on release, with the same fencing token on every member', async () => {
     await started();
     const [one, two, three] = [1n, 2n, 3n].map((id) => cluster.member(id)) as [
       RunningMember,
@@ -53,7 +53,7 @@ describe('a grant', () => {
     expect(await cluster.run(one.grants.release(release('a')))).toMatchObject({ released: false });
   });
 
-  it('is told as waited for in vain when the time of the request is over, and can be waited for again', async () => {
+  it('returns no token when a wait reaches its deadline, and can be awaited again', async () => {
     const leader = await started(1);
     for (const id of [1n, 2n]) await lease(leader, id);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
@@ -68,7 +68,7 @@ describe('a grant', () => {
     expect(await cluster.run(again)).toMatchObject({ token: 2 });
   });
 
-  it('is lost to a waiter at once when its lease ends, and nobody is granted anything on it', async () => {
+  it('fails and skips a waiter whose lease is revoked', async () => {
     const leader = await started(1);
     for (const id of [1n, 2n, 3n]) await lease(leader, id);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
@@ -82,7 +82,7 @@ describe('a grant', () => {
     expect(await cluster.run(next)).toMatchObject({ token: 2 });
   });
 
-  it('passes on when the lease of its holder runs out, also while the leader changes', async () => {
+  it("passes to the next waiter when the holder's lease expires, even across a leader change", async () => {
     const leader = await started();
     const other = cluster.followers()[0] as RunningMember;
     await lease(leader, 1n, 2);
@@ -100,7 +100,7 @@ describe('a grant', () => {
     expect(granted.token).toBe(2);
   });
 
-  it('that others wait for is told as wanted at every member, once it holds', async () => {
+  it('notifies its holder, through any member, that another client is waiting', async () => {
     const leader = await started(3);
     for (const id of [1n, 2n, 3n]) await lease(leader, id);
     const { change } = await cluster.run(leader.grants.acquire(acquire('a', 1n)));
@@ -118,7 +118,7 @@ describe('a grant', () => {
     expect(await cluster.run(next)).toMatchObject({ token: 2, isWanted: true });
   });
 
-  it('with several tokens is current under each of them, and the next one has a higher token', async () => {
+  it('can reserve a range of fencing tokens, and the next holder gets a higher token', async () => {
     const leader = await started(1);
     for (const id of [1n, 2n]) await lease(leader, id);
     expect(await cluster.run(leader.grants.acquire(acquire('a', 1n, { tokens: 256 })))).toMatchObject({ token: 1 });
@@ -129,7 +129,7 @@ describe('a grant', () => {
     expect(await cluster.run(leader.grants.acquire(acquire('b', 2n)))).toMatchObject({ token: 257 });
   });
 
-  it('outlives restarts of all members, and tokens go on rising', async () => {
+  it('survives a restart of all members, and its fencing tokens keep increasing', async () => {
     const leader = await started();
     for (const id of [1n, 2n]) await lease(leader, id, 600);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
@@ -144,7 +144,7 @@ describe('a grant', () => {
     expect(await cluster.run(next.grants.acquire(acquire('c', 1n)))).toMatchObject({ place: 3, token: 3 });
   });
 
-  it('comes with a snapshot to a member that was cut off, and who waits there is told', async () => {
+  it('notifies a waiter on a partitioned member once that member catches up', async () => {
     const leader = await started(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     const cutOff = cluster.followers()[0] as RunningMember;
     for (const id of [1n, 2n]) await lease(leader, id, 600);
@@ -172,25 +172,28 @@ describe('a grant', () => {
   });
 });
 
-describe('a lock-delay', () => {
+describe('the lock-delay', () => {
   /** Covers both just after a cluster time update and just before the next one. */
-  it.each([100, 9_900])('keeps others out for as long as it says, %i ms after the time was told', async (idleMs) => {
-    const leader = await started(1);
-    await lease(leader, 1n, 600);
-    await lease(leader, 2n, 600);
-    await cluster.run(leader.grants.acquire(acquire('a', 1n, { lockDelayMs: 3_000 })));
-    const { change } = await cluster.run(leader.grants.acquire(acquire('b', 2n)));
-    await cluster.clock.advance(idleMs);
-    await cluster.run(leader.grants.force({ kind: 'grantForce', name: 'n', token: 1 }));
-    const lostAt = leader.process.now();
-    const next = leader.grants.granted({ attempt: 'b', name: 'n', change, until: 'granted' }, { deadline: Infinity });
-    expect(await cluster.run(next)).toMatchObject({ token: 2 });
-    const passed = leader.process.now() - lostAt;
-    expect(passed).toBeGreaterThanOrEqual(3_000);
-    expect(passed).toBeLessThan(3_500);
-  });
+  it.each([100, 9_900])(
+    'blocks the next holder for 3 s after a forced release, %i ms after a cluster clock update',
+    async (idleMs) => {
+      const leader = await started(1);
+      await lease(leader, 1n, 600);
+      await lease(leader, 2n, 600);
+      await cluster.run(leader.grants.acquire(acquire('a', 1n, { lockDelayMs: 3_000 })));
+      const { change } = await cluster.run(leader.grants.acquire(acquire('b', 2n)));
+      await cluster.clock.advance(idleMs);
+      await cluster.run(leader.grants.force({ kind: 'grantForce', name: 'n', token: 1 }));
+      const lostAt = leader.process.now();
+      const next = leader.grants.granted({ attempt: 'b', name: 'n', change, until: 'granted' }, { deadline: Infinity });
+      expect(await cluster.run(next)).toMatchObject({ token: 2 });
+      const passed = leader.process.now() - lostAt;
+      expect(passed).toBeGreaterThanOrEqual(3_000);
+      expect(passed).toBeLessThan(3_500);
+    },
+  );
 
-  it('is none for who releases', async () => {
+  it('does not apply after a normal release', async () => {
     const leader = await started(1);
     await lease(leader, 1n, 600);
     await cluster.run(leader.grants.acquire(acquire('a', 1n, { lockDelayMs: 3_000 })));
@@ -199,8 +202,8 @@ describe('a lock-delay', () => {
   });
 });
 
-describe('names that are told', () => {
-  it('come in pages, ascending, and the last page says that it is the last', async () => {
+describe('listing locks', () => {
+  it('returns pages in name order, and reports whether more follow', async () => {
     const leader = await started(1);
     await lease(leader, 1n, 600);
     const names = ['b', 'a', 'c/2', 'c/1', 'd', 'c'];
@@ -221,7 +224,7 @@ describe('names that are told', () => {
     expect(await page('b', 'd', 4)).toEqual(['b c/1 c/2', false]);
   });
 
-  it('are told by a member that has no leader, when its own state is enough', async () => {
+  it('works without a leader if the read is serializable', async () => {
     const leader = await started();
     await lease(leader, 1n, 600);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
@@ -236,8 +239,8 @@ describe('names that are told', () => {
   });
 });
 
-describe('who observes a name', () => {
-  it('is told its state, and the newest one after each change, on every member', async () => {
+describe('observing a lock', () => {
+  it('reports each change of the holder in order, on a follower', async () => {
     const leader = await started();
     const follower = cluster.followers()[0] as RunningMember;
     for (const id of [1n, 2n]) await lease(leader, id);
@@ -264,8 +267,8 @@ describe('who observes a name', () => {
   });
 });
 
-describe('grants in the order of their age', () => {
-  it('begin with what was held for longest, over pages, without what nobody holds', async () => {
+describe('listing locks by age', () => {
+  it('returns the longest-held locks first, in pages', async () => {
     const leader = await started(1);
     await lease(leader, 1n, 600);
     for (const name of ['c', 'b', 'a']) {
@@ -280,7 +283,7 @@ describe('grants in the order of their age', () => {
     expect([second.queues.map(({ name }) => name), second.more, second.last]).toEqual([['a'], false, undefined]);
   });
 
-  it('are found among very many, without holding others up', async () => {
+  it('yields to the event loop while it scans 7,001 locks', async () => {
     const names = Array.from({ length: 7_001 }, (_, place) => `n${String(place).padStart(5, '0')}`);
     const table = new GrantTable();
     for (const [place, name] of names.entries()) {

@@ -6,7 +6,7 @@ import { NodeCluster } from '../node/node-cluster.js';
 const failing = (health: MemberHealth): readonly string[] =>
   health.checks().flatMap(({ name, problem }) => (problem === undefined ? [] : [name]));
 
-describe('three members that nobody asks anything', () => {
+describe('readiness in an idle three-member cluster', () => {
   let cluster: NodeCluster;
   beforeEach(async () => {
     cluster = new NodeCluster(3);
@@ -14,7 +14,7 @@ describe('three members that nobody asks anything', () => {
   });
   afterEach(() => cluster.stopAll());
 
-  it('are ready soon, and stay ready for the price of a round every two seconds', async () => {
+  it('is reached after startup, and costs at most one quorum check every two seconds', async () => {
     const healths = cluster.running.map(({ node, process }) => new MemberHealth(node, process));
     expect(healths.map(failing)).toEqual(Array(3).fill(['state', 'quorum']));
     for (const health of healths) health.start();
@@ -33,7 +33,7 @@ describe('three members that nobody asks anything', () => {
     expect(healths.map(failing)).toEqual(Array(3).fill(['shutdown']));
   });
 
-  it('lose it five seconds after their majority, and have it back with that', async () => {
+  it('is lost 5 s after a member loses the quorum, and returns when the partition heals', async () => {
     const { node, process } = await cluster.untilLeader();
     const health = new MemberHealth(node, process);
     health.start();
@@ -54,7 +54,7 @@ describe('three members that nobody asks anything', () => {
   });
 });
 
-it('a follower whose disk hangs says so, and does not blame the others', async () => {
+it('the readiness check of a follower with a stalled disk blames the disk, not the quorum', async () => {
   const cluster = new NodeCluster(3);
   await cluster.startAll();
   const leader = await cluster.untilLeader();
@@ -76,7 +76,7 @@ it('a follower whose disk hangs says so, and does not blame the others', async (
   health.stop();
 });
 
-it('an alarm is told as in etcd, and a member that has one is ready all the same', async () => {
+it('a NOSPACE alarm fails /health as in etcd, but not the readiness check', async () => {
   const cluster = new NodeCluster(1);
   const { node, kv, process } = await cluster.start(1n);
   await cluster.untilLeader();
@@ -89,7 +89,7 @@ it('an alarm is told as in etcd, and a member that has one is ready all the same
   health.stop();
 });
 
-it('a CORRUPT alarm for any member fails data_corruption until it is cleared', async () => {
+it('a CORRUPT alarm on any member fails the data_corruption health check until it is cleared', async () => {
   const cluster = new NodeCluster(1);
   const { node, kv, process } = await cluster.start(1n);
   await cluster.untilLeader();
@@ -103,7 +103,7 @@ it('a CORRUPT alarm for any member fails data_corruption until it is cleared', a
   await cluster.stopAll();
 });
 
-it('a member that does not vote is not ready', async () => {
+it('a non-voting member fails the readiness check', async () => {
   const cluster = new NodeCluster(1);
   const { node, process } = await cluster.start(9n);
   expect(failing(new MemberHealth(node, process))).toContain('voter');

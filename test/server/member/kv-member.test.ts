@@ -37,8 +37,8 @@ function stick(member: RunningMember): () => void {
   };
 }
 
-describe('a member answers', () => {
-  it('what a transaction has read between its own put and its own delete of a key', async () => {
+describe('KvMember', () => {
+  it('returns a key that a transaction reads between its own put and delete', async () => {
     const { kv } = await single();
     // Only nested transactions may write a key and delete it again.
     const again = txn({ success: [getAll(), del('k')] });
@@ -46,7 +46,7 @@ describe('a member answers', () => {
     expect(results[1]).toMatchObject({ results: [{ kvs: [{ key: 'k', value: 'v' }] }, { deleted: 1 }] });
   });
 
-  it('every kind of request, from the state that it applied', async () => {
+  it('serves put, txn, range, delete, status and member list requests', async () => {
     const { kv } = await single();
     const first = await cluster.run(kv.put(put('a', '1')));
     expect(first.header).toEqual({ clusterId: 77n, memberId: 1n, revision: 2, raftTerm: 1 });
@@ -73,7 +73,7 @@ describe('a member answers', () => {
     expect((await cluster.run(kv.admin.members(true))).map(({ name }) => name)).toEqual(['m1']);
   });
 
-  it('a range of any size from one point of history, with writes going on in between', async () => {
+  it('reads a large range at one revision despite concurrent deletes', async () => {
     const { kv } = await single();
     const many = Array.from({ length: 5000 }, (_, i) => put(`k${String(i).padStart(5, '0')}`, 'old'));
     for (let i = 0; i < many.length; i += 100) {
@@ -95,7 +95,7 @@ describe('a member answers', () => {
     expect([again.kvs.length, new Set(again.kvs.map(({ value }) => value))]).toEqual([5000, new Set(['old'])]);
   });
 
-  it('a refusal by the state machine with its code, and counts the entry as applied', async () => {
+  it("returns the state machine's error code, and still advances the applied index", async () => {
     const { kv, node } = await single();
     const before = node.status().appliedIndex;
     expect(await cluster.run(codeOf(kv.put(put('', 'x'))))).toBe('EMPTY_KEY');
@@ -106,7 +106,7 @@ describe('a member answers', () => {
     expect(node.status().appliedIndex).toBe(before + 3);
   });
 
-  it('no transaction whose compares look at too many keys, which would hold up every member', async () => {
+  it('rejects a transaction whose compares cover too many keys, before it is proposed', async () => {
     const { kv, node } = await single();
     const before = node.status().lastIndex;
     vi.spyOn(node.machine, 'comparedKeys').mockReturnValue(LIMITS.comparedKeysMax + 1);
@@ -115,7 +115,7 @@ describe('a member answers', () => {
     expect(node.status().lastIndex).toBe(before);
   });
 
-  it('nothing more than it may hold at once: one request too many is refused, and changes nothing', async () => {
+  it('returns TOO_MANY_REQUESTS beyond the limits of pending writes and reads, and recovers', async () => {
     cluster = new NodeCluster(3);
     const { kv, node } = await cluster.start(1n);
     const waiting = Array.from({ length: LIMITS.proposalsMax }, () => codeOf(kv.put(put('k', 'v'))));
@@ -130,7 +130,7 @@ describe('a member answers', () => {
     expect(await cluster.run(codeOf(kv.put(put('k', 'v'))))).toBeUndefined();
   });
 
-  it('bytes beyond what may be uncommitted with a refusal', async () => {
+  it('returns TOO_MANY_REQUESTS beyond the limit of uncommitted bytes', async () => {
     cluster = new NodeCluster(1, { raft: { uncommittedBytesMax: 40_000 } });
     await cluster.startAll();
     const leader = await cluster.untilLeader();
@@ -149,8 +149,8 @@ describe('a member answers', () => {
   });
 });
 
-describe('a request that its client gives up', () => {
-  it('is canceled as long as nobody has taken it', async () => {
+describe('a canceled write', () => {
+  it('fails with CANCELED while it still waits for a leader', async () => {
     cluster = new NodeCluster(3);
     const { kv } = await cluster.start(1n);
     const gone = new AbortController();
@@ -160,7 +160,7 @@ describe('a request that its client gives up', () => {
     expect(await cluster.run(code)).toBe('CANCELED');
   });
 
-  it('may still happen once it is in the log', async () => {
+  it('fails with OUTCOME_UNKNOWN and is still applied if it is already in the Raft log', async () => {
     const leader = await single();
     const release = stick(leader);
     const gone = new AbortController();
@@ -173,7 +173,7 @@ describe('a request that its client gives up', () => {
     expect(kvs).toHaveLength(1);
   });
 
-  it('before it is made, is not made', async () => {
+  it('is not applied if its signal was aborted before the call', async () => {
     const { kv } = await single();
     expect(await cluster.run(codeOf(kv.put(put('k', 'v'), { signal: AbortSignal.abort() })))).toBe('CANCELED');
     const { count } = await cluster.run(kv.range(get('k')));
@@ -181,8 +181,8 @@ describe('a request that its client gives up', () => {
   });
 });
 
-describe('a deadline', () => {
-  it('also holds for a read of history that the disk does not give', async () => {
+describe('a request deadline', () => {
+  it('ends a historical read that waits for a stalled disk', async () => {
     const leader = await single();
     await writeSome(leader, 12);
     const release = stick(leader);
@@ -201,7 +201,7 @@ describe('a deadline', () => {
     expect(node.machine.pin({ main: 4, sub: 0 }).release()).toBeUndefined();
   });
 
-  it('holds for a hash only where the caller has one: all history may take long', async () => {
+  it('applies to HashKV only if the caller sets one', async () => {
     const leader = await single();
     await writeSome(leader, 3);
     const { kv, store } = leader;
@@ -216,7 +216,7 @@ describe('a deadline', () => {
     expect(await cluster.run(codeOf(kv.admin.hashKv(0, { signal })), 61_000)).toBe('CANCELED');
   });
 
-  it('holds for a physical compaction that does not get done', async () => {
+  it('ends a blocked physical compaction with OUTCOME_UNKNOWN', async () => {
     const leader = await single();
     await writeSome(leader, 12);
     const pin = leader.node.machine.pin({ main: 2, sub: 0 });
@@ -226,7 +226,7 @@ describe('a deadline', () => {
   });
 });
 
-it('refuses a read of too many bytes of old versions before it has fetched them all', async () => {
+it('an oversized historical range fails with RESPONSE_TOO_LARGE before all values are loaded', async () => {
   const leader = await single();
   const { kv, store } = leader;
   const keys = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
@@ -244,7 +244,7 @@ it('refuses a read of too many bytes of old versions before it has fetched them 
   expect(fetched).toBeLessThan(200);
 });
 
-it('counts reads that hold on to a revision, until they are done', async () => {
+it('KvMember.openReads counts historical reads until they finish', async () => {
   const leader = await single();
   const { kv, sessions, store } = leader;
   await writeSome(leader, 20);
@@ -262,7 +262,7 @@ it('counts reads that hold on to a revision, until they are done', async () => {
 });
 
 describe('a physical compaction', () => {
-  it('is answered when the old revisions are gone from the disk, also under a load that never pauses', async () => {
+  it('returns once the old revisions are deleted from disk, even under constant writes', async () => {
     const leader = await single();
     await writeSome(leader, 40);
     cluster.probe(1n).beforeSync = () => new Promise((resolve) => cluster.clock.setTimer(resolve, 3));
@@ -283,7 +283,7 @@ describe('a physical compaction', () => {
     expect(await cluster.run(leader.store.readRevisions(old))).toEqual(old.map(() => undefined));
   });
 
-  it('is not said to be done by a member that stops', async () => {
+  it('fails with OUTCOME_UNKNOWN if the member stops first', async () => {
     const leader = await single();
     await writeSome(leader, 12);
     const pin = leader.node.machine.pin({ main: 2, sub: 0 });
@@ -295,7 +295,7 @@ describe('a physical compaction', () => {
   });
 });
 
-describe('while a snapshot becomes the state', () => {
+describe('while a follower installs a snapshot', () => {
   /** Makes a member catch up from a snapshot of compacted state. Its rebuild blocks until `finish` is called. */
   async function reloading(): Promise<{ leader: RunningMember; reloaded: RunningMember; finish: () => void }> {
     cluster = new NodeCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
@@ -317,7 +317,7 @@ describe('while a snapshot becomes the state', () => {
     return { leader, reloaded, finish: () => held.resolve() };
   }
 
-  it('no hash is made of the old state and the new records', async () => {
+  it("HashKV fails, and afterwards matches the leader's hash", async () => {
     const { leader, reloaded, finish } = await reloading();
     expect(await cluster.run(codeOf(reloaded.kv.admin.hashKv(0)))).toBe('LEADER_CHANGED');
     finish();
@@ -329,7 +329,7 @@ describe('while a snapshot becomes the state', () => {
     expect(mine.hash).toBe(theirs.hash);
   });
 
-  it('reads of any kind wait, and see the new state', async () => {
+  it('serializable and linearizable reads wait, and then return the new state', async () => {
     const { reloaded, finish } = await reloading();
     const reads = [true, false].map((serializable) => reloaded.kv.range(get('k1', { serializable })));
     const all = Promise.all(reads);
@@ -351,7 +351,7 @@ describe('while a snapshot becomes the state', () => {
     expect(await cluster.run(code)).toBe('COMPACTED');
   });
 
-  it('the member is not ready, and says so when it is again', async () => {
+  it('the member is not ready, and notifies listeners when it is ready again', async () => {
     const { leader, reloaded, finish } = await reloading();
     const told: boolean[] = [];
     reloaded.kv.onReadyChange((isReady) => told.push(isReady));
@@ -367,8 +367,8 @@ describe('while a snapshot becomes the state', () => {
   });
 });
 
-describe('a bug of ours in the middle of an answer', () => {
-  it('stops the member, and nobody waits in vain', async () => {
+describe('an unexpected exception during a read', () => {
+  it('stops the member and fails all pending requests', async () => {
     const leader = await single();
     const { kv, node } = leader;
     await writeSome(leader, 3);
@@ -385,8 +385,8 @@ describe('a bug of ours in the middle of an answer', () => {
   });
 });
 
-describe('a member that stops', () => {
-  it('refuses what it is in the middle of, and everything from then on', async () => {
+describe('member shutdown', () => {
+  it('fails in-flight requests, and rejects new ones with STOPPED', async () => {
     const leader = await single();
     await writeSome(leader, 12);
     const release = stick(leader);

@@ -4,7 +4,7 @@ import { seededRandom } from '../../../server/lib/random.js';
 import { LEASES_MAX, NodeLeaseMember } from '../../../server/member/lease-member.js';
 import type { RaftNode } from '../../../server/node/raft-node.js';
 
-it(`grants no more than ${LEASES_MAX} leases`, () => {
+it(`LeaseGrant fails with TOO_MANY_LEASES beyond ${LEASES_MAX} leases`, () => {
   const leases = { size: LEASES_MAX - 1 };
   const node = { machine: { leases } } as unknown as RaftNode;
   const parts = { node, clock: systemClock, random: seededRandom(1), clusterId: 1n, electionMs: 1_000 };

@@ -27,7 +27,7 @@ function cursorOf(keys: number, keyBytes = 0): RangeCursor {
   return cursor as unknown as RangeCursor;
 }
 
-it('refuses a read before its selection outgrows one array', async () => {
+it('RangeReader fails with RESPONSE_TOO_LARGE if a range selects too many keys', async () => {
   const reader = new RangeReader(
     { machine: {}, isServing: true } as never,
     {} as never,
@@ -38,7 +38,7 @@ it('refuses a read before its selection outgrows one array', async () => {
   await expect(reader.read(cursorOf(2 * RANGE_KEYS_MAX))).rejects.toMatchObject({ code: 'RESPONSE_TOO_LARGE' });
 });
 
-it('refuses reads that would exceed the heap together, and completes one of them', async () => {
+it('RangeReader completes one of many concurrent reads that together exceed the heap budget', async () => {
   const heap = new HeapAccount(KEYS * 4_000);
   const reader = new RangeReader({ machine: {}, isServing: true } as never, {} as never, systemClock, heap);
   const reads = await Promise.allSettled(Array.from({ length: 50 }, async () => reader.read(cursorOf(KEYS, 1_000))));

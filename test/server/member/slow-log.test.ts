@@ -20,7 +20,7 @@ function setup() {
   return { clock, lines, log, asked, add };
 }
 
-it('says the first at once, with its reason and its trace', () => {
+it('SlowLog logs the first slow call of each method at once, with its cause and trace ID', () => {
   const { lines, add } = setup();
   add('put', 120.4, traceparent);
   add('read', 130);
@@ -33,7 +33,7 @@ it('says the first at once, with its reason and its trace', () => {
   ]);
 });
 
-it('says all that follow in ten seconds in one line, whatever their number', async () => {
+it('SlowLog summarizes further slow calls in one line every 10 s', async () => {
   const { clock, lines, asked, add } = setup();
   for (const ms of [100, 300, 200, 500, 400, 400]) add('put', ms);
   expect(lines).toHaveLength(1);
@@ -50,7 +50,7 @@ it('says all that follow in ten seconds in one line, whatever their number', asy
   expect(lines).toHaveLength(4);
 });
 
-it('says the rest when the member stops, and nothing more', () => {
+it('SlowLog flushes its pending summary on stop, and logs nothing afterwards', () => {
   const { clock, lines, log, add } = setup();
   for (const ms of [100, 200]) add('put', ms);
   log.stop();

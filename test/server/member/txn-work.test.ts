@@ -19,7 +19,7 @@ beforeAll(async () => {
 afterEach(() => vi.restoreAllMocks());
 afterAll(() => member.close());
 
-it('refuses a transaction whose nested ranges cover too many keys, before it is proposed', async () => {
+it('a transaction whose nested ranges cover too many keys is rejected before it is proposed', async () => {
   const ranges = repeated(40, repeated(40, repeated(40, range('k', 'l', { countOnly: true }))));
   const { lastIndex } = member.node.status();
   const refusal = {
@@ -31,11 +31,11 @@ it('refuses a transaction whose nested ranges cover too many keys, before it is 
   expect(member.node.status().lastIndex).toBe(lastIndex);
 });
 
-it('counts the ranges of only the larger branch', () => {
+it('only the larger branch of a transaction counts toward the limit of scanned keys', () => {
   expect(member.node.machine.rangedKeys(txn([range('k', keyOf(5))], [range('k', 'l')]), Infinity)).toBe(KEYS);
 });
 
-it('yields to the event loop between the ranges of nested transactions, and reads all at one revision', async () => {
+it('a transaction with many nested ranges yields to the event loop, and reads at one revision', async () => {
   const visits = vi.spyOn(KeyHistory.prototype, 'at');
   const count = range('k', keyOf(10), { countOnly: true });
   const reading = member.kv.replies.txn(member.node.machine.apply(repeated(40, repeated(40, count))));
@@ -44,7 +44,7 @@ it('yields to the event loop between the ranges of nested transactions, and read
   expect(JSON.stringify((await reading).results).match(/"count":10\b/g)).toHaveLength(1_600);
 });
 
-it('prepares the deletion of a key once, however many ranges cover it', () => {
+it('a transaction with overlapping delete ranges processes each key once', () => {
   const command = repeated(40, del('k', 'l'));
   // The allocation of a deletion reads the key of its history once.
   const reads = vi.spyOn(KeyHistory.prototype, 'key', 'get');
@@ -53,7 +53,7 @@ it('prepares the deletion of a key once, however many ranges cover it', () => {
   expect([reads.mock.calls.length, slices]).toEqual([member.node.machine.liveKeyCount, (2 * KEYS) / 1_000]);
 });
 
-it('gives each deletion its own event if a large transaction deletes a key, creates it and deletes it again', () => {
+it('a large transaction that deletes, recreates and deletes a key emits three distinct events', () => {
   const [machine, key] = [StateMachine.create({ members: [] }), keyOf(1)];
   for (let number = 0; number < 5; number += 1) machine.apply(put(keyOf(number), 'old'));
   const command = txn([del('k', '\0'), put(key, 'new'), del('k', '\0')]);
@@ -66,7 +66,7 @@ it('gives each deletion its own event if a large transaction deletes a key, crea
   ]);
 });
 
-it('counts the heap of the old versions that a range is about to load', async () => {
+it('a historical range includes the values that it will load in its heap estimate', async () => {
   const { header } = await member.kv.deleteRange(del('k', keyOf(500)));
   const opened = member.node.machine.openRange(range('k', keyOf(500), { revision: header.revision - 1 }));
   if (!opened.ok) throw new Error(opened.detail);

@@ -37,22 +37,22 @@ async function campaigns(
   return campaignTimes;
 }
 
-it('campaigns within three heartbeats, and again if no leader is elected', async () => {
+it('a newly started member campaigns within three heartbeats, and again if no leader is elected', async () => {
   expect((await campaigns({}))[0]).toBe(25);
   expect((await campaigns({}, 11))[0]).toBe(300);
   expect((await campaigns({})).length).toBeGreaterThan(1);
 });
 
-it('stops campaigning after one election timeout', async () => {
+it('a newly started member stops its early campaigns after one election timeout', async () => {
   expect(Math.max(...(await campaigns({})))).toBeLessThan(ELECTION_MS);
 });
 
-it('waits until a majority is connected', async () => {
+it('a newly started member campaigns only when a majority is connected', async () => {
   expect(await campaigns({ connected: () => [] })).toEqual([]);
   const [first] = await campaigns({ connected: (ms) => (ms >= 500 ? [3n] : []) });
   expect(first).toBeGreaterThanOrEqual(500);
 });
 
-it('does not campaign once a leader is known', async () => {
+it('a newly started member does not campaign once a leader is known', async () => {
   expect(await campaigns({ leader: (ms) => (ms >= 150 ? 2n : 0n) }, 6)).toEqual([]);
 });

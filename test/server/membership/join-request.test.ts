@@ -7,13 +7,16 @@ it.each([
   ['http://q-3:2380', []],
   ['https://q-3:2380', [{ change: 'replace', replaces: 3n }]],
   ['https://q-4:2380', [{ change: 'add' }]],
-])('a join request from %s causes the expected change', async (url, expected) => {
-  const unstarted = { id: 3n, name: '', peerUrls: ['http://q-3:2380'], clientUrls: [], isLearner: false };
-  const changes: MemberChange[] = [];
-  const changeMember = async (change: MemberChange) => {
-    changes.push(change);
-    return [];
-  };
-  await admit({ members: async () => [unstarted], changeMember }, { name: 'q-3', peerUrls: [url] }, 9n);
-  expect(changes).toMatchObject(expected);
-});
+])(
+  'a join request from %s reuses, replaces or adds a member, depending on the listed peer URLs',
+  async (url, expected) => {
+    const unstarted = { id: 3n, name: '', peerUrls: ['http://q-3:2380'], clientUrls: [], isLearner: false };
+    const changes: MemberChange[] = [];
+    const changeMember = async (change: MemberChange) => {
+      changes.push(change);
+      return [];
+    };
+    await admit({ members: async () => [unstarted], changeMember }, { name: 'q-3', peerUrls: [url] }, 9n);
+    expect(changes).toMatchObject(expected);
+  },
+);

@@ -24,7 +24,7 @@ it.each([
   ['q-5', scale(2, { firstNumber: 3 }), true],
   ['q-0', scale(2, { firstNumber: 3 }), true],
   ['other', scale(1), false],
-])('%s of %j is surplus: %s', (name, set, expected) => {
+])('isSurplus decides whether a scale-down removes pod %s of the StatefulSet %j: %s', (name, set, expected) => {
   expect(isSurplus(name, set)).toBe(expected);
 });
 
@@ -60,7 +60,7 @@ describe('a member whose pod stops', () => {
   };
   const refused = new QuorateError('UNHEALTHY_CLUSTER');
 
-  it('leaves when the set gets smaller', async () => {
+  it('leaves the cluster if the StatefulSet was scaled down', async () => {
     expect(await run([scale(3)], [undefined])).toMatchObject({
       left: true,
       changes: [{ change: 'remove', id: 10n }],
@@ -68,29 +68,29 @@ describe('a member whose pod stops', () => {
     });
   });
 
-  it('stays when it is only restarted', async () => {
+  it('stays in the cluster if the pod only restarts', async () => {
     expect(await run([scale(4)], [undefined])).toMatchObject({ left: false, changes: [], lines: [] });
   });
 
-  it('tries again while others leave, and after an answer that was lost', async () => {
+  it('retries its removal after UNHEALTHY_CLUSTER and after an unknown outcome', async () => {
     const lost = new QuorateError('OUTCOME_UNKNOWN');
     const gone = new QuorateError('MEMBER_NOT_FOUND');
     const { left, changes } = await run([scale(3)], [refused, refused, lost, gone]);
     expect([left, changes.length]).toEqual([true, 4]);
   });
 
-  it('stays when the set has grown again meanwhile', async () => {
+  it('stays in the cluster if the StatefulSet is scaled up again between retries', async () => {
     expect(await run([scale(3), scale(5)], [refused])).toMatchObject({ left: false, changes: [{}] });
   });
 
-  it('gives up in time when the cluster refuses it, and says what to do', async () => {
+  it('stops retrying a rejected removal after a timeout, and logs the manual command', async () => {
     const { left, lines, ms } = await run([scale(3)], [refused]);
     expect(left).toBe(false);
     expect(ms).toBeLessThanOrEqual(leaveMsMax + 1_000);
     expect(lines.join()).toContain('`etcdctl member remove a`');
   });
 
-  it('stays when the replica count cannot be read', async () => {
+  it('stays in the cluster if the replica count cannot be read', async () => {
     const { left, changes, lines } = await run([new Error('403')], [undefined]);
     expect([left, changes.length]).toEqual([false, 0]);
     expect(lines.at(-1)).toContain('`etcdctl member remove a`');

@@ -49,7 +49,7 @@ function setUp(scales: readonly (Scale | Error)[], others = [pod(3), pod(4)]) {
   return { clock, state, node, missing, removed };
 }
 
-it('the leader removes surplus members, becomes ready after that, and stops reading the StatefulSet', async () => {
+it('after a StatefulSet scale-down, the leader removes the members without pods and becomes ready', async () => {
   const { clock, state, missing, removed } = setUp([scale(3)], [pod(3), pod(4, { name: '' })]);
   expect(missing.readiness(true).problem).toContain('reading the StatefulSet');
   await clock.advance(4_000);
@@ -69,7 +69,7 @@ it.each<[string, Scale | Error, MemberInfo]>([
   ['the API cannot be read', new Error('403'), pod(3)],
   ['it belongs to another Service', scale(3), pod(3, { peerUrls: ['http://q-3.peers.other:2380'] })],
   ['it belongs to another StatefulSet', scale(3), pod(3, { name: 'r-3', peerUrls: ['http://r-3.peers:2380'] })],
-])('an unreachable voter stays and does not block readiness if %s', async (_, answer, other) => {
+])('an unreachable voter is not removed and does not block readiness if %s', async (_, answer, other) => {
   const { clock, state, missing, removed } = setUp([answer], [other]);
   await clock.advance(1_000);
   expect(missing.readiness(true)).toEqual({ name: 'members', note: `unreachable voters: ${other.name}` });
@@ -78,13 +78,13 @@ it.each<[string, Scale | Error, MemberInfo]>([
   expect(state.reads).toBeLessThanOrEqual(12);
 });
 
-it('a scale-up stops further removals', async () => {
+it('a StatefulSet scale-up stops the removal of unreachable members', async () => {
   const { clock, removed } = setUp([scale(3), scale(3), scale(5)]);
   await clock.advance(60_000);
   expect(removed).toEqual([4n]);
 });
 
-it('a ready follower stays ready and sends no requests when surplus members become unreachable', async () => {
+it('a ready follower stays ready and does not query Kubernetes when scaled-down members disconnect', async () => {
   const { clock, state, node, missing, removed } = setUp([scale(3)]);
   node.leader = 2n;
   state.connected = [2n, 3n, 4n, 5n];
@@ -95,7 +95,7 @@ it('a ready follower stays ready and sends no requests when surplus members beco
   expect([missing.readiness(true).problem, state.reads, removed]).toEqual([undefined, 0, []]);
 });
 
-it('a follower that is not ready requests the removal if the leader does not', async () => {
+it('an unready follower removes scaled-down members itself if the leader does not', async () => {
   const { clock, node, removed } = setUp([scale(3)]);
   node.leader = 2n;
   await clock.advance(14_000);

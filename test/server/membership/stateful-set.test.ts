@@ -39,7 +39,7 @@ const scaleOf = (status: number, body: unknown) => {
   return scaleReader('my-quorate-12', access)();
 };
 
-it('requests the StatefulSet named by the pod, with the token of the pod', async () => {
+it("scaleReader requests the pod's StatefulSet with the service account token", async () => {
   await scaleOf(200, { metadata: {}, spec: { replicas: 5 } });
   expect(requests).toEqual([
     { url: '/apis/apps/v1/namespaces/prod/statefulsets/my-quorate', authorization: 'Bearer secret' },
@@ -63,7 +63,7 @@ it.each([
     { metadata: { deletionTimestamp: '2026-12-20T00:00:00Z' }, spec: { replicas: 0 } },
     { firstNumber: 0, replicas: 0, isDeleted: true },
   ],
-])('%j means %j', async (body, scale) => {
+])('scaleReader parses the StatefulSet %j as %j', async (body, scale) => {
   expect(await scaleOf(200, body)).toEqual(scale);
 });
 
@@ -76,11 +76,11 @@ it.each([
   [404, {}, 'returned 404'],
   [200, 'no JSON', 'JSON'],
   [200, { metadata: {}, spec: { replicas: 'many' } }, 'replicas'],
-])('rejects the response %i %j', async (status, body, message) => {
+])('scaleReader fails on the Kubernetes API response %i %j', async (status, body, message) => {
   await expect(scaleOf(status, body)).rejects.toThrow(message);
 });
 
-it('rejects outside a pod, and when the server certificate is not trusted', async () => {
+it("scaleReader fails outside a pod, and if the API server's certificate is not trusted", async () => {
   await expect(scaleReader('q-0', apiAccess({}))()).rejects.toThrow('is not running in a pod');
   const { port } = access;
   const other = { host: 'localhost', port, folder: mkdtempSync(join(tmpdir(), 'quorate-account-')) };

@@ -10,9 +10,9 @@ import { openAuth } from './open-auth.js';
 const LOGIN = 7;
 
 it.each([
-  ['who changes its own password, which ends its login', true, 'done'],
-  ['who may not do that', false, 'etcdserver: permission denied'],
-])('the user %s', async (_name, isAllowed, outcome) => {
+  ['whose password change invalidates their own token', true, 'done'],
+  ['whose password change is denied', false, 'etcdserver: permission denied'],
+])('the audit log names a user %s', async (_name, isAllowed, outcome) => {
   const audited: (LogFields | undefined)[] = [];
   const info = (message: string, said?: LogFields): void => void (message === 'audit' && audited.push(said));
   let login = LOGIN;

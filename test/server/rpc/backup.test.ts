@@ -30,7 +30,7 @@ function backUp(): Promise<readonly SnapshotResponse[]> {
   });
 }
 
-it('comes in messages that say how much is left, four at once at most', async () => {
+it('Maintenance.Snapshot streams chunks with the remaining size, for at most four clients at once', async () => {
   let closed = 0;
   let start = (): void => undefined;
   const isStarted = new Promise<void>((resolve) => {
@@ -59,7 +59,7 @@ it('comes in messages that say how much is left, four at once at most', async ()
   expect(closed).toBe(4);
 });
 
-it('that breaks ends with an error, never as if it were whole', async () => {
+it('Maintenance.Snapshot ends with INTERNAL if reading the backup fails midway', async () => {
   fixture.member.openBackup = async () => {
     async function* pieces(): AsyncGenerator<Buffer> {
       yield file;
@@ -70,7 +70,7 @@ it('that breaks ends with an error, never as if it were whole', async () => {
   await expect(backUp()).rejects.toMatchObject({ code: 13 });
 });
 
-it('that nobody reads comes to an end, and lets go of the state', async () => {
+it('Maintenance.Snapshot times out and closes the backup if the client stops reading', async () => {
   stallMs = 300;
   let isClosed = false;
   fixture.member.openBackup = async () => {

@@ -67,21 +67,27 @@ afterEach(async () => {
   expect(await ask(rangePath, range)).toMatchObject({ code: 0 });
 });
 
-describe('headers', () => {
-  it.each(['720H', '99999999H', '2147484S', '99999999S'])('a timeout of %s ends nothing', async (timeout) => {
-    const headers = { 'grpc-timeout': timeout };
-    expect(await ask(rangePath, range, headers)).toMatchObject({ code: 0 });
-    // grpc-js carries this one.
-    expect(await ask('/etcdserverpb.Lease/LeaseKeepAlive', keepAlive, headers)).toMatchObject({ code: 0 });
-  });
+describe('extreme gRPC headers', () => {
+  it.each(['720H', '99999999H', '2147484S', '99999999S'])(
+    'a grpc-timeout of %s does not overflow and expire the call',
+    async (timeout) => {
+      const headers = { 'grpc-timeout': timeout };
+      expect(await ask(rangePath, range, headers)).toMatchObject({ code: 0 });
+      // grpc-js carries this one.
+      expect(await ask('/etcdserverpb.Lease/LeaseKeepAlive', keepAlive, headers)).toMatchObject({ code: 0 });
+    },
+  );
 
-  it.each([10_000, 60_000])('%i bytes of metadata, or of a method that nobody has', async (length) => {
-    expect(await ask(rangePath, range, { 'x-note': 'n'.repeat(length) })).toMatchObject({ code: 0 });
-    expect(await ask(`/a${'%'.repeat(length)}/c`, range)).toMatchObject({ code: status.UNIMPLEMENTED });
-  });
+  it.each([10_000, 60_000])(
+    '%i bytes of metadata are accepted, and a method name of that length gets UNIMPLEMENTED',
+    async (length) => {
+      expect(await ask(rangePath, range, { 'x-note': 'n'.repeat(length) })).toMatchObject({ code: 0 });
+      expect(await ask(`/a${'%'.repeat(length)}/c`, range)).toMatchObject({ code: status.UNIMPLEMENTED });
+    },
+  );
 });
 
-describe('ids and names of grants', () => {
+describe('oversized fields in lock requests', () => {
   const long = 'a'.repeat(150_000);
   const name = Buffer.from(long);
 
@@ -111,7 +117,7 @@ describe('ids and names of grants', () => {
       encodeMessage(GrantForceRequest, { name: Buffer.from('a'), token: 1n, reason: long }),
       'a reason of 150000 characters, at most 4096',
     ],
-  ])('%s', async (method, message, detail) => {
+  ])('Coordination.%s fails with INVALID_ARGUMENT and states the limit (%#)', async (method, message, detail) => {
     const refused = await ask(`/quorate.v1.Coordination/${method}`, message);
     expect(refused).toMatchObject({ code: status.INVALID_ARGUMENT, detail: encodeURIComponent(detail) });
   });

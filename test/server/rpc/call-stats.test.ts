@@ -37,7 +37,7 @@ function over(measure: MethodStats): Promise<void> {
   return until(() => measure.ended.reduce((sum, count) => sum + count, 0) === measure.started);
 }
 
-it('counts unary calls by how they ended, whatever carried them', async () => {
+it('call metrics count unary calls by status code, on every transport', async () => {
   const range = stats.method('/etcdserverpb.KV/Range', 'unary');
   const ask = (key: string, metadata = {}): Promise<unknown> =>
     fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from(key) }), {
@@ -56,7 +56,7 @@ it('counts unary calls by how they ended, whatever carried them', async () => {
   expect(counted(range)).toMatchObject({ begun: 4, 'code 0': 3 });
 });
 
-it('leaves out how long a lock waited', async () => {
+it('call metrics exclude Lock calls from the latency histogram', async () => {
   fixture.leases.failure = new QuorateError('NO_LEADER');
   const request = LockRequest.fromPartial({ name: Buffer.from('a') });
   await refusalOf(fixture.call(LockDefinition, LockDefinition.methods.lock, request));
@@ -65,7 +65,7 @@ it('leaves out how long a lock waited', async () => {
   expect(lock.durations.count).toBe(0);
 });
 
-it('takes a client that waited for a lock until its deadline for one that has cancelled', async () => {
+it('call metrics count a lock wait that reaches its deadline as CANCELLED', async () => {
   const counts = new CallStats();
   const grants: GrantMember = {
     ...NO_GRANTS,
@@ -88,7 +88,7 @@ it('takes a client that waited for a lock until its deadline for one that has ca
   await busy.close();
 });
 
-it('takes a client that hangs up for one that has cancelled its stream', async () => {
+it('call metrics count a watch stream that the client cancels as CANCELLED', async () => {
   const watch = stats.method('/etcdserverpb.Watch/Watch', 'bidi_stream');
   const client = new WatchClient(fixture.client);
   client.create('k');
@@ -99,7 +99,7 @@ it('takes a client that hangs up for one that has cancelled its stream', async (
   expect(counted(watch)).toEqual({ begun: 1, 'code 1': 1, timed: 0 });
 });
 
-it('counts what streams are refused, and watches of a stream that goes on', async () => {
+it('call metrics count rejected streams and rejected watch creations by error code', async () => {
   const refused = new CallStats();
   const wake = (): void => queueMicrotask(() => hub.takeReadable()?.reader.readable());
   const hub = new WatchHub({ revision: 1, wake });
@@ -128,7 +128,7 @@ it('counts what streams are refused, and watches of a stream that goes on', asyn
   await guarded.close();
 });
 
-it('counts the stream of a session and its requests', async () => {
+it('call metrics count a session stream, its messages and each request in it', async () => {
   const exchange = stats.method('/quorate.v1.Session/Exchange', 'bidi_stream');
   const client = new GrpcClient(fixture.client);
   client.open();

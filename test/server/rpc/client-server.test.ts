@@ -60,8 +60,8 @@ const wireHeader = {
   raftTerm: BigInt(header.raftTerm),
 };
 
-describe('Cluster and Maintenance', () => {
-  it('list the members by id, under a header without a revision', async () => {
+describe('the Cluster and Maintenance services', () => {
+  it('MemberList sorts members by ID, and returns a header without a revision', async () => {
     const named = (id: bigint, name: string) => ({
       id,
       name,
@@ -81,7 +81,7 @@ describe('Cluster and Maintenance', () => {
     expect(fixture.member.asked[0]).toMatchObject({ method: 'members', request: true });
   });
 
-  it('tell the status of this member', async () => {
+  it('Status returns the version, database size, leader and Raft indexes', async () => {
     expect(await fixture.call(MaintenanceDefinition, status, {})).toEqual({
       header: wireHeader,
       version: etcdApiVersion,
@@ -101,7 +101,7 @@ describe('Cluster and Maintenance', () => {
     expect(etcdApiVersion).toMatch(/^\d+\.\d+\.\d+$/);
   });
 
-  it('say in the status that there is no leader', async () => {
+  it('Status lists a missing leader in its errors', async () => {
     fixture.member.onStatus = { ...fixture.member.onStatus, leader: 0n };
     expect(await fixture.call(MaintenanceDefinition, status, {})).toMatchObject({
       leader: 0n,
@@ -109,7 +109,7 @@ describe('Cluster and Maintenance', () => {
     });
   });
 
-  it('hash', async () => {
+  it("Hash and HashKV return the member's hash", async () => {
     expect(await fixture.call(MaintenanceDefinition, hash, {})).toEqual({ header: wireHeader, hash: 0xffff_ffff });
     expect(await fixture.call(MaintenanceDefinition, hashKV, { revision: 7n })).toEqual({
       header: wireHeader,
@@ -120,13 +120,13 @@ describe('Cluster and Maintenance', () => {
     expect(fixture.member.asked.at(-1)).toMatchObject({ method: 'hashKv', request: 7 });
   });
 
-  it('refuse to hash up to a negative revision', async () => {
+  it('HashKV rejects a negative revision', async () => {
     const refused = await refusalOf(fixture.call(MaintenanceDefinition, hashKV, { revision: -1n }));
     expect(refused).toMatchObject({ code: 3, quorateCode: 'INVALID_REVISION' });
     expect(fixture.member.asked).toEqual([]);
   });
 
-  it('name every alarm in the status, in the words of etcd', async () => {
+  it("Status lists every alarm in etcd's format", async () => {
     fixture.member.onStatus = { ...fixture.member.onStatus, leader: 1n, alarms: ALARMS };
     expect(await fixture.call(MaintenanceDefinition, status, {})).toMatchObject({
       errors: ['memberID:7 alarm:NOSPACE ', 'alarm:CORRUPT '],
@@ -136,7 +136,7 @@ describe('Cluster and Maintenance', () => {
   it.each([
     [AlarmType.NONE, [AlarmType.NOSPACE, AlarmType.CORRUPT]],
     [AlarmType.CORRUPT, [AlarmType.CORRUPT]],
-  ])('list the alarms of type %i', async (type, listed) => {
+  ])('Alarm GET filters by alarm type %i', async (type, listed) => {
     fixture.member.onAlarms = ALARMS;
     const request = { action: AlarmAction.GET, memberID: 99n, alarm: type } as const;
     const { header, alarms } = await fixture.call(MaintenanceDefinition, alarm, request);
@@ -146,7 +146,7 @@ describe('Cluster and Maintenance', () => {
   it.each([
     ['ACTIVATE', 'raise'],
     ['DEACTIVATE', 'clear'],
-  ] as const)('%s an alarm', async (action, change) => {
+  ] as const)('Alarm %s changes the alarm and returns it', async (action, change) => {
     fixture.member.onAlarms = ALARMS.slice(0, 1);
     const request = { action: AlarmAction[action], memberID: 7n, alarm: AlarmType.NOSPACE } as const;
     expect(await fixture.call(MaintenanceDefinition, alarm, request)).toEqual({
@@ -157,7 +157,7 @@ describe('Cluster and Maintenance', () => {
     expect(fixture.member.asked.at(-1)).toMatchObject({ method: 'changeAlarm', request: told });
   });
 
-  it('clear no alarm without a type', async () => {
+  it('Alarm DEACTIVATE with type NONE clears nothing', async () => {
     fixture.member.onAlarms = ALARMS;
     const request = { action: AlarmAction.DEACTIVATE, memberID: 7n, alarm: AlarmType.NONE } as const;
     expect(await fixture.call(MaintenanceDefinition, alarm, request)).toEqual({ header: wireHeader, alarms: [] });
@@ -167,7 +167,7 @@ describe('Cluster and Maintenance', () => {
   it.each([
     [{ action: 9, alarm: 1 }, 'action 9'],
     [{ action: 1, alarm: 9 }, 'alarm 9'],
-  ])('refuse %j, by name', async (unknown, named) => {
+  ])('Alarm rejects %j with UNIMPLEMENTED, and names the unknown value', async (unknown, named) => {
     const request = { memberID: 1n, ...unknown } as never;
     expect(await refusalOf(fixture.call(MaintenanceDefinition, alarm, request))).toMatchObject({
       code: 12,
@@ -177,14 +177,14 @@ describe('Cluster and Maintenance', () => {
   });
 });
 
-describe('what is not served', () => {
-  it.each(['/etcdserverpb.KV/Nonsense', '/nonsense.Service/Method'])('%s is unknown', async (path) => {
+describe('an unknown gRPC method', () => {
+  it.each(['/etcdserverpb.KV/Nonsense', '/nonsense.Service/Method'])('%s fails with UNIMPLEMENTED', async (path) => {
     expect(await refusalOf(fixture.raw(path, Buffer.alloc(0)))).toMatchObject({ code: 12 });
   });
 });
 
-describe('a request', () => {
-  it('that requires a leader is refused at once when there is none', async () => {
+describe('a gRPC request', () => {
+  it('fails immediately with hasleader=true if there is no leader', async () => {
     fixture.member.isReady = false;
     const options = { metadata: { hasleader: 'true' } };
     const noLeader = { code: 14, text: 'etcdserver: no leader', quorateCode: 'NO_LEADER' };
@@ -197,7 +197,7 @@ describe('a request', () => {
     expect(fixture.member.asked).toHaveLength(2);
   });
 
-  it('takes its deadline to the member, in monotonic time', async () => {
+  it('passes its deadline to the handler, in monotonic time', async () => {
     const sentAt = performance.now();
     await fixture.call(KVDefinition, put, putOfK, { timeoutMs: 60_000 });
     await fixture.call(KVDefinition, put, putOfK, { timeoutMs: Infinity });
@@ -209,7 +209,7 @@ describe('a request', () => {
     expect(unlimited?.options).not.toHaveProperty('deadline');
   });
 
-  it('that works for long is aborted when its caller is gone', async () => {
+  it('aborts its handler when the client cancels', async () => {
     const other = await anotherDoor();
     other.member.hold = createDeferred<void>().promise;
     const caller = new AbortController();
@@ -222,7 +222,7 @@ describe('a request', () => {
   });
 });
 
-describe('health', () => {
+describe('the gRPC health service', () => {
   const serving = Buffer.from([0x08, 1]);
   const notServing = Buffer.from([0x08, 2]);
   const named = (service: string): Buffer => Buffer.concat([Buffer.from([0x0a, service.length]), Buffer.from(service)]);
@@ -230,7 +230,7 @@ describe('health', () => {
     of.raw('/grpc.health.v1.Health/Check', named(service));
 
   it.each(['', 'etcdserverpb.KV', 'etcdserverpb.Lease', 'etcdserverpb.Cluster', 'etcdserverpb.Maintenance'])(
-    'of "%s" follows the member',
+    'Check of "%s" reflects the member\'s readiness',
     async (service) => {
       const other = await anotherDoor();
       expect(await check(other, service)).toEqual(serving);
@@ -241,11 +241,11 @@ describe('health', () => {
     },
   );
 
-  it('of what is not served is unknown', async () => {
+  it('Check returns NOT_FOUND for an unknown service', async () => {
     expect(await refusalOf(check(fixture, 'etcdserverpb.Nothing'))).toMatchObject({ code: 5 });
   });
 
-  it('is told to whoever watches it, the stop included', async () => {
+  it('Watch streams each readiness change, and NOT_SERVING at shutdown', async () => {
     const other = await anotherDoor();
     const path = '/grpc.health.v1.Health/Watch';
     const watch = other.client.makeServerStreamRequest(path, passBytes, passBytes, named(''), new Metadata());
@@ -265,7 +265,7 @@ describe('health', () => {
   });
 });
 
-describe('reflection', () => {
+describe('gRPC server reflection', () => {
   const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
   const request = { fileByFilename: 3, fileContainingSymbol: 4, listServices: 7 } as const;
   const answer = { files: 4, services: 6 } as const;
@@ -291,11 +291,11 @@ describe('reflection', () => {
     return values;
   };
 
-  it('is off unless it was asked for', async () => {
+  it('is disabled by default', async () => {
     expect(await refusalOf(ask(fixture, request.listServices, '*'))).toMatchObject({ code: 12 });
   });
 
-  it('lists every service, and tells all that a strict tool needs to call it, as grpcurl does', async () => {
+  it('lists every service, with descriptors whose imports all resolve', async () => {
     const other = await anotherDoor({ enableReflection: true });
     const listed = valuesOf(await ask(other, request.listServices, '*'), answer.services)
       .flatMap((list) => valuesOf(list, 1))
@@ -323,8 +323,8 @@ describe('reflection', () => {
   });
 });
 
-describe('listening', () => {
-  it('serves on every address, with the ports that were taken', async () => {
+describe('opening the client port', () => {
+  it('listens on every URL, and reports the assigned ports', async () => {
     const listen = [0, 0].map((port) => endpointUrl('127.0.0.1', port));
     const other = await anotherDoor({ listen });
     const ports = other.server.addresses.map(({ port }) => port);
@@ -338,7 +338,7 @@ describe('listening', () => {
     }
   });
 
-  it('fails with the address and the cause, and then listens nowhere', async () => {
+  it('fails with the address and cause if a port is in use, and closes the other listeners', async () => {
     const blocker = createServer().listen(0, '127.0.0.1');
     await once(blocker, 'listening');
     const taken = portOf(blocker.address());
@@ -357,8 +357,8 @@ describe('listening', () => {
   });
 });
 
-describe('stopping', () => {
-  it('lets what is in flight finish, and takes nothing new', async () => {
+describe('graceful shutdown of the client port', () => {
+  it('completes in-flight calls and rejects new ones', async () => {
     const other = await anotherDoor();
     const release = createDeferred<void>();
     other.member.hold = release.promise;
@@ -372,7 +372,7 @@ describe('stopping', () => {
     expect(other.member.asked).toHaveLength(1);
   });
 
-  it('refuses with STOPPED what arrives on a connection that has not heard of it', async () => {
+  it('rejects a request with STOPPED if its body arrives after the shutdown began', async () => {
     const other = await anotherDoor();
     const release = createDeferred<void>();
     other.member.hold = release.promise;
@@ -397,7 +397,7 @@ describe('stopping', () => {
     session.destroy();
   });
 
-  it('cuts what is left after the grace period', async () => {
+  it('aborts the remaining calls after the grace period', async () => {
     const other = await anotherDoor();
     other.member.hold = createDeferred<void>().promise;
     const cut = refusalOf(other.call(KVDefinition, put, putOfK));
@@ -407,12 +407,12 @@ describe('stopping', () => {
   });
 });
 
-describe('a hostile client', () => {
+describe('the gRPC server with a misbehaving client', () => {
   it.each([
     ['garbage', 'garbage garbage garbage garbage garbage\r\n\r\n'],
     ['HTTP/1', 'GET / HTTP/1.1\r\nHost: x\r\n\r\n'],
     ['a preface and garbage', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff'],
-  ])('that sends %s loses its connection and nothing else', async (_, bytes) => {
+  ])('closes a connection that sends %s, and serves other clients', async (_, bytes) => {
     const socket = connect(fixture.server.addresses[0]?.port ?? 0, '127.0.0.1');
     socket.on('error', () => undefined);
     socket.end(Buffer.from(bytes, 'latin1'));
@@ -421,7 +421,7 @@ describe('a hostile client', () => {
     await fixture.call(KVDefinition, put, putOfK);
   });
 
-  it('that pings all the time without a request keeps its connection', async () => {
+  it('keeps a connection that sends 200 PINGs and no request', async () => {
     const session = connectHttp2(`http://127.0.0.1:${fixture.server.addresses[0]?.port}`);
     await once(session, 'connect');
     let goaways = 0;
@@ -438,7 +438,7 @@ describe('a hostile client', () => {
     session.destroy();
   });
 
-  it('that breaks off inside a request costs nothing', async () => {
+  it('does not execute a request that is aborted mid-message', async () => {
     const session = connectHttp2(`http://127.0.0.1:${fixture.server.addresses[0]?.port}`);
     session.on('error', () => undefined);
     const path = '/etcdserverpb.KV/Put';
@@ -453,7 +453,7 @@ describe('a hostile client', () => {
   });
 });
 
-it('a client with many requests is served while the time of a test stands still', async () => {
+it('the server responds to 600 concurrent requests while its TestClock is frozen', async () => {
   const busy = await anotherDoor({ clock: new TestClock(), backlog: () => 1_000 });
   const session = connectHttp2(`http://127.0.0.1:${busy.server.addresses[0]?.port}`);
   await once(session, 'connect');

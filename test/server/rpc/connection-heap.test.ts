@@ -40,7 +40,7 @@ async function get(path: string, times = 1): Promise<Socket> {
   return socket;
 }
 
-it('keeps the connections that fit and the newest ones, and leaves room for a stream', async () => {
+it('when connections exhaust the heap budget, the oldest and newest stay open and requests succeed', async () => {
   for (let count = 0; count < 250; count += 1) await get('/');
   await vi.waitFor(() => expect(clients[150]?.destroyed).toBe(true), WAIT_MS);
   expect([...clients.slice(0, 100), ...clients.slice(-64)].some(({ destroyed }) => destroyed)).toBe(false);
@@ -49,7 +49,7 @@ it('keeps the connections that fit and the newest ones, and leaves room for a st
   expect(JSON.parse(renewal.body)).toHaveProperty('result');
 });
 
-it('counts the connection to grpc-js that a plain HTTP/2 request opens', async () => {
+it('the internal relay connection of a plain HTTP/2 request counts against the heap budget', async () => {
   const session = tracked(connectHttp2(port.url));
   await once(session, 'remoteSettings');
   const { retainedBytes } = heap;
@@ -58,7 +58,7 @@ it('counts the connection to grpc-js that a plain HTTP/2 request opens', async (
 });
 
 it.each(['/etcdserverpb.KV/Range', '/grpc.health.v1.Health/Watch'])(
-  'refuses idle calls of %s that do not fit',
+  'idle %s calls beyond the heap budget fail with TOO_MANY_REQUESTS',
   async (path) => {
     const session = tracked(connectHttp2(port.url));
     const codes = new Set<unknown>();
@@ -74,7 +74,7 @@ it.each(['/etcdserverpb.KV/Range', '/grpc.health.v1.Health/Watch'])(
   },
 );
 
-it('closes a connection whose pipelined requests do not fit', async () => {
+it('an HTTP connection is closed if its pipelined requests exceed the heap budget', async () => {
   const [few, many] = [await get('/watch/a', 10), await get('/watch/a', 1_000)];
   await vi.waitFor(() => expect([few.destroyed, many.destroyed]).toEqual([false, true]), WAIT_MS);
 });

@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.close());
 
-it('answers at once, and says later that it is done', async () => {
+it('Maintenance.Defragment returns immediately, and logs when it has finished', async () => {
   await callOn(fixture.client, MaintenanceDefinition, MaintenanceDefinition.methods.defragment, {});
   expect(lines).not.toContain('defragmented');
   fixture.member.defragmenting.resolve();

@@ -55,22 +55,25 @@ function plain({ requestType }: Method): Fields {
   );
 }
 
-it.each(methods)('$name', async ({ service, method }) => {
-  const request = plain(method);
-  const asked = Object.entries(request).flatMap(([name, value]) => {
-    const values = typeof value === 'bigint' ? BIGINTS : typeof value === 'number' ? NUMBERS : [];
-    return values.map((extreme) => ({ ...request, [name]: extreme }));
-  });
-  const codes = await Promise.all(
-    asked
-      .filter((fields) => isSayable(method, fields))
-      .map((fields) => callOn(client, service, method, fields, 1_000).then(() => status.OK, codeOf)),
-  );
-  expect(codes).not.toContain(status.INTERNAL);
-  const { range } = KVDefinition.methods;
-  const next = { ...range.requestType.fromPartial({}), key: Buffer.from('k') };
-  await expect(callOn(client, KVDefinition, range, next)).resolves.toBeDefined();
-});
+it.each(methods)(
+  'the RPC $name does not fail with INTERNAL for extreme integer values',
+  async ({ service, method }) => {
+    const request = plain(method);
+    const asked = Object.entries(request).flatMap(([name, value]) => {
+      const values = typeof value === 'bigint' ? BIGINTS : typeof value === 'number' ? NUMBERS : [];
+      return values.map((extreme) => ({ ...request, [name]: extreme }));
+    });
+    const codes = await Promise.all(
+      asked
+        .filter((fields) => isSayable(method, fields))
+        .map((fields) => callOn(client, service, method, fields, 1_000).then(() => status.OK, codeOf)),
+    );
+    expect(codes).not.toContain(status.INTERNAL);
+    const { range } = KVDefinition.methods;
+    const next = { ...range.requestType.fromPartial({}), key: Buffer.from('k') };
+    await expect(callOn(client, KVDefinition, range, next)).resolves.toBeDefined();
+  },
+);
 
 /** A field of 32 bits, or without a sign, cannot hold every one of the numbers. */
 function isSayable({ requestType }: Method, fields: Fields): boolean {

@@ -55,18 +55,18 @@ describe('a learner', () => {
     },
   );
 
-  it('tells its status', async () => {
+  it('serves Maintenance.Status', async () => {
     expect(await callOn(client, MaintenanceDefinition, status, {})).toMatchObject({ isLearner: true });
   });
 
-  it('serves reads that may be old, and only those', async () => {
+  it('serves serializable reads, and rejects linearizable ones', async () => {
     const request = RangeRequest.fromPartial({ key: Buffer.from('k') });
     expect(await refusalOf(callOn(client, KVDefinition, range, request))).toMatchObject(refused);
     const old = await callOn(client, KVDefinition, range, { ...request, serializable: true });
     expect(old.header?.memberId).toBe(1n);
   });
 
-  it('says first that a request is no message', async () => {
+  it('reports a malformed request as INTERNAL instead of as unsupported', async () => {
     const call = OpenStream.ofKind({}, client, '/etcdserverpb.KV/Put', Buffer.from([0xff]));
     expect(await call.ended).toMatchObject({ code: 13 });
   });

@@ -51,7 +51,7 @@ function sessionTo(fixture: TestServer): ClientHttp2Session {
   return session;
 }
 
-it('a connection on which thousands of calls are taken back at once is closed, and others go on', async () => {
+it('the client port closes a connection after thousands of rapid stream resets, and serves others', async () => {
   const fixture = await open();
   const session = sessionTo(fixture);
   await once(session, 'connect');
@@ -68,7 +68,7 @@ it('a connection on which thousands of calls are taken back at once is closed, a
   await fixture.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
 });
 
-it('a call with more headers than any client has is refused', async () => {
+it('a gRPC call with too many or oversized headers is rejected', async () => {
   const fixture = await open();
   const many = Object.fromEntries(Array.from({ length: 200 }, (_, place) => [`x-${place}`, 'v']));
   const large = { 'x-large': 'v'.repeat(60_000), 'x-larger': 'v'.repeat(60_000) };
@@ -79,7 +79,7 @@ it('a call with more headers than any client has is refused', async () => {
   expect(fixture.member.asked).toEqual([]);
 });
 
-it('a connection on which nothing is said is closed in time', async () => {
+it('the client port closes a connection that sends nothing within the handshake timeout', async () => {
   const socket: Socket = connect(portOf(await open(arrivalMs)), '127.0.0.1');
   socket.resume();
   await expect.poll(() => timers.size).toBe(1);
@@ -87,7 +87,7 @@ it('a connection on which nothing is said is closed in time', async () => {
   await once(socket, 'close');
 });
 
-it('one on which nothing was ever asked is closed later, and one that was used stays', async () => {
+it('the client port closes an HTTP/2 connection that never sent a request, but keeps an idle used one', async () => {
   const fixture = await open(unusedMs, unusedGraceMs);
   await fixture.call(KVDefinition, KVDefinition.methods.range, rangeOfK);
   const used = sessionTo(fixture);

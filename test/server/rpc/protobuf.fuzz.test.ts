@@ -44,7 +44,7 @@ function normalized(result: unknown): unknown {
   return Object.fromEntries(Object.entries(result).map(([name, field]) => [name, normalized(field)]));
 }
 
-describe('a fast path of the server returns what the generated code returns, or declines', () => {
+describe("the server's fast protobuf decoders match the generated code or fall back to it", () => {
   /** `generated` throws for a malformed message, which the fast path must therefore decline. */
   function compare(
     valid: Buffer,
@@ -58,10 +58,10 @@ describe('a fast path of the server returns what the generated code returns, or 
     });
   }
 
-  test('put requests', () =>
+  test('for fuzzed put requests', () =>
     compare(encoded(PutRequest, { ...put, lease: -5n }), readPut, (input) => decodeMessage(PutRequest, input)));
 
-  test('lease renewals', () => {
+  test('for fuzzed lease renewals', () => {
     const read = (input: Buffer): bigint | undefined => {
       const id = attempt(() => decodeRenewal(input).ID, MalformedMessage);
       return id instanceof Error ? undefined : id;
@@ -73,7 +73,7 @@ describe('a fast path of the server returns what the generated code returns, or 
     );
   });
 
-  test('session frames', () => {
+  test('for fuzzed session frames', () => {
     const request = { number: 1n, sequence: 300n, timeoutMs: 5_000, request: { $case: 'put', value: put } };
     const requests = [request, { ...request, traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01` }];
     const read = (input: Buffer): unknown => {
@@ -95,7 +95,7 @@ describe('a fast path of the server returns what the generated code returns, or 
     );
   });
 
-  test('puts in the Raft log', () => {
+  test('for fuzzed puts in the Raft log', () => {
     const origin = {
       id: { member: 9n, boot: 1n, seq: 300n },
       stamp: { session: 1n, sequence: 2n, settled: 1n },
@@ -111,7 +111,7 @@ describe('a fast path of the server returns what the generated code returns, or 
     );
   });
 
-  test('append requests', () => {
+  test('for fuzzed append requests', () => {
     const entry = encoded(Entry, { term: 2n, index: 300n, kind: EntryKind.NORMAL, data: value });
     const message = {
       $case: 'appendRequest',
@@ -133,7 +133,7 @@ describe('a fast path of the server returns what the generated code returns, or 
     );
   });
 
-  test('stored revisions', () => {
+  test('for fuzzed stored revisions', () => {
     const read = (input: Buffer): unknown => {
       const decoded = attempt(() => decodeRevision(input), Error);
       return decoded instanceof Error || decoded.tombstone ? undefined : decoded.kv;
@@ -146,7 +146,7 @@ describe('a fast path of the server returns what the generated code returns, or 
   });
 });
 
-describe('a reader of the client returns what the generated code returns, or throws MalformedMessage', () => {
+describe("the client's protobuf decoders match the generated code or throw MalformedMessage", () => {
   /**
    * The readers skip fields that they do not need, so they may accept a malformed message. They merge repeated headers, which the
    * generated code replaces, so revisions are compared only after the generated code has encoded the message again. Reading that
@@ -180,7 +180,7 @@ describe('a reader of the client returns what the generated code returns, or thr
   });
   const revisionOf = (message: Pick<PutResponse, 'header'>): object => ({ revision: message.header?.revision ?? 0n });
 
-  test('range responses', () =>
+  test('for fuzzed range responses', () =>
     compare(
       RangeResponse,
       { header, kvs: [kv, kv], more: true, count: 9n },
@@ -194,7 +194,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       }),
     ));
 
-  test('put responses', () =>
+  test('for fuzzed put responses', () =>
     compare(
       PutResponse,
       { header, prevKv: kv },
@@ -203,7 +203,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       (message) => ({ ...revisionOf(message), prev: message.prevKv === undefined ? null : entryOf(message.prevKv) }),
     ));
 
-  test('delete responses', () =>
+  test('for fuzzed delete responses', () =>
     compare(
       DeleteRangeResponse,
       { header, deleted: 2n, prevKvs: [kv, kv] },
@@ -212,7 +212,7 @@ describe('a reader of the client returns what the generated code returns, or thr
       (message) => ({ ...revisionOf(message), deleted: message.deleted, prev: message.prevKvs.map(entryOf) }),
     ));
 
-  test('transaction responses', () => {
+  test('for fuzzed transaction responses', () => {
     const responses = [{ response: { $case: 'responseRange', value: { header, kvs: [kv] } } }];
     const ops = [{ kind: 'getOne', key }] as const;
     return compare(
@@ -233,7 +233,7 @@ describe('a reader of the client returns what the generated code returns, or thr
     );
   });
 
-  test('watch responses', () => {
+  test('for fuzzed watch responses', () => {
     const events = [
       { kv, prevKv: kv },
       { type: 1, kv },
@@ -269,7 +269,7 @@ describe('a reader of the client returns what the generated code returns, or thr
     );
   });
 
-  test('session frames', () => {
+  test('for fuzzed session frames', () => {
     const replies = [
       { number: 300n, reply: { $case: 'range', value: { header, kvs: [kv] } } },
       { number: 301n, reply: { $case: 'failure', value: { code: 'TIMEOUT', retryable: true } } },

@@ -54,8 +54,8 @@ function occupy(isAll = false): RequestMemory {
 
 const times = <T>(length: number, item: T): T[] => Array.from({ length }, () => item);
 
-describe('ranges', () => {
-  it('refuses old values that do not fit, and serves their keys or a page of them', async () => {
+describe('the heap budget for ranges', () => {
+  it('rejects an oversized historical range, but allows it with keys_only or a limit', async () => {
     const revision = await fill(40, 'v'.repeat(100_000));
     await fill(40, '');
     expect(await post('kv/range', { ...ALL, revision })).toBe('RESPONSE_TOO_LARGE');
@@ -87,7 +87,7 @@ describe('ranges', () => {
   });
 });
 
-describe('requests', () => {
+describe('the heap budget for requests', () => {
   it('refuses a short transaction whose operations do not fit once decoded', async () => {
     const range = { request: { $case: 'requestRange', value: { key: Buffer.from('k') } } } as const;
     const inner = { request: { $case: 'requestTxn', value: { success: times(60, range) } } } as const;
@@ -134,8 +134,8 @@ describe('requests', () => {
   });
 });
 
-describe('lists', () => {
-  it('reserves heap for the keys of a lease and for the list of leases', async () => {
+describe('list requests on a member with a small heap', () => {
+  it('reserve heap for the keys of a lease and for the list of leases', async () => {
     await Promise.all(times(400, 0).map((_, id) => port.leases.grant({ id: BigInt(id + 1), ttl: 600n })));
     await fill(5_000, '', 1n);
     const lists = () => Promise.all([post('lease/timetolive', { ID: 1, keys: true }), post('lease/leases', {})]);
@@ -145,12 +145,12 @@ describe('lists', () => {
     expect(await lists()).toMatchObject([{ keys: { length: 5_000 } }, { leases: { length: 400 } }]);
   });
 
-  it('serves a value whose bytes look like many protobuf fields', async () => {
+  it('return a value whose bytes look like many protobuf fields', async () => {
     await fill(1, '\n\0'.repeat(50_000));
     expect([(await port.ask('/kv/k0')).status, (await port.ask('/kv/?list')).status]).toEqual([200, 200]);
   });
 
-  it('lists a value that needs escaping, with a character that spans two slices', async () => {
+  it('escape a long value correctly if a multi-byte character spans two chunks', async () => {
     const value = `\u0001${'😀'.repeat(40_000)}"`;
     await port.ask('/kv/a', { method: 'PUT', body: value });
     expect(JSON.parse((await port.ask('/kv/?list')).body)).toMatchObject({
@@ -159,7 +159,7 @@ describe('lists', () => {
   });
 });
 
-describe('sessions', () => {
+describe('the heap budget for session streams', () => {
   async function exchange(frame: Buffer, isDone: (client: MemoryClient) => boolean): Promise<MemoryClient> {
     const client = new MemoryClient(port.server.sessions);
     client.exchange.receive(openFrame());
@@ -180,7 +180,7 @@ describe('sessions', () => {
     ]);
   });
 
-  it('ends the stream if not even the refusals of a batch fit', async () => {
+  it('ends the stream if even the error replies to a batch would exceed the budget', async () => {
     const reads = times(20_000, 0).map((_, place) => request(place + 1, reading('k')));
     const { heard } = await exchange(requestsFrame(reads), (client) => client.heard.isEnded);
     expect(heard.goodbye?.failure?.code).toBe('TOO_MANY_REQUESTS');
@@ -198,7 +198,7 @@ describe('sessions', () => {
     expect([heard.replies[0]?.number, heard.failureOf(2)]).toEqual([2n, undefined]);
   });
 
-  it('applies the write that follows a transaction with too much work', async () => {
+  it('applies the write that follows a transaction rejected with TOO_MANY_OPS', async () => {
     vi.spyOn(port.node.machine, 'rangedKeys').mockReturnValue(Infinity);
     const value = TxnRequest.fromPartial({
       success: [{ request: { $case: 'requestPut', value: { key: Buffer.from('a') } } }],
@@ -213,7 +213,7 @@ describe('sessions', () => {
     expect([1, 2].map((number) => client.heard.failureOf(number))).toEqual(['TOO_MANY_OPS NOT_APPLIED', undefined]);
   });
 
-  it('counts the results that wait for a client that does not read', async () => {
+  it('counts replies that are buffered for a client that does not read', async () => {
     await fill(1_000, '');
     const read = reading('k', undefined, { rangeEnd: Buffer.from('l'), keysOnly: true });
     const client = new MemoryClient(port.server.sessions);
@@ -226,7 +226,7 @@ describe('sessions', () => {
   });
 });
 
-it('counts the largest response of a console view, and fails a read that does not fit', async () => {
+it('a web console request reserves heap for its largest response, and fails if that exceeds the budget', async () => {
   await fill(5_000, '\n\0'.repeat(50));
   const memory = new RequestMemory(heap);
   const transport = meteredTransport(port.server.inProcess, memory);

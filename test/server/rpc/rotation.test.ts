@@ -70,7 +70,7 @@ async function rotate(watched: readonly Certificates[], work: () => Promise<unkn
   return count;
 }
 
-it('no call of a client fails, on a connection that stands or on a new one', async () => {
+it('certificate rotation fails no client call, on existing or new connections', async () => {
   use(0);
   const own = certificates();
   const fixture = await TestServer.open({ listen: [endpointUrl('127.0.0.1', 0, 'https')], certificates: own });
@@ -101,7 +101,7 @@ it('no call of a client fails, on a connection that stands or on a new one', asy
   expect(calls).toBeGreaterThanOrEqual(ROTATIONS);
 });
 
-it('no message between members is lost, and no snapshot', async () => {
+it('certificate rotation loses no Raft message or snapshot between peers', async () => {
   use(0);
   const heard: number[] = [];
   const sides: { readonly transport: GrpcPeerTransport; readonly own: Certificates }[] = [];

@@ -76,27 +76,27 @@ function ask(port: number, ca = authority.cert, shown?: Issued): Promise<string>
   });
 }
 
-it('serves clients that show a certificate of the authority, and says nothing about them', async () => {
+it('the client port accepts a certificate from the trusted CA, and logs nothing', async () => {
   const { fixture, port, said } = await serve({ 'trusted-ca-file': authority.certFile });
   expect(fixture.server.addresses[0]?.url).toBe(`https://127.0.0.1:${port}`);
   expect(await ask(port, authority.cert, authority.issue('alice'))).toBe('answered');
   expect(said).toEqual([]);
 });
 
-describe('a caller that is not let in is told why, and so is the log', () => {
+describe('TLS failures on the client port', () => {
   it.each<[name: string, shown: () => Issued | undefined, reason: string]>([
-    ['shows no certificate', () => undefined, 'the client certificate is missing'],
-    ['has one of another authority', () => new Authority('x').issue('x'), 'is signed by an untrusted CA'],
-    ['has one that has expired', () => authority.issue('old', { fromDays: -9, toDays: -1 }), 'has expired'],
-    ['has one for later', () => authority.issue('early', { fromDays: 1 }), 'is not valid yet'],
-  ])('that %s', async (_, shown, reason) => {
+    ['presents no certificate', () => undefined, 'the client certificate is missing'],
+    ['certificate is from another CA', () => new Authority('x').issue('x'), 'is signed by an untrusted CA'],
+    ['certificate has expired', () => authority.issue('old', { fromDays: -9, toDays: -1 }), 'has expired'],
+    ['certificate is not yet valid', () => authority.issue('early', { fromDays: 1 }), 'is not valid yet'],
+  ])('the error and the log explain that the client %s', async (_, shown, reason) => {
     const { port, said } = await serve({ 'trusted-ca-file': authority.certFile });
     expect(await ask(port, authority.cert, shown())).toContain(reason);
     expect(said.filter((line) => line.includes(reason))).toHaveLength(1);
     expect(said.join()).toMatch(/caller refused: 127\.0\.0\.1:\d+ /);
   });
 
-  it('that speaks plain text, whether HTTP/2 or HTTP/1', async () => {
+  it('a plaintext HTTP/2 or HTTP/1.1 client is rejected, and logged with the advice to use https://', async () => {
     const { port, said } = await serve();
     const reason = 'this port requires TLS: use https://';
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
@@ -111,26 +111,26 @@ describe('a caller that is not let in is told why, and so is the log', () => {
     expect(said).toEqual([expect.stringContaining(reason)]);
   });
 
-  it('that speaks TLS where nobody does', async () => {
+  it('a TLS client on a plaintext port is logged with the advice to use http://', async () => {
     const { port, said } = await serve({}, 'http');
     expect(await ask(port)).toMatch(/wrong version number|packet length/i);
     expect(said).toEqual([expect.stringContaining('this port does not use TLS: use http://')]);
   });
 
-  it('that does not accept the certificate of this member', async () => {
+  it('a client that distrusts the server certificate is logged', async () => {
     const { port, said } = await serve();
     expect(await ask(port, new Authority().cert)).toContain('unable to verify');
     await expect.poll(() => said.join()).toContain('it may not accept the certificate of this member');
   });
 
-  it('that speaks no version of TLS that is allowed', async () => {
+  it('a client below --tls-min-version is rejected and logged', async () => {
     const { port, said } = await serve({ 'tls-min-version': 'TLS1.3' });
     await expect(handshake(port, { maxVersion: 'TLSv1.2' })).rejects.toThrow('protocol version');
     await expect.poll(() => said.join()).toContain('no TLS version in common');
   });
 });
 
-it('addresses with and without TLS stand side by side', async () => {
+it('a member serves http and https client URLs at the same time', async () => {
   const logger = loggerTo([]);
   const listen = (['http', 'https'] as const).map((scheme) => endpointUrl('127.0.0.1', 0, scheme));
   const fixture = await TestServer.open({ listen, certificates: certificatesFor({}, logger) }, logger);
@@ -139,7 +139,7 @@ it('addresses with and without TLS stand side by side', async () => {
   expect(await ask(fixture.server.addresses[1]?.port ?? 0)).toBe('answered');
 });
 
-it('speaks the cipher suites that were chosen, and those of TLS 1.3 as Go does', async () => {
+it('--cipher-suites restricts TLS 1.2 and leaves TLS 1.3 enabled, as in Go', async () => {
   const { port } = await serve({ 'cipher-suites': 'TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384' });
   const older = await handshake(port, { maxVersion: 'TLSv1.2' });
   expect(older.getCipher()).toMatchObject({ standardName: 'TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384' });
@@ -149,7 +149,7 @@ it('speaks the cipher suites that were chosen, and those of TLS 1.3 as Go does',
   expect((await handshake(port, {})).getProtocol()).toBe('TLSv1.3');
 });
 
-it('a caller without a certificate does not get in by going on with an earlier session', async () => {
+it('TLS session resumption cannot bypass the client certificate check', async () => {
   const { port } = await serve({ 'trusted-ca-file': authority.certFile });
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
     let session: Buffer | undefined;
@@ -165,7 +165,7 @@ it('a caller without a certificate does not get in by going on with an earlier s
   }
 });
 
-it('a revoked certificate is refused from the next handshake on, and what it has begun goes on', async () => {
+it('a revoked client certificate is rejected on new connections, while existing ones keep working', async () => {
   const options = { 'trusted-ca-file': authority.certFile, 'client-crl-file': authority.crlFile };
   const { port, said } = await serve(options);
   const [alice, bob] = [authority.issue('alice'), authority.issue('bob')];
@@ -178,7 +178,7 @@ it('a revoked certificate is refused from the next handshake on, and what it has
   expect(await messageOf(standing)).toBe('');
 });
 
-it('only callers with one of the allowed names get in', async () => {
+it('the client port accepts only certificates with an allowed common name or host name', async () => {
   const trusted = { 'trusted-ca-file': authority.certFile };
   const [alice, bob] = [authority.issue('alice', { san: 'DNS:*.a.test,IP:127.0.0.9' }), authority.issue('bob')];
   const allowed: readonly (readonly [options: Options, isAllowed: boolean])[] = [
@@ -196,7 +196,7 @@ it('only callers with one of the allowed names get in', async () => {
   }
 });
 
-it('who calls can be seen from each call', async () => {
+it('a request handler can read the common name of the client certificate', async () => {
   const names: string[] = [];
   const http2 = createServer();
   http2.on('stream', (stream: ServerHttp2Stream) => {
@@ -216,7 +216,7 @@ it('who calls can be seen from each call', async () => {
   expect(names).toEqual(['alice']);
 });
 
-it('does not blame a client for a handshake that the member itself interrupts', async () => {
+it('a TLS handshake that a shutdown interrupts is not logged as a client error', async () => {
   const said: string[] = [];
   const logger = loggerTo(said);
   const certificates = certificatesFor({}, logger);

@@ -42,11 +42,11 @@ const campaign = (lease: bigint) => {
   return callOn(client, ElectionDefinition, ElectionDefinition.methods.campaign, request, 60_000);
 };
 
-describe('a member that stops', () => {
+describe('member shutdown', () => {
   it.each([
     ['a lock', lock],
     ['an election', campaign],
-  ])('refuses who waits for %s, and gives the place back', async (_, enter) => {
+  ])('fails a call that waits for %s, and deletes its key', async (_, enter) => {
     await enter(1n);
     const waiter = refusalOf(enter(2n));
     await expect.poll(keys).toEqual(['n/1', 'n/2']);
@@ -55,7 +55,7 @@ describe('a member that stops', () => {
     await expect.poll(keys).toEqual(['n/1']);
   });
 
-  it('takes back the lease of its own that a waiter has', async () => {
+  it('revokes the lease that the server created for a lock waiter', async () => {
     await lock(1n);
     const waiter = refusalOf(lock(0n));
     await expect.poll(async () => (await keys()).length).toBe(2);
@@ -66,7 +66,7 @@ describe('a member that stops', () => {
 
   it.each([
     [
-      'observes',
+      'observes an election',
       () =>
         OpenStream.server(
           client,
@@ -82,7 +82,7 @@ describe('a member that stops', () => {
         ]),
     ],
     [
-      'watches',
+      'watches a key',
       () => {
         const request = WatchRequest.fromPartial({
           requestUnion: { $case: 'createRequest', value: { key: Buffer.from('k') } },
@@ -90,7 +90,7 @@ describe('a member that stops', () => {
         return OpenStream.bidi(client, '/etcdserverpb.Watch/Watch', [encodeMessage(WatchRequest, request)]);
       },
     ],
-  ])('refuses who %s, with the stream open', async (_, open) => {
+  ])('ends the stream of a client that %s with STOPPED', async (_, open) => {
     await campaign(1n);
     const stream = open();
     await expect.poll(() => stream.told).toBe(1);
@@ -98,7 +98,7 @@ describe('a member that stops', () => {
     expect(await stream.ended).toEqual(stopped);
   });
 
-  it('refuses who has opened a stream and not said yet what it observes', async () => {
+  it('ends an Observe stream that has not sent its request yet', async () => {
     const { observe } = CoordinationDefinition.methods;
     const stream = OpenStream.bidi(client, `/${CoordinationDefinition.fullName}/${observe.name}`, []);
     // One call after it on the same connection: then the member has it.

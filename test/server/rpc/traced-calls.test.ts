@@ -32,7 +32,7 @@ afterAll(() => fixture.close());
 it.each([
   ['served directly', {}],
   ['served by grpc-js', { hasleader: 'false' }],
-])('the audit trail names it: %s', async (_name, metadata) => {
+])('the audit log records the trace ID from a valid traceparent header: %s', async (_name, metadata) => {
   const { roleAdd } = AuthDefinition.methods;
   const add = (named: Readonly<Record<string, string>>): Promise<unknown> =>
     fixture
@@ -46,7 +46,7 @@ it.each([
   for (const other of audited.slice(1)) expect(Object.keys(other ?? {})).not.toContain('trace_id');
 });
 
-it('so does whoever measures calls, each request of a session for itself', async () => {
+it('slow-call listeners receive the traceparent of each unary call and each session request', async () => {
   const range = RangeRequest.fromPartial({ key: Buffer.from('k') });
   await fixture.call(KVDefinition, KVDefinition.methods.range, range, { metadata: { traceparent } });
   const client = new GrpcClient(fixture.client);
@@ -66,10 +66,10 @@ it('so does whoever measures calls, each request of a session for itself', async
 });
 
 it.each([undefined, '', 'x', `ff-${TRACE}-${SPAN}-01`, `00-${'0'.repeat(32)}-${SPAN}-01`, `${traceparent}0`])(
-  'nothing is named for %j',
+  'traceFields ignores the invalid traceparent %j',
   (text) => expect(traceFields(text)).toBeUndefined(),
 );
 
-it('later versions may say more', () => {
+it('traceFields accepts extra fields in a later traceparent version', () => {
   expect(traceFields(`01-${TRACE}-${SPAN}-01-more`)).toEqual(fields);
 });

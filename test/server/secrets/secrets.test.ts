@@ -12,8 +12,8 @@ import { startServer } from '../../../server/server.js';
 import { AuthTable } from '../../../server/state/auth/auth-table.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
 
-describe('a password', () => {
-  it('is known again by its hash, which never comes out twice the same', async () => {
+describe('password hashing', () => {
+  it('salts each hash, and matches only the original password', async () => {
     const [one, other] = await Promise.all([nodeSecrets.hash('pass'), nodeSecrets.hash('pass')]);
     expect(one).not.toBe(other);
     expect(one).not.toContain('pass');
@@ -23,12 +23,12 @@ describe('a password', () => {
   });
 
   it.each(['', 'plain', 'scrypt', 'scrypt:99:8:1:AAAA:AAAA', 'scrypt:x:8:1:AAAA:AAAA', '$2a$10$abc'])(
-    'matches no hash like %j',
+    'matches no password against the malformed hash %j',
     async (hash) => expect(await nodeSecrets.matches('', hash)).toBe(false),
   );
 });
 
-it('a signature is of one key and one text', () => {
+it('a token signature is valid only for its own key and text', () => {
   const key = nodeSecrets.newKey();
   const signature = nodeSecrets.sign(key, 'text');
   expect(nodeSecrets.isSigned(key, 'text', signature)).toBe(true);
@@ -37,7 +37,7 @@ it('a signature is of one key and one text', () => {
   expect(nodeSecrets.isSigned(key, 'text', signature.slice(1))).toBe(false);
 });
 
-it('a token lives for all of its time after each use, though the time that the cluster tells is up to a period old', () => {
+it('an auth token in use does not expire early when the replicated clock advances in coarse steps', () => {
   const auth = new AuthTable();
   auth.apply({ kind: 'addUser', name: 'alice', password: 'hash' });
   const alice = auth.user('alice');
@@ -88,20 +88,23 @@ describe('JSON web tokens', () => {
     return { algorithm: name as JwtParts['algorithm'], publicKey, privateKey, ttlMs: 60_000 };
   };
 
-  it.each(['RS256', 'ES256', 'EdDSA', 'HS256'])('of %s name a user until users change', async (name) => {
-    const auth = table();
-    const alice = auth.user('alice');
-    if (alice === undefined) throw new Error('no alice');
-    const tokens = await jwtTokens(partsOf(name));
-    const token = tokens.issue(alice, auth, 0);
-    expect(tokens.loginOf(token, auth, 0)).toBe(alice.login);
-    expect(tokens.loginOf(`${token.slice(0, -4)}AAAA`, auth, 0)).toBeUndefined();
-    expect(tokens.loginOf('x', auth, 0)).toBeUndefined();
-    auth.apply({ kind: 'addRole', name: 'r' });
-    expect(() => tokens.loginOf(token, auth, 0)).toThrow('AUTH_OLD_REVISION');
-  });
+  it.each(['RS256', 'ES256', 'EdDSA', 'HS256'])(
+    'signed with %s identify a user until the auth revision changes',
+    async (name) => {
+      const auth = table();
+      const alice = auth.user('alice');
+      if (alice === undefined) throw new Error('no alice');
+      const tokens = await jwtTokens(partsOf(name));
+      const token = tokens.issue(alice, auth, 0);
+      expect(tokens.loginOf(token, auth, 0)).toBe(alice.login);
+      expect(tokens.loginOf(`${token.slice(0, -4)}AAAA`, auth, 0)).toBeUndefined();
+      expect(tokens.loginOf('x', auth, 0)).toBeUndefined();
+      auth.apply({ kind: 'addRole', name: 'r' });
+      expect(() => tokens.loginOf(token, auth, 0)).toThrow('AUTH_OLD_REVISION');
+    },
+  );
 
-  it('are checked, and not made, with a public key alone', async () => {
+  it('can be verified but not issued with only a public key', async () => {
     const auth = table();
     const alice = auth.user('alice');
     if (alice === undefined) throw new Error('no alice');
@@ -112,7 +115,7 @@ describe('JSON web tokens', () => {
     expect(() => checking.issue(alice, auth, 0)).toThrow('INVALID_AUTH_MANAGEMENT');
   });
 
-  it.each(['RS256', 'ES256', 'EdDSA'])('of %s need no more than a private key, as in etcd', async (name) => {
+  it.each(['RS256', 'ES256', 'EdDSA'])('signed with %s need only the private key, as in etcd', async (name) => {
     const auth = table();
     const alice = auth.user('alice');
     if (alice === undefined) throw new Error('no alice');
@@ -120,7 +123,7 @@ describe('JSON web tokens', () => {
     expect(tokens.loginOf(tokens.issue(alice, auth, 0), auth, 0)).toBe(alice.login);
   });
 
-  it('are signed with the very bytes of a secret', async () => {
+  it('are signed with the raw bytes of a binary HMAC secret', async () => {
     const auth = table();
     const alice = auth.user('alice');
     if (alice === undefined) throw new Error('no alice');
@@ -132,7 +135,7 @@ describe('JSON web tokens', () => {
     expect(signature).toBe(createHmac('sha256', secret).update(`${head}.${body}`).digest('base64url'));
   });
 
-  it('need keys that are there and fit', async () => {
+  it('cannot be configured with missing or mismatched key files', async () => {
     const [publicKey, privateKey] = keys.get('ES256') ?? [];
     const missing = join(folder, 'missing');
     const stranger = join(folder, 'stranger');
@@ -145,7 +148,7 @@ describe('JSON web tokens', () => {
     await expect(jwtTokens({ ...partsOf('RS256'), publicKey, privateKey })).rejects.toThrow(String(publicKey));
   });
 
-  it('let users in at a member', async () => {
+  it('authenticate requests to a running member', async () => {
     const [publicKey, privateKey] = keys.get('RS256') ?? [];
     const server = await startServer(
       createConfig({
@@ -179,7 +182,7 @@ describe('JSON web tokens', () => {
     }
   });
 
-  it('are asked for as in etcd', () => {
+  it("are configured with etcd's --auth-token syntax", () => {
     const given = 'jwt,pub-key=a.pub,priv-key=a.key,sign-method=RS256,ttl=10m';
     expect(createConfig({ 'auth-token': given }).authToken).toEqual({
       algorithm: 'RS256',

@@ -82,8 +82,8 @@ async function severalPolls(): Promise<void> {
   await expect.poll(() => polls).toBeGreaterThanOrEqual(target);
 }
 
-describe('new files', () => {
-  it('are taken once both are there, and each reader is told once', async () => {
+describe('certificate reloading', () => {
+  it('waits until the certificate and key match, and notifies listeners once', async () => {
     const [cert, key] = [join(folder, 'cert'), join(folder, 'key')];
     copyFileSync(one.certFile, cert);
     copyFileSync(one.keyFile, key);
@@ -113,7 +113,7 @@ describe('new files', () => {
     ['trustedCaFile', () => authority.certFile],
     ['certFile', () => one.certFile],
     ['crlFile', () => authority.crlFile],
-  ] as const)('are not taken while the second part of %s is half written', (name, fileOf) => {
+  ] as const)('rejects a %s whose second PEM block is half written', (name, fileOf) => {
     const file = join(folder, name);
     const whole = readFileSync(fileOf(), 'utf8');
     const settings = { ...settingsOf(one.certFile, one.keyFile), [name]: file };
@@ -125,7 +125,7 @@ describe('new files', () => {
     expect(readCredentials(settings).certificate?.subject).toBe('CN=one');
   });
 
-  it('do not take the place of valid ones before they begin, nor after they have ended', async () => {
+  it('keeps a valid certificate if the new one is expired or not yet valid', async () => {
     const [cert, key] = [join(folder, 'cert'), join(folder, 'key')];
     const put = async ({ certFile, keyFile }: Issued): Promise<void> => {
       copyFileSync(certFile, cert);
@@ -145,7 +145,7 @@ describe('new files', () => {
     await expect.poll(() => nameIn(certificates)).toBe('CN=early');
   });
 
-  it('revoke others also while the own one cannot be used', async () => {
+  it('applies a new CRL even if the new certificate is unusable', async () => {
     const [cert, key, crl] = ['cert', 'key', 'crl'].map((name) => join(folder, name)) as [string, string, string];
     copyFileSync(one.certFile, cert);
     copyFileSync(one.keyFile, key);
@@ -161,7 +161,7 @@ describe('new files', () => {
     expect(nameIn(certificates)).toBe('CN=one');
   });
 
-  it('are taken when Kubernetes puts another folder in their place', async () => {
+  it('follows the symlink swap of a Kubernetes Secret volume', async () => {
     for (const [version, issued] of [one, two].entries()) {
       mkdirSync(join(folder, `v${version}`));
       copyFileSync(issued.certFile, join(folder, `v${version}`, 'tls.crt'));
@@ -178,7 +178,7 @@ describe('new files', () => {
   });
 });
 
-it('a certificate is warned of a month before its end, and after it, once a day', async () => {
+it('certificate expiry is logged daily, starting a month before the certificate expires', async () => {
   const issued = authority.issue('short', { toDays: 40 });
   watched(issued.certFile, issued.keyFile);
   await severalPolls();
@@ -194,7 +194,7 @@ it('a certificate is warned of a month before its end, and after it, once a day'
   expect(said[2]).toContain('the certificate of this member has expired');
 });
 
-it('a certificate ends with its authority', async () => {
+it('the reported expiry of a certificate is that of its CA if the CA expires first', async () => {
   const [short, other, longer] = [new Authority('short', 20), new Authority('other', 5), new Authority('longer', 90)];
   const { certFile, keyFile } = short.issue('member', { toDays: 40 });
   const daysWith = (...trusted: readonly Authority[]): number => {
@@ -207,7 +207,7 @@ it('a certificate ends with its authority', async () => {
   expect(said).toEqual([expect.stringMatching(/^a CA of the certificate of this member expires soon.*CN=short/)]);
 });
 
-it('a certificate that is not valid yet is told of at the start', () => {
+it('a certificate that is not yet valid is logged at startup', () => {
   const early = authority.issue('next', { fromDays: 1, toDays: 300 });
   watched(early.certFile, early.keyFile);
   expect(said).toEqual([
@@ -215,10 +215,10 @@ it('a certificate that is not valid yet is told of at the start', () => {
   ]);
 });
 
-describe('a certificate that a member makes for itself', () => {
+describe('the self-signed certificate of --auto-tls', () => {
   const hosts = ['localhost', 'm1.test', '127.0.0.1', '::1'];
 
-  it('has all its names, and is kept until it ends', async () => {
+  it('covers all host names, and is regenerated only when it is expired or corrupt', async () => {
     const settings: TlsSettings = {
       ...createConfig({ 'auto-tls': true, 'data-dir': folder }).clientTls,
       isSelfSigned: true,

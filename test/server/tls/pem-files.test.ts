@@ -75,7 +75,7 @@ describe('every certificate of a CA file is a trust anchor', () => {
     await expect.poll(attempt).toContain('untrusted CA');
   });
 
-  it('a Node.js without partial chains warns only if the root is missing', () => {
+  it('on a Node.js without partial chain support, an intermediate CA without its root causes a warning', () => {
     const bundle = (...cas: Authority[]) => readCertificates(Buffer.from(cas.map(({ cert }) => cert).join('')));
     expect(trustAnchorWarning(bundle(issuing), false)).toMatch(/"CN=issuing" without its root.*Node\.js 20\.18/);
     expect(trustAnchorWarning(bundle(issuing, root), false)).toBeUndefined();
@@ -92,7 +92,7 @@ it.each<[form: string, save: (pem: string) => string | Buffer]>([
     (pem) => `-----BEGIN X9.42 DH PARAMETERS-----\nAAAA\n-----END X9.42 DH PARAMETERS-----\n${pem}`,
   ],
   ['after a Latin-1 comment', (pem) => Buffer.from(`friendlyName: Zürich\n${pem}`, 'latin1')],
-])('PEM files work %s', (_form, save) =>
+])('mutual TLS works with PEM content that is %s', (_form, save) =>
   expectMutualTls({
     caFile: saved(save(sibling.cert.trimEnd() + issuing.cert)),
     certFile: saved(save(member.cert)),
@@ -113,7 +113,7 @@ it.each<[fault: string, file: keyof Files, content: () => string | Buffer, cause
   ['escaped line breaks', 'caFile', () => issuing.cert.replaceAll('\n', '\\n'), 'which is not base64'],
   ['a lost line', 'caFile', () => root.cert + issuing.cert.replace(/\n.{64}/, ''), 'certificate 2 cannot be parsed'],
   ['an empty file', 'caFile', () => '', 'holds no certificate in PEM'],
-])('%s is refused with the file and the cause', async (_fault, file, content, cause) => {
+])('TLS setup rejects %s, and reports the file and the cause', async (_fault, file, content, cause) => {
   const tls = { ...goodFiles(), [file]: saved(content()) };
   for (const start of [() => serve(tls), () => new TlsMaterial(tls, silentLogger).read()]) {
     const { message } = await start().then(

@@ -6,7 +6,7 @@ import { Authority } from '../../harness/certificates.js';
 
 const derOf = (pem: string): Buffer => Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64');
 
-it('names what was revoked, in PEM, in DER, and in several lists at once', () => {
+it('revokedSerials reads the serial numbers from PEM, DER and concatenated CRLs', () => {
   const [one, two] = [new Authority('one'), new Authority('two')];
   const read = ({ crlFile }: Authority): string => readFileSync(crlFile, 'utf8');
   expect(revokedSerials(Buffer.from(read(one)))).toEqual(new Set());
@@ -18,7 +18,7 @@ it('names what was revoked, in PEM, in DER, and in several lists at once', () =>
   expect(revokedSerials(derOf(read(one)))).toEqual(new Set(serials.slice(0, 2)));
 });
 
-it('refuses what is no list, or a part of one', () => {
+it('revokedSerials rejects a truncated CRL and other file types', () => {
   const authority = new Authority();
   const list = derOf(readFileSync(authority.crlFile, 'utf8'));
   for (const bytes of [Buffer.from('a text'), derOf(authority.cert), list.subarray(0, 60)])

@@ -16,7 +16,7 @@ const cases = [
   { host: 'quorate-0.quorate-headless', names: 'URI:x, DNS:"a, DNS:*.quorate-headless, DNS:b"', isFor: false },
 ];
 
-it.each(cases)('a certificate for $names is for $host: $isFor', ({ host, names, isFor }) => {
+it.each(cases)('a certificate for $names matches the host $host: $isFor', ({ host, names, isFor }) => {
   for (const identityProblem of [inClient, inServer]) {
     expect(identityProblem(host, shown(names)) === undefined).toBe(isFor);
   }

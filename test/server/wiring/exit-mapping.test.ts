@@ -24,7 +24,7 @@ test.each([
   [new EngineError('LOCKED', 'rocksdb'), 'dataDirLocked', 'the data directory is in use by another process (rocksdb)'],
   [new EngineError('UNSUPPORTED', 'no binding'), 'storageUnavailable', 'no binding'],
   [new EngineError('IO', 'EIO'), 'storageWriteFailed', 'EIO'],
-])('a start that fails with %s', (error, reason, message) => {
+])('the startup error "%s" maps to the exit reason %s', (error, reason, message) => {
   expect(startFailure(error)).toMatchObject({ name: 'FatalError', reason, message, cause: error });
 });
 
@@ -43,14 +43,14 @@ test.each([
   forbidden,
   new EngineError('IO', `the engine failed: ${forbidden}`, { cause: forbidden }),
   new EngineError('IO', 'rocksdb: IO error: while open a file for lock: /data/rocksdb/LOCK: Permission denied'),
-])('data of another user is no failed write and no bug: %s', (error) => {
+])('a file permission error at startup is reported as badDataDir, with advice to run chown: %s', (error) => {
   expect(startFailure(error)).toMatchObject({
     reason: 'badDataDir',
     message: expect.stringMatching(/\/data\/.* must belong to user \d+, which runs this process: see chown -R$/),
   });
 });
 
-test('an error without an exit reason is returned unchanged', () => {
+test('a startup error without a known exit reason is returned unchanged', () => {
   const error = new InvariantError('a bug');
   expect(startFailure(error)).toBe(error);
 });
@@ -60,11 +60,11 @@ test.each([
   [damaged, 'badDataDir'],
   [new EngineError('IO', 'EIO'), 'storageWriteFailed'],
   [new InvariantError('a bug'), 'invariantBroken'],
-])('a member that served and meets %s', (error, reason) => {
+])('the runtime error "%s" maps to the exit reason %s', (error, reason) => {
   expect(reasonOf(diskFailure(error))).toBe(reason);
 });
 
-test('a member that lost acknowledged entries reports an old copy of its data', () => {
+test('a member that lost acknowledged log entries reports that its data directory may be an old copy', () => {
   const fatal = loopFailure(new LostEntriesError(46, 5));
   expect(reasonOf(fatal)).toBe('badDataDir');
   expect(fatal.error).toMatchObject({ message: expect.stringMatching(/entry 46, and its log ends at 5: .* old copy/) });

@@ -8,7 +8,7 @@ function warningsFor(url: string, hasUsers: boolean, requiresCallerCert = false)
   return securityWarnings({ listenClientUrls: [parseEndpointUrl(url)], clientTls }, hasUsers);
 }
 
-it('warns about missing TLS and authentication, except on loopback', () => {
+it('securityWarnings warns about missing TLS and authentication, except on loopback', () => {
   expect(warningsFor('http://127.0.0.1:2379', false)).toEqual([]);
   expect(warningsFor('http://0.0.0.0:2379', false)).toEqual([
     'http://0.0.0.0:2379 has no TLS: others on the network can read passwords and data',

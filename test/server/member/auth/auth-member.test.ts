@@ -47,8 +47,8 @@ async function started(size = 3): Promise<{ leader: RunningMember; follower: Run
   return { leader, follower: cluster.followers()[0] ?? leader, root: await login(leader, 'root') };
 }
 
-describe('a user', () => {
-  it('writes and reads what its roles allow, on every member', async () => {
+describe('an authenticated user', () => {
+  it('can read and write only the keys that its roles allow, on every member', async () => {
     const { leader, follower } = await started();
     for (const member of [leader, follower]) {
       const alice = { caller: await login(member, 'alice') };
@@ -61,7 +61,7 @@ describe('a user', () => {
     }
   });
 
-  it('is not refused by a member that has not heard yet what it may do', async () => {
+  it('can use a newly granted role on a follower immediately', async () => {
     const { leader, follower, root } = await started();
     const bob = { caller: await login(follower, 'bob') };
     expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('PERMISSION_DENIED');
@@ -71,7 +71,7 @@ describe('a user', () => {
     expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('done');
   });
 
-  it('may do no more what was taken from it, also where the request was under way', async () => {
+  it('gets PERMISSION_DENIED for an in-flight write if its role is revoked first', async () => {
     const { leader, root } = await started();
     const alice = { caller: await login(leader, 'alice') };
     const revoked = leader.auth.change({ kind: 'revokeRole', user: 'alice', role: 'as' }, { caller: root });
@@ -83,7 +83,7 @@ describe('a user', () => {
     expect(kvs).toEqual([]);
   });
 
-  it('is known no more under its old password', async () => {
+  it('loses its tokens and its old password when the password changes', async () => {
     const { leader, follower, root } = await started();
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
@@ -101,7 +101,7 @@ describe('a user', () => {
     expect(await codeOf(follower.auth.authenticate(old))).toBe('AUTHENTICATION_FAILED');
   });
 
-  it('learns nothing by transactions, leases and locks that it could not learn otherwise', async () => {
+  it('cannot bypass permissions through transactions, leases or locks', async () => {
     const { leader, root } = await started();
     const asRoot = { caller: root };
     const alice = { caller: await login(leader, 'alice') };
@@ -135,8 +135,8 @@ describe('a user', () => {
   });
 });
 
-describe('a token', () => {
-  it('counts on every member, and after all of them were started anew', async () => {
+describe('an auth token', () => {
+  it('is valid on every member, even after all members restart', async () => {
     const { leader } = await started();
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
@@ -153,7 +153,7 @@ describe('a token', () => {
     }
   });
 
-  it('lives on while it is used, and ends when it is not', async () => {
+  it('stays valid while it is used, and expires when idle', async () => {
     const { leader } = await started(1);
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
@@ -166,7 +166,7 @@ describe('a token', () => {
     expect(() => leader.auth.callerOf(withToken(token))).toThrow('INVALID_AUTH_TOKEN');
   });
 
-  it('that nobody has signed is none', async () => {
+  it('is rejected if it is malformed or forged', async () => {
     const { leader } = await started(1);
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
@@ -178,8 +178,8 @@ describe('a token', () => {
   });
 });
 
-describe('wrong passwords', () => {
-  it('are refused after a while without a look, for that user from that host', async () => {
+describe('the rate limit for failed logins', () => {
+  it('blocks a user and host pair for a minute after 20 wrong passwords', async () => {
     const { leader } = await started(1);
     const wrong = { name: 'alice', password: 'guess', address: 'h:1' };
     for (let tries = 0; tries < 20; tries += 1) {
@@ -193,7 +193,7 @@ describe('wrong passwords', () => {
     expect(await codeOf(leader.auth.authenticate(wrong))).toBe('AUTHENTICATION_FAILED');
   });
 
-  it('lock nobody out who has the new one, while a program goes on with the former', async () => {
+  it('does not lock out the new password while a client keeps retrying the old one', async () => {
     const { leader, root } = await started(1);
     const change = { kind: 'setPassword', name: 'alice', password: 'new' } as const;
     await cluster.run(leader.auth.changePassword(change, { caller: root }));
@@ -204,7 +204,7 @@ describe('wrong passwords', () => {
     expect(await codeOf(leader.auth.authenticate({ ...former, password: 'new' }))).toBe('done');
   });
 
-  it('are no more when they all come at once', async () => {
+  it('also applies to concurrent attempts', async () => {
     const { leader } = await started(1);
     const guesses = Array.from({ length: 200 }, (_, number) =>
       leader.auth.authenticate({ name: 'alice', password: `guess ${number}`, address: 'h:1' }),
@@ -215,7 +215,7 @@ describe('wrong passwords', () => {
     expect([looks === 20 || looks === 21, new Set(codes).size]).toEqual([true, 2]);
   });
 
-  it('cost no memory for names that no user can have', async () => {
+  it('uses one shared counter for all overlong user names', async () => {
     const { leader } = await started(1);
     const nameOf = (number: number): string => `${number}`.padEnd(100_000, 'x');
     for (let tries = 0; tries < 20; tries += 1) {
@@ -228,11 +228,11 @@ describe('wrong passwords', () => {
   });
 });
 
-describe('without a leader', () => {
+describe("authorization from a member's local state", () => {
   const LOOK = { kind: 'anyUser' } as const;
   const ADMINISTER = { kind: 'administer' } as const;
 
-  it('a member says by itself who may look at it, and lets in whom it knows', async () => {
+  it('checks permissions and accepts valid logins without a leader', async () => {
     const { follower, root } = await started();
     const alice = await login(follower, 'alice');
     for (const id of cluster.ids) if (id !== follower.node.id) cluster.crash(id);
@@ -251,7 +251,7 @@ describe('without a leader', () => {
     expect(await codeOf(follower.auth.authenticate(wrong))).toBe('TIMEOUT');
   });
 
-  it('what a member has not heard of is not refused while somebody leads', async () => {
+  it('honors a newly granted role on a follower while a leader exists', async () => {
     const { leader, follower, root } = await started();
     const bob = await login(follower, 'bob');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'root' }, { caller: root });

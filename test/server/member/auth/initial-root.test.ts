@@ -38,7 +38,7 @@ function beginAll(password?: string): Promise<boolean[]> {
 const rootOn = ({ node }: RunningMember) => node.machine.auth.user('root');
 const publish = ({ kv }: RunningMember) => cluster.run(kv.admin.publish('m', ['http://m:2379']));
 
-describe('a new cluster', () => {
+describe('a new cluster with --initial-root-password-file', () => {
   it('admits clients only after authentication is enabled, when all members start at once', async () => {
     const leader = await started();
     expect(await beginAll()).toEqual([true, true, true]);
@@ -73,7 +73,7 @@ describe('a new cluster', () => {
   });
 });
 
-describe('an existing cluster', () => {
+describe('an existing cluster with --initial-root-password-file', () => {
   it('keeps its root password, and admits clients without a quorum', async () => {
     const leader = await started();
     await beginAll();

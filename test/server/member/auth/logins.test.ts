@@ -25,7 +25,7 @@ async function tryLogin(password: string, name = 'alice', address = 'h:1'): Prom
 
 const refused = (facts: object): unknown => ['login refused', facts];
 
-it('names the user of a wrong password once a minute for each host', async () => {
+it('a wrong password is logged with the user name, once per minute and host', async () => {
   for (let tries = 0; tries < 30; tries += 1) await tryLogin(`guess ${tries % 25}`);
   expect(lines).toEqual([refused({ user: 'alice', caller: 'h:1', reason: 'wrong password' })]);
   await tryLogin('guess', 'alice', 'other:1');
@@ -35,18 +35,18 @@ it('names the user of a wrong password once a minute for each host', async () =>
   expect(lines).toHaveLength(3);
 });
 
-it('says nothing of a password that is right', async () => {
+it('a successful login logs no warning', async () => {
   await tryLogin('right');
   expect(lines).toEqual([]);
 });
 
-it('does not repeat a name that no user has: it may be a password', async () => {
+it('a failed login does not log an unknown user name, which could be a password', async () => {
   await tryLogin('alice', 'right');
   await tryLogin('alice', 'another');
   expect(lines).toEqual([refused({ caller: 'h:1', reason: 'no such user' })]);
 });
 
-it('rejects an unknown user as usual after the hashing of the dummy password has failed once', async () => {
+it('the login of an unknown user fails normally again after a transient hashing error', async () => {
   let calls = 0;
   const hash = (password: string) =>
     ++calls === 1 ? Promise.reject(new Error('no memory')) : plainSecrets.hash(password);
@@ -56,13 +56,13 @@ it('rejects an unknown user as usual after the hashing of the dummy password has
   await expect(login()).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' });
 });
 
-it('says that a user has no password', async () => {
+it('a login as a user without a password is logged with that reason', async () => {
   alice = { ...alice, password: '' };
   await tryLogin('any');
   expect(lines).toEqual([refused({ user: 'alice', caller: 'h:1', reason: 'the user has no password' })]);
 });
 
-describe('a password that many say at the same time, as all clients of a service do after a restart', () => {
+describe('concurrent logins with the same password', () => {
   const say = (password: string, addresses: readonly string[]): Promise<string[]> =>
     Promise.all(
       addresses.map((address) =>
@@ -73,7 +73,7 @@ describe('a password that many say at the same time, as all clients of a service
       ),
     );
 
-  it('is checked once, and nobody is one too many', async () => {
+  it('share one hash verification, and are not rate-limited', async () => {
     let checks = 0;
     const matches = (password: string, hash: string): Promise<boolean> => {
       checks += 1;
@@ -88,13 +88,13 @@ describe('a password that many say at the same time, as all clients of a service
     expect(checks).toBe(2);
   });
 
-  it('lets them in, though the first comes from a host that has guessed too often', async () => {
+  it('succeed even if the first one comes from a rate-limited host', async () => {
     for (let guess = 0; guess < 20; guess += 1) await tryLogin(`guess ${guess}`, 'alice', 'guesser:1');
     expect(await say('right', ['guesser:1', 'h:1', 'h:2'])).toEqual(['TOO_MANY_REQUESTS', 'let in', 'let in']);
   });
 });
 
-it('runs at most two hashes when a new one arrives just as a slot passes to a queued one', async () => {
+it('at most two password hashes run concurrently, even if one is requested just as another finishes', async () => {
   const [first, others] = [createDeferred<void>(), createDeferred<void>()];
   const started: string[] = [];
   const run = (name: string, until: Promise<void>): Promise<void> =>

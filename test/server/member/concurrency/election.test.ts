@@ -42,8 +42,8 @@ function observing(member: RunningMember): { readonly seen: string[]; readonly a
   return { seen, aborter };
 }
 
-describe('an election', () => {
-  it('is won by one, who tells a value until it resigns', async () => {
+describe('Election', () => {
+  it('elects one candidate, which can proclaim values until it resigns', async () => {
     const member = await start(1);
     const election = electionOn(member);
     expect(await codeOf(election.leader('e', {}))).toBe('NO_ELECTED');
@@ -67,7 +67,7 @@ describe('an election', () => {
     expect((await cluster.run(election.leader('e', {}))).kv.value).toBe('c');
   });
 
-  it('takes the newest value of who campaigns again under the same lease', async () => {
+  it('updates the value when the leader campaigns again with the same lease', async () => {
     const member = await start(1);
     const first = await leads(member, 1n, 'a');
     const again = await leads(member, 1n, 'b');
@@ -76,8 +76,8 @@ describe('an election', () => {
   });
 });
 
-describe('an observer', () => {
-  it('is told the leader, every value, and the next leader, from any member, until it goes', async () => {
+describe('Election.observe', () => {
+  it('reports each leader and proclaimed value on a follower, until it is canceled', async () => {
     const member = await start(3);
     const [follower] = cluster.followers();
     if (follower === undefined) throw new Error('no follower');

@@ -56,8 +56,8 @@ function follower(): RunningMember {
   return member;
 }
 
-describe('a waiting line', () => {
-  it('gives the turn to the oldest place, and then to the next, on every member', async () => {
+describe("KeyQueue (etcd's lock recipe)", () => {
+  it('grants the lock in FIFO order across members', async () => {
     const leader = await start(3);
     const first = await enter(leader, 2n);
     const second = await enter(follower(), 1n);
@@ -81,7 +81,7 @@ describe('a waiting line', () => {
     expect(turnOf(third)).toMatchObject({ createRevision: 4 });
   });
 
-  it('tells who has a place already of that one', async () => {
+  it('reuses the existing key for a second call with the same lease', async () => {
     const leader = await start(1);
     const first = turnOf(await enter(leader, 1n));
     const again = turnOf(await enter(leader, 1n));
@@ -95,7 +95,7 @@ describe('a waiting line', () => {
     expect(turnOf(waitingAgain).createRevision).toBe(turnOf(waiting).createRevision);
   });
 
-  it('names the place by the lease, as etcd does', async () => {
+  it('names the key after the hexadecimal lease ID, as etcd does', async () => {
     const leader = await start(1);
     for (const [id, key] of [
       [171n, 'lock/ab'],
@@ -109,13 +109,13 @@ describe('a waiting line', () => {
     }
   });
 
-  it('refuses a lease that is not there', async () => {
+  it('fails with LEASE_NOT_FOUND for an unknown lease', async () => {
     const leader = await start(1);
     expect((await enter(leader, 99n)).outcome).toBe('LEASE_NOT_FOUND');
   });
 
   // etcd#19597: in etcd the waiter keeps waiting, and then holds the lock with a deleted key.
-  it('tells a waiter at once that its own lease has ended', async () => {
+  it('fails a waiter as soon as its lease is revoked', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
     const waiter = await enter(follower(), 2n);
@@ -125,7 +125,7 @@ describe('a waiting line', () => {
     expect(await keysOf(leader)).toEqual(['lock/1']);
   });
 
-  it('takes a place that came anew under the same name for another one', async () => {
+  it('fails a waiter whose key was deleted and recreated', async () => {
     const leader = await start(1);
     await enter(leader, 1n);
     const waiter = await enter(leader, 2n);
@@ -135,7 +135,7 @@ describe('a waiting line', () => {
     expect(waiter.outcome).toBe('TURN_LOST');
   });
 
-  it('gives back the place of whoever stops waiting, and of nobody else', async () => {
+  it('deletes only the key that a canceled call has created', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
     const [patient, impatient] = [new AbortController(), new AbortController()];
@@ -157,7 +157,7 @@ describe('a waiting line', () => {
 
   // A client that cancels on one member and retries on another reuses its key. The first member's late cleanup must not
   // delete the key after the client has been given the lock.
-  it('gives no place back that another call under the same lease was answered for', async () => {
+  it('keeps the key of a canceled call if a retry with the same lease has acquired the lock', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
     const away = follower();
@@ -176,7 +176,7 @@ describe('a waiting line', () => {
     expect(kvs).toMatchObject([{ key: 'lock/2', createRevision }]);
   });
 
-  it('gives no turn to whoever is gone when it comes', async () => {
+  it('leaves no key behind for a call that is already canceled', async () => {
     const leader = await start(1);
     const gone = new AbortController();
     gone.abort();
@@ -184,7 +184,7 @@ describe('a waiting line', () => {
     expect(await keysOf(leader)).toEqual([]);
   });
 
-  it('goes on over a compaction of what its waiters wait for', async () => {
+  it('grants the lock to a waiter after a compaction', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
     const waiter = await enter(follower(), 2n);
@@ -195,7 +195,7 @@ describe('a waiting line', () => {
     expect(turnOf(waiter).key).toBe('lock/2');
   });
 
-  it('waits on while nobody leads', async () => {
+  it('keeps a waiter queued while its reads time out', async () => {
     const leader = await start(1);
     await enter(leader, 1n);
     let unconfirmed = 0;
@@ -214,7 +214,7 @@ describe('a waiting line', () => {
     expect(turnOf(waiter).key).toBe('lock/2');
   });
 
-  it('goes on under the next leader', async () => {
+  it('grants the lock to a waiter after a Raft leader change', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
     const [one, other] = cluster.followers();

@@ -83,23 +83,26 @@ async function compactions(
   return done;
 }
 
-it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])("stops at a feed's cursor for four times %j", async (kept) => {
-  const keys = {
-    'a/cursor': '{"revision":5,',
-    'app/feed/f/cursor': '{"revision":300,"synced":true}',
-    'feed/g/cursor': 'x',
-  };
-  const done = await compactions(kept, 47, { keys });
-  const held = done.findIndex(([, revision]) => revision === 300);
-  const [second = 0, revision = 0] = done[held + 1] ?? [];
-  expect(held).toBeGreaterThan(0);
-  // The cursor is 40 minutes old at second 2,700.
-  expect(second).toBeGreaterThanOrEqual(2_700);
-  expect(second).toBeLessThan(2_820);
-  expect(revision).toBeGreaterThan(2_000);
-});
+it.each([{ ms: 10 * MINUTE }, { revisions: 600 }])(
+  "auto-compaction keeps a change feed's unread revisions for four times the retention %j",
+  async (kept) => {
+    const keys = {
+      'a/cursor': '{"revision":5,',
+      'app/feed/f/cursor': '{"revision":300,"synced":true}',
+      'feed/g/cursor': 'x',
+    };
+    const done = await compactions(kept, 47, { keys });
+    const held = done.findIndex(([, revision]) => revision === 300);
+    const [second = 0, revision = 0] = done[held + 1] ?? [];
+    expect(held).toBeGreaterThan(0);
+    // The cursor is 40 minutes old at second 2,700.
+    expect(second).toBeGreaterThanOrEqual(2_700);
+    expect(second).toBeLessThan(2_820);
+    expect(revision).toBeGreaterThan(2_000);
+  },
+);
 
-it('reads no other key while a cursor prevents any compaction, and continues when the cursor moves', async () => {
+it('auto-compaction polls only the change feed cursor that blocks it, and resumes when it advances', async () => {
   const keys = { 'feed/f/cursor': '{"revision":100,', other: '' };
   const searches: number[] = [];
   const onVisit = (key: string, minute: number): void => {
@@ -115,7 +118,7 @@ it.each([
   [false, 61],
   [true, 5],
 ])(
-  "passes a feed's cursor during a NOSPACE alarm unless compaction under pressure is on: %s",
+  'during NOSPACE, auto-compaction respects change feed cursors only with --pressure-compaction (%s)',
   async (hasPressureCompaction, revision) => {
     const keys = { 'feed/f/cursor': '{"revision":5,"synced":true}' };
     const done = await compactions({ revisions: 30 }, 2, {
@@ -128,7 +131,7 @@ it.each([
 );
 
 it.each([60, 3, 0.25])(
-  'keeps the retention period and at most a tenth more, with a restart every %d minutes',
+  'auto-compaction keeps slightly more than the retention period, with a restart every %d minutes',
   async (restartMinutes) => {
     const done = await compactions({ ms: 10 * MINUTE }, 60, { restartMinutes });
     expect(done[0]?.[0]).toBeLessThan(660);
@@ -141,7 +144,7 @@ it.each([60, 3, 0.25])(
   },
 );
 
-it('works in a member whose clients have to log in', async () => {
+it('auto-compaction works with authentication enabled', async () => {
   const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
   const options = { 'data-dir': ':memory:', 'auto-compaction-retention': '1s', ...urls };
   const server = await startServer(createConfig(options));
@@ -162,21 +165,21 @@ it('works in a member whose clients have to log in', async () => {
   await server.stop();
 }, 30_000);
 
-it('keeps a number of revisions', async () => {
+it('auto-compaction in revision mode keeps the configured number of revisions', async () => {
   expect(await compactions({ revisions: 100 }, 3)).toEqual([
     [100, 1],
     [160, 61],
   ]);
 });
 
-it('compacts only on the leader, and at once on a new one', async () => {
+it('auto-compaction runs only on the leader, and immediately on a new leader', async () => {
   const [first] = await compactions({ ms: 10 * MINUTE }, 31, {
     leads: (minute) => minute > 29,
   });
   expect(first).toEqual([1_741, expect.toSatisfy((revision: number) => revision > 1_741 - 620)]);
 });
 
-it('retries a failed compaction', async () => {
+it('auto-compaction retries a failed compaction', async () => {
   const done = await compactions({ revisions: 10 }, 7, { fails: (minute) => minute < 5 });
   expect(done.map(([second]) => second)).toEqual([310, 370]);
 });

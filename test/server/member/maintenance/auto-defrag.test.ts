@@ -33,7 +33,7 @@ function setup(used: number, allocated: number, freed: number) {
   return { clock, files, tidying };
 }
 
-it('frees space before the files are twice as large as what is in them', async () => {
+it('AutoDefrag defragments before the files reach twice the size of the live data', async () => {
   const { clock, files, tidying } = setup(100, 190, 70);
   await clock.advance(10 * 60_000);
   expect(files).toMatchObject({ asked: 1, allocated: 120 * MIB });
@@ -47,7 +47,7 @@ it('frees space before the files are twice as large as what is in them', async (
   expect(files.asked).toBe(asked);
 });
 
-it('does not ask again for what cannot be freed', async () => {
+it('AutoDefrag does not repeat a defragmentation that freed nothing', async () => {
   const { clock, files } = setup(100, 250, 0);
   await clock.advance(60 * 60_000);
   expect(files.asked).toBe(1);
@@ -55,8 +55,8 @@ it('does not ask again for what cannot be freed', async () => {
 
 it.each([
   ['a small store', 10, 200],
-  ['full files', 100, 150],
-])('leaves %s alone', async (_, used, allocated) => {
+  ['files with little free space', 100, 150],
+])('AutoDefrag does not defragment %s', async (_, used, allocated) => {
   const { clock, files } = setup(used, allocated, 10);
   await clock.advance(60 * 60_000);
   expect(files.asked).toBe(0);

@@ -54,8 +54,8 @@ const countOf = (space: SpaceAlarm): number =>
   Object.values(space.compaction?.counts ?? {}).reduce((sum, n) => sum + n);
 const usedOf = (space: SpaceAlarm): number => Math.max(...space.uses().map(({ usedRatio }) => usedRatio));
 
-describe('PressureCompaction', () => {
-  it('keeps all history while there is no pressure', async () => {
+describe('automatic compaction when space runs low', () => {
+  it('keeps all history while usage is below the threshold', async () => {
     await start(1);
     const space = watchSpace(leader);
     await churn(280);
@@ -63,7 +63,7 @@ describe('PressureCompaction', () => {
     expect([leader.node.machine.compactedRevision, space.warnings()]).toEqual([-1, []]);
   });
 
-  it('keeps as much history as fits with headroom, and is proposed by the leader of equal members', async () => {
+  it('keeps usage a little below the quota, and runs only on the leader if all quotas are equal', async () => {
     await start(3);
     const spaces = cluster.running.map((member) => watchSpace(member));
     const used: number[] = [];
@@ -117,7 +117,7 @@ describe('PressureCompaction', () => {
     expect(node.machine.level).toBe(0);
   });
 
-  it('keeps the history if the disk lacks inodes', async () => {
+  it('keeps the history and raises an alarm if the disk is out of inodes', async () => {
     await start(1);
     await churn(50);
     watchSpace(leader, { disk: async () => ({ size: 1e9, free: 0, freeFiles: 3 }) });
@@ -125,7 +125,7 @@ describe('PressureCompaction', () => {
     expect([leader.node.machine.compactedRevision, leader.node.machine.alarms.all().length]).toEqual([-1, 1]);
   });
 
-  it("stops at a feed's cursor for as long as possible, and then passes it", async () => {
+  it("keeps a change feed's unread revisions until the quota is almost exhausted", async () => {
     await start(1);
     const space = watchSpace(leader);
     await setCursor(60);
@@ -136,7 +136,7 @@ describe('PressureCompaction', () => {
     expect(leader.node.machine.level).toBe(0);
   });
 
-  it('passes only the cursors that it must', async () => {
+  it("compacts past a stalled change feed's cursor, but not past a more recent cursor", async () => {
     await start(1);
     watchSpace(leader);
     await cluster.run(leader.kv.put(put('feed/stalled/cursor', '{"revision":3,"synced":true}')));
@@ -154,7 +154,7 @@ describe('PressureCompaction', () => {
     expect([leader.node.machine.level, leader.node.machine.bytes < 0.9 * QUOTA]).toEqual([0, true]);
   });
 
-  it('raises the alarm for live data, and clears it after a delete, even of keys without values', async () => {
+  it('leaves live data to the NOSPACE alarm, which clears after keys with empty values are deleted', async () => {
     await start(1);
     watchSpace(leader);
     const write = (n: number) =>
@@ -174,7 +174,7 @@ describe('PressureCompaction', () => {
     expect([await write(1), leader.node.machine.keyCount]).toEqual(['ok', 2]);
   });
 
-  it('leaves a resource alone that it does not cover', async () => {
+  it('does not compact for the quota if it is enabled only for disk and memory', async () => {
     await start(1);
     watchSpace(leader, { quotaBytes: QUOTA, pressure: { resources: ['disk', 'memory'], member: leader.kv } });
     await expect(churn(400)).rejects.toMatchObject({ code: 'NO_SPACE' });

@@ -9,7 +9,7 @@ import { VirtualClock } from '../../node/virtual-clock.js';
 
 const HOUR = 3_600_000;
 
-describe('RevisionTimes', () => {
+describe('RevisionTimes (samples that map time to revisions)', () => {
   it('needs few samples for a day, and reports the age of the history within 4 %', async () => {
     const clock = new VirtualClock();
     const startedAt = clock.now();
@@ -31,7 +31,7 @@ describe('RevisionTimes', () => {
     expect(times.historyMs).toBeGreaterThan(0.96 * HOUR);
   });
 
-  it('reports no history after a compaction past its last sample, although the clock advances', () => {
+  it('reports a history age of 0 after a compaction beyond its last sample', () => {
     let now = 0;
     const clock = Object.assign(new VirtualClock(), { now: () => (now += 1) });
     const machine = { revision: 5, compactedRevision: -1 };
@@ -40,7 +40,7 @@ describe('RevisionTimes', () => {
     expect(times.historyMs).toBe(0);
   });
 
-  it('treats a sample from the future as new, and ignores one of a revision that the store lacks', () => {
+  it('treats a sample with a future timestamp as recent, and ignores one with a future revision', () => {
     const clock = new VirtualClock();
     const loaded = [
       { wallTimeMs: clock.wallTime() - 3 * HOUR, revision: 10 },

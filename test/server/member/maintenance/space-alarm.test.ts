@@ -56,7 +56,7 @@ async function makeRoom({ kv }: RunningMember): Promise<void> {
   await cluster.run(kv.compact(compact(header.revision), false));
 }
 
-it('refuses puts at the quota through every member, and takes them again once there is room', async () => {
+it('the NOSPACE alarm rejects puts on every member at the quota, and clears once space is freed', async () => {
   const leader = await start(3);
   cluster.running.forEach((member) => watchSpace(member));
   expect(await fill(leader)).toBeGreaterThan(30);
@@ -74,7 +74,7 @@ it('refuses puts at the quota through every member, and takes them again once th
   expect((await cluster.run(leader.kv.admin.alarms())).alarms).toEqual([]);
 });
 
-it('does not write to the log what it refuses', async () => {
+it('a put that the NOSPACE alarm rejects is not appended to the Raft log', async () => {
   const leader = await start(1);
   watchSpace(leader);
   await fill(leader);
@@ -83,7 +83,7 @@ it('does not write to the log what it refuses', async () => {
   expect(leader.node.status().lastIndex).toBe(lastIndex);
 });
 
-it('does not come and go around the quota', async () => {
+it('the NOSPACE alarm stays raised while usage is only slightly below the quota', async () => {
   const leader = await start(1);
   watchSpace(leader);
   await fill(leader);
@@ -94,7 +94,7 @@ it('does not come and go around the quota', async () => {
   expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
-it('stops the whole cluster when one member has a smaller quota', async () => {
+it('a follower that exceeds its own quota raises the NOSPACE alarm for the whole cluster', async () => {
   const leader = await start(3);
   const [small] = cluster.followers();
   if (small === undefined) throw new Error('no follower');
@@ -104,7 +104,7 @@ it('stops the whole cluster when one member has a smaller quota', async () => {
   expect(alarms).toEqual([{ member: small.node.id, type: 'noSpace', isOwn: true }]);
 });
 
-it('goes on without a member that is gone, and hears of its alarm again when it is back', async () => {
+it('the NOSPACE alarm of a crashed member clears after a minute, and returns when it restarts', async () => {
   const leader = await start(3);
   const [small] = cluster.followers();
   if (small === undefined) throw new Error('no follower');
@@ -123,7 +123,7 @@ it('goes on without a member that is gone, and hears of its alarm again when it 
   expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
-it('is raised although a member is away, and never where a member would not understand it', async () => {
+it('the NOSPACE alarm is not raised while a member of a release without alarms is connected', async () => {
   cluster = new NodeCluster(3);
   const older = { known: 3, levelOf: FEATURES.levelOf };
   cluster.releaseOf = (id) => (id === 3n ? older : FEATURES);
@@ -140,7 +140,7 @@ it('is raised although a member is away, and never where a member would not unde
   expect(await codeOf(first.kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
-it('is part of a snapshot', async () => {
+it('a follower receives the NOSPACE alarm through a snapshot', async () => {
   const leader = await start(3, { snapshotCount: 10, snapshotCatchUpEntries: 0 });
   const [away] = cluster.followers();
   if (away === undefined) throw new Error('no follower');
@@ -166,7 +166,7 @@ it('is part of a snapshot', async () => {
   expect(await codeOf(away.kv.put(put('k', 'v')))).toBe('NO_SPACE');
 });
 
-it('refuses puts of sessions, which keep their numbers', async () => {
+it('a session put that the NOSPACE alarm rejects does not consume its sequence number', async () => {
   const leader = await start(3);
   cluster.running.forEach((member) => watchSpace(member));
   await fill(leader);
@@ -177,7 +177,7 @@ it('refuses puts of sessions, which keep their numbers', async () => {
   expect(await write(1, del('k'))).toBe('ok');
 });
 
-it('says once that history takes more than the keys, until it is compacted', async () => {
+it('SpaceAlarm warns once that old revisions outweigh the live keys, until they are compacted', async () => {
   const leader = await start(1);
   const lines: string[] = [];
   const say = (text: string): number => lines.push(text);
@@ -195,7 +195,7 @@ it('says once that history takes more than the keys, until it is compacted', asy
   expect(space.warnings()).toEqual([]);
 });
 
-it('warns before it is too late, once', async () => {
+it('SpaceAlarm logs warnings as usage nears the quota, and logs raising and clearing the alarm', async () => {
   const leader = await start(1);
   const said: string[] = [];
   const say = (message: string): void => void said.push(message);
@@ -215,7 +215,7 @@ it('warns before it is too late, once', async () => {
   expect((await cluster.run(leader.kv.range(getAll()))).kvs).toEqual([]);
 });
 
-it('comes before the disk is full, and only when nothing is left to free', async () => {
+it('on a nearly full disk, SpaceAlarm first reclaims space and only then raises NOSPACE', async () => {
   const leader = await start(1);
   const { node, kv, process: clock } = leader;
   const disk = { free: 1_000_000, size: 1_000_000 };
@@ -287,7 +287,7 @@ async function deleteMany({ kv }: RunningMember, count: number): Promise<void> {
   await cluster.run(kv.compact(compact(header.revision), false));
 }
 
-it('stays when a member starts again whose disk is full', async () => {
+it('the NOSPACE alarm stays raised when space monitoring restarts on a full disk', async () => {
   const leader = await start(1);
   const { said, begin } = onDisk(leader, { free: 50_000 });
   await putMany(leader, 100);
@@ -301,7 +301,7 @@ it('stays when a member starts again whose disk is full', async () => {
   expect(said).not.toContain('NOSPACE alarm cleared');
 });
 
-it('ends although data was deleted while the engine freed space', async () => {
+it('the NOSPACE alarm clears if keys are deleted while the storage engine is reclaiming space', async () => {
   const leader = await start(1);
   const { node, process: clock } = leader;
   const reclaim = async (): Promise<number> => {
@@ -319,7 +319,7 @@ it('ends although data was deleted while the engine freed space', async () => {
   expect(await codeOf(leader.kv.put(put('k', 'v')))).toBe('ok');
 });
 
-it('does not believe a disk that says nothing', async () => {
+it('SpaceAlarm raises no alarm if the free disk space cannot be read', async () => {
   const { node, store, kv, process: clock } = await start(1);
   const disk = (): Promise<never> => Promise.reject(new Error('EIO'));
   const space = new SpaceAlarm({ node, store, member: kv.admin, clock, logger: silentLogger, quotaBytes: 0, disk });
@@ -328,7 +328,7 @@ it('does not believe a disk that says nothing', async () => {
   expect([await codeOf(kv.put(put('k', 'v'))), space.warnings()]).toEqual(['ok', []]);
 });
 
-it('is told to users of the client as an error of its own, and locks go on', async () => {
+it('during a NOSPACE alarm, SDK puts fail with NO_SPACE and mutexes keep working', async () => {
   const urls = { 'listen-client-urls': 'http://127.0.0.1:0', 'listen-peer-urls': 'http://127.0.0.1:0' };
   const server = await startServer(createConfig({ 'data-dir': ':memory:', 'quota-backend-bytes': 20_000, ...urls }));
   const client = await connect(server);

@@ -22,7 +22,7 @@ function spaceWith(bytes: number, quotaBytes = 0) {
   return { space, machine, look };
 }
 
-it('has the engine free space until there is enough, however little is deleted at a time', async () => {
+it('the space check keeps reclaiming disk space after small deletes until enough is free', async () => {
   const { space, machine, look } = spaceWith(9_000 * MIB);
   await look();
   expect(space.hasEnough).toBe(false);
@@ -33,7 +33,7 @@ it('has the engine free space until there is enough, however little is deleted a
   expect(machine.bytes).toBe(7_800 * MIB);
 });
 
-it('is enough below the quota on a disk that was never full', async () => {
+it('the space check passes again below the quota if the disk itself was never full', async () => {
   const { space, machine, look } = spaceWith(8_500 * MIB, 8_500 * MIB);
   await look();
   expect(space.hasEnough).toBe(false);
@@ -42,7 +42,7 @@ it('is enough below the quota on a disk that was never full', async () => {
   expect(space.hasEnough).toBe(true);
 });
 
-it('forces one measurement if the heap stays full, because no garbage collection may follow by itself', async () => {
+it('the space check forces one new heap measurement if the heap appears to stay full', async () => {
   const machine = { bytes: 0, heapBytes: 200 * MIB, deletableKeys: 0, stuckHistory: NO_SIZE };
   const heap = new HeapAccount(1_000 * MIB);
   heap.track(() => machine);

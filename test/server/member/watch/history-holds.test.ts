@@ -18,7 +18,7 @@ function holdsHistory({ member }: SmallHeap): boolean {
   return member.node.machine.removedRevision < member.node.machine.compactedRevision;
 }
 
-describe('a synced watcher whose client reads', () => {
+describe('an up-to-date watcher whose client keeps reading', () => {
   it.each([
     { puts: 0, fragment: false },
     { puts: 3, fragment: false },
@@ -54,7 +54,7 @@ describe('a synced watcher whose client reads', () => {
   });
 });
 
-describe('compacted history that is held for a watcher', () => {
+describe('compacted history that is retained for a slow watcher', () => {
   async function held() {
     const small = await SmallHeap.start({ streamBytesMax: 100_000 });
     await small.load(300);

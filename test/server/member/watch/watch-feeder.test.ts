@@ -68,8 +68,8 @@ function violations(history: readonly Event[], watching: Watching, member: Runni
   return checkWatches({ events: history, compactedRevision }, watching.records(revision));
 }
 
-describe('a watcher on a member', () => {
-  it('is told what happens as it happens', async () => {
+describe('a watcher', () => {
+  it('receives live events', async () => {
     const { cluster, member, history } = await single();
     const watching = new Watching(member.kv);
     watching.create(everything());
@@ -80,7 +80,7 @@ describe('a watcher on a member', () => {
     expect(violations(history, watching, member)).toEqual([]);
   });
 
-  it('gets all of history from the disk, with what was before, while more is written', async () => {
+  it('catches up from disk in batches, with previous values, during concurrent writes', async () => {
     const { cluster, member, history } = await single();
     await putMany(cluster, member, 3_000);
     await cluster.run(member.kv.deleteRange(del('\0', '\0')));
@@ -99,7 +99,7 @@ describe('a watcher on a member', () => {
     expect(batches.filter(({ watchId }) => watchId === 0n).length).toBeLessThan(120);
   });
 
-  it('gets what was before of more keys than the disk is asked for at once', async () => {
+  it('receives the previous values of a 10,001-key delete, which need several disk reads', async () => {
     const { cluster, member, history } = await single();
     const keys = Array.from({ length: 10_001 }, (_, at) => `k${at}`);
     await cluster.run(member.kv.txn(txn({ success: keys.map((key) => put(key, 'before')) })));
@@ -112,7 +112,7 @@ describe('a watcher on a member', () => {
     expect(violations(history, watching, again)).toEqual([]);
   });
 
-  it('gets history in small batches though the keys were large before', async () => {
+  it('receives history in batches below 2 MiB even if the previous values are large', async () => {
     const { cluster, member, history } = await single();
     const keys = Array.from({ length: 200 }, (_, at) => `k${at}`);
     for (const key of keys) await cluster.run(member.kv.put(put(key, 'x'.repeat(20_000))));
@@ -130,7 +130,7 @@ describe('a watcher on a member', () => {
     expect(violations(history, watching, again)).toEqual([]);
   });
 
-  it('that stopped reading holds little, and then gets every event', async () => {
+  it('buffers a bounded amount while its client is paused, and then receives every event', async () => {
     const { cluster, member, history } = await single();
     const [slow, quick] = [new Watching(member.kv), new Watching(member.kv)];
     slow.create(everything());
@@ -153,8 +153,8 @@ describe('a watcher on a member', () => {
   }, 60_000);
 });
 
-describe('a disk that cannot be read', () => {
-  it('ends the streams that need it, and no others', async () => {
+describe('a disk read error', () => {
+  it('ends only the watch streams that are reading history', async () => {
     const { cluster, member } = await single();
     await putMany(cluster, member, 20);
     const again = await restart(cluster);
@@ -171,7 +171,7 @@ describe('a disk that cannot be read', () => {
 });
 
 describe('a compaction', () => {
-  it('ends a watcher whose next revision it takes, and tells until where', async () => {
+  it('cancels a watcher that starts before it, and reports the compact revision', async () => {
     const { cluster, member } = await single();
     await putMany(cluster, member, 20);
     await cluster.run(member.kv.compact(compact(15), true));
@@ -184,7 +184,7 @@ describe('a compaction', () => {
     expect(watching.revisions(1n)).toEqual([15, 16, 17, 18, 19, 20, 21]);
   });
 
-  it('leaves the delete at its own revision to a watcher that starts there, after a restart too', async () => {
+  it('keeps a delete event at the compact revision watchable, even after a restart', async () => {
     const { cluster, member } = await single();
     await cluster.run(member.kv.put(put('a', '1')));
     await cluster.run(member.kv.put(put('a', '2')));
@@ -201,7 +201,7 @@ describe('a compaction', () => {
     }
   });
 
-  it('that is carried out while a read of history waits for the disk leaves what is about to be read', async () => {
+  it("does not remove revisions that a watcher's pending disk read needs", async () => {
     const { cluster, member, history } = await single();
     await putMany(cluster, member, 40);
     const again = await restart(cluster);
@@ -220,7 +220,7 @@ describe('a compaction', () => {
     await cluster.until(() => again.node.machine.removedRevision === 35);
   });
 
-  it('in the middle of reading history takes nothing from what is being read', async () => {
+  it('causes no gap in the events of a watcher that is catching up', async () => {
     const { cluster, member, history } = await single();
     await putMany(cluster, member, 40);
     await cluster.run(member.kv.deleteRange(del('\0', '\0')));
@@ -244,7 +244,7 @@ describe('a compaction', () => {
   });
 });
 
-describe('a snapshot that becomes the state', () => {
+describe('installing a snapshot on a follower', () => {
   /** Sets up a follower with watchers that can catch up only by snapshot. `installs` counts its snapshots. */
   async function laggard(): Promise<{
     cluster: NodeCluster;
@@ -275,7 +275,7 @@ describe('a snapshot that becomes the state', () => {
     for (let round = 0; round < 10; round += 1) await putMany(cluster, leader, 10);
   }
 
-  it('lets every watcher go on from where it was, on the history of the new state', async () => {
+  it('resumes every watcher from its last revision', async () => {
     const { cluster, leader, behind, history, installs } = await laggard();
     const watching = new Watching(behind.kv);
     watching.create(everything());
@@ -297,7 +297,7 @@ describe('a snapshot that becomes the state', () => {
     expect(watching.revisions().length).toBe(122);
   });
 
-  it('ends those whose next revision is compacted in it', async () => {
+  it('cancels watchers whose next revision is compacted in the snapshot', async () => {
     const { cluster, leader, behind, installs } = await laggard();
     const watching = new Watching(behind.kv);
     watching.create(everything());
@@ -311,7 +311,7 @@ describe('a snapshot that becomes the state', () => {
     expect(watching.revisions()).toEqual([]);
   });
 
-  it('makes what was read of history around it worthless, where it is compacted further', async () => {
+  it('cancels a watcher whose pending history scan covers revisions that the snapshot has compacted', async () => {
     const { cluster, leader, behind, history, installs } = await laggard();
     await putMany(cluster, leader, 30);
     // This event survives the compaction, unlike the earlier ones.
@@ -338,7 +338,7 @@ describe('a snapshot that becomes the state', () => {
     expect(watching.revisions()).toEqual([]);
   });
 
-  it('takes away what a reading of history still looks for', async () => {
+  it('cancels a watcher whose pending read needs previous values that the snapshot has compacted', async () => {
     const { cluster, leader, behind, history, installs } = await laggard();
     await putMany(cluster, leader, 30);
     await cluster.quiet();
@@ -362,7 +362,7 @@ describe('a snapshot that becomes the state', () => {
     expect(violations(history, watching, again)).toEqual([]);
   });
 
-  it('is what those go on with who came while it was being loaded, though nothing else happens', async () => {
+  it('serves a watcher that was created during the installation, without waiting for a new write', async () => {
     const { cluster, leader, behind, history } = await laggard();
     await putMany(cluster, leader, 30);
     await cluster.quiet();
@@ -386,7 +386,7 @@ describe('a snapshot that becomes the state', () => {
     expect(violations(history, watching, again)).toEqual([]);
   });
 
-  it('does not disturb a reading of history that it overtakes', async () => {
+  it('delivers all history to a watcher that was created during the transfer', async () => {
     const { cluster, leader, behind, history, installs } = await laggard();
     await putMany(cluster, leader, 30);
     await cluster.quiet();
@@ -408,8 +408,8 @@ describe('a snapshot that becomes the state', () => {
   });
 });
 
-describe('random work on a member', () => {
-  it('is told right to readers of every speed, over restarts of the reading', async () => {
+describe('watches under random writes and compactions', () => {
+  it('deliver correct event sequences to both fast and paused clients', async () => {
     const random = seededRandom(11);
     const { cluster, member, history } = await single();
     const readers: Watching[] = [];

@@ -10,7 +10,7 @@ async function loaded(limits?: Parameters<typeof SmallHeap.start>[0]) {
   return { small, keys: await small.load(100) };
 }
 
-describe('catch-up from history', () => {
+describe("a watcher's catch-up from history", () => {
   it('loads only the previous values that a watcher receives', async () => {
     const { small, keys } = await loaded();
     const from = await small.deleteAll();
@@ -21,7 +21,7 @@ describe('catch-up from history', () => {
     expect(sum(small.loaded)).toBe(1);
   });
 
-  it('reserves the heap of a slice while it reads, and releases it', async () => {
+  it('reserves heap while it reads from disk, and releases it afterwards', async () => {
     const { small } = await loaded();
     const from = await small.deleteAll();
     new StallingClient(small).watch('data/', { from, prevKv: true, fragment: true });
@@ -37,7 +37,7 @@ describe('catch-up from history', () => {
     expect(small.heap.reservedBytes).toBe(0);
   });
 
-  it('gives watchers of single keys whole responses, although the revision is too large for all together', async () => {
+  it('sends unfragmented responses to single-key watchers, even if the whole revision is oversized', async () => {
     const { small, keys } = await loaded();
     const from = await small.deleteAll();
     const client = new StallingClient(small);
@@ -47,7 +47,7 @@ describe('catch-up from history', () => {
     expect(client.responses.filter(({ fragment }) => fragment)).toEqual([]);
   });
 
-  it('continues on a heap that is full', async () => {
+  it('makes progress in small reads when the heap is full', async () => {
     const { small, keys } = await loaded();
     const client = new StallingClient(small).watch('data/', { prevKv: true, fragment: true });
     small.heap.track(() => ({ heapBytes: HEAP_BYTES, deletableKeys: 0 }));
@@ -59,7 +59,7 @@ describe('catch-up from history', () => {
   });
 });
 
-describe.each(['live', 'past'])('a %s revision above the memory limit', (when) => {
+describe.each(['live', 'past'])('a watched %s revision whose events exceed the memory limit', (when) => {
   async function watched(fragment: boolean, { isReading = true, responseBytesMax = HEAP_BYTES / 2 } = {}) {
     const { small, keys } = await loaded({ responseBytesMax, streamBytesMax: 100_000 });
     const client = new StallingClient(small);
@@ -123,7 +123,7 @@ describe.each(['live', 'past'])('a %s revision above the memory limit', (when) =
   });
 });
 
-describe('large responses without fragments', () => {
+describe('large unfragmented watch responses', () => {
   /** Returns a member on which a client has left one response unread, and a second client waits for memory. */
   async function waiting() {
     const { small, keys } = await loaded({ unsentBytesMax: 500_000 });
@@ -138,7 +138,7 @@ describe('large responses without fragments', () => {
     return { small, keys, stalled, second };
   }
 
-  it('wait until another client has read its response', async () => {
+  it('wait for memory until another client has read its response', async () => {
     const { small, keys, stalled, second } = await waiting();
     stalled.resume();
     await small.settle();
@@ -165,7 +165,7 @@ describe('large responses without fragments', () => {
     expect(stalled.isReset).toBe(false);
   });
 
-  it('do not fill the heap with their first parts while they wait', async () => {
+  it('use bounded buffer memory while 20 of them are waiting', async () => {
     const { small, keys, stalled } = await waiting();
     const clients: StallingClient[] = [];
     for (let at = 0; at < 20; at += 1) {
@@ -188,7 +188,7 @@ describe('large responses without fragments', () => {
   });
 });
 
-describe('unread responses of all streams', () => {
+describe('unread watch responses', () => {
   it('do not delay the fragments of a large revision', async () => {
     const { small, keys } = await loaded({ unsentBytesMax: 100_000, smallBytesMax: 25_000 });
     const watch = () => new StallingClient(small).watch('data/', { prevKv: true, fragment: true });
@@ -200,7 +200,7 @@ describe('unread responses of all streams', () => {
     expect([reading.keys(), small.large.bytes]).toEqual([keys, 0]);
   });
 
-  it('stay within one limit, and do not delay small responses', async () => {
+  it('share one memory limit across streams, and do not delay small responses', async () => {
     const small = await SmallHeap.start({ unsentBytesMax: 1_000_000 });
     const stalled = Array.from({ length: 8 }, () => new StallingClient(small).watch('large'));
     const reading = [new StallingClient(small).watch('large'), new StallingClient(small).watch('small')];
@@ -216,7 +216,7 @@ describe('unread responses of all streams', () => {
   });
 });
 
-describe('the buffers of all streams', () => {
+describe('watch stream buffers', () => {
   /** Returns a member with 20 clients that stopped reading, each with 10 large changes of its own key. */
   async function stalled() {
     const small = await SmallHeap.start();
@@ -226,7 +226,7 @@ describe('the buffers of all streams', () => {
     return { small, clients };
   }
 
-  it('stay within one limit, count in the heap account, and lose no event', async () => {
+  it('share one memory limit, count against the heap budget, and lose no event', async () => {
     const { small, clients } = await stalled();
     const { hub } = small.feeder;
     expect(hub.load().bytes).toBeLessThan(hub.limits.bufferBytesMax);
@@ -277,8 +277,8 @@ describe('the buffers of all streams', () => {
   });
 });
 
-describe('the cache of recent events', () => {
-  it('counts in the heap account, up to its share of the heap', async () => {
+describe('the cache of recent watch events', () => {
+  it('counts against the heap budget, and uses at most 1/64 of the heap', async () => {
     const small = await SmallHeap.start();
     new StallingClient(small).watch('other');
     const before = small.heap.retainedBytes;

@@ -18,7 +18,7 @@ async function serve(options: ServedOptions): Promise<() => Promise<LookResponse
   return () => callOn(client, DiagnosisDefinition, look, {});
 }
 
-it('a member alone says that it leads, and who renews a lease', async () => {
+it('the Diagnosis service of a leader reports its role, request counts and lease renewals', async () => {
   const ask = await serve({});
   expect(await ask()).toMatchObject({
     ...{ name: 'm', version: '1.2.3', engine: 'memory', role: MemberRole.LEADER, leader: 1n, vote: 1n, warnings: [] },
@@ -38,7 +38,7 @@ it('a member alone says that it leads, and who renews a lease', async () => {
   expect(told).toMatchObject({ isLeader: true, renewals: [{ lease: 5n, caller: '10.0.0.1:1' }] });
 });
 
-it('a member without a leader says so at once, and what that did to requests', async () => {
+it('the Diagnosis service responds without a leader, and reports failed requests and elections', async () => {
   const ask = await serve({ voters: 3 });
   const client = member.connect();
   const put = PutRequest.fromPartial({ key: Buffer.from('k') });
@@ -65,7 +65,7 @@ it('a member without a leader says so at once, and what that did to requests', a
   expect(last.events[0]?.number).toBeGreaterThanOrEqual(told.events.at(-1)?.number ?? 0n);
 });
 
-it('a learner says that it is one', async () => {
+it('the Diagnosis service of a learner reports the learner role', async () => {
   const ask = await serve({ voters: 3, isLearner: true });
   expect(await ask()).toMatchObject({ role: MemberRole.LEARNER, leader: 0n });
 });

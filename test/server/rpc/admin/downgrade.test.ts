@@ -28,14 +28,14 @@ it.each([
   ['0.1.0+febb792a', 4],
   ['0.2', 5],
   ['v0.2.0', 5],
-])('accepts the target %s up to feature level %i', async (release, level) => {
+])('Maintenance.Downgrade accepts the target %s only up to data format (feature) level %i', async (release, level) => {
   useLevel(level);
   expect([await ask(release), await ask(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
   useLevel(level + 1);
   expect(await ask(release)).toBe('etcdserver: invalid downgrade target version');
 });
 
-it('lists the possible targets when it rejects an ambiguous version', () => {
+it('Maintenance.Downgrade lists the possible targets when it rejects an ambiguous version', () => {
   expect(() => checkDowngrade({ action: Action.VALIDATE, version: '0.1' }, 4)).toThrow(
     'possible targets: 0.1.0+febb792a, 0.2.0+66fa5c96',
   );
@@ -47,7 +47,10 @@ it.each([
   ['', Action.VALIDATE, 'etcdserver: wrong downgrade target version format'],
   ['0.1-rc', Action.ENABLE, 'etcdserver: wrong downgrade target version format'],
   ['', Action.CANCEL, 'etcdserver: no inflight downgrade job'],
-])('refuses the release %j, action %i, in the words of etcd', async (version, action, text) => {
-  useLevel(0);
-  expect(await ask(version, action)).toBe(text);
-});
+])(
+  "Maintenance.Downgrade rejects version %j with action %i, using etcd's error message",
+  async (version, action, text) => {
+    useLevel(0);
+    expect(await ask(version, action)).toBe(text);
+  },
+);

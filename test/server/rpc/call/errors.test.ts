@@ -111,19 +111,19 @@ const promised: Readonly<Record<ErrorCode, readonly [code: number, text: string]
 
 const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(promised, code);
 
-describe('the table of errors', () => {
-  it('has a row for every code, and no other', () => {
+describe('the mapping of errors to gRPC statuses', () => {
+  it('covers exactly the known error codes', () => {
     expect(Object.keys(wireErrors).sort()).toEqual(Object.keys(promised).sort());
   });
 
-  it.each(Object.keys(promised).filter(isErrorCode))('%s', (code) => {
+  it.each(Object.keys(promised).filter(isErrorCode))('keeps the released status code and message of %s', (code) => {
     const [number, text] = promised[code];
     const wire = wireStatusOf(new QuorateError(code));
     expect(wire).toMatchObject({ code: number, details: text, isUnexpected: false });
     expect(errorTrailers(wire)).toEqual({ [codeTrailer]: code });
   });
 
-  it('puts what was wrong into a text of ours, and never into one of etcd', () => {
+  it("appends details to Quorate's own messages, but leaves etcd's messages unchanged", () => {
     const ours = wireStatusOf(new QuorateError('RESPONSE_TOO_LARGE', '9 bytes, at most 8'));
     expect(ours.details).toBe('quorate: response is too large: 9 bytes, at most 8');
     const etcds = wireStatusOf(new QuorateError('TOO_MANY_OPS', '129 in one list, at most 128'));
@@ -136,40 +136,43 @@ describe('the table of errors', () => {
     ['LEASE_EXISTS', 'lease -1', 'lease ffffffffffffffff'],
     ['TOO_MANY_GRANTS', '1000 on lease 26 already', '1000 on lease 000000000000001a already'],
     ['INVALID_GRANT', 'a name "lease 26"', 'a name "lease 26"'],
-  ])('%s names a lease as etcdctl does', (code, detail, told) => {
+  ])('formats lease IDs in a %s detail in hex, like etcdctl, but not inside quoted names', (code, detail, told) => {
     const error = new QuorateError(code, detail);
     expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(told);
     expect(failureOf(error, true).detail).toBe(told);
   });
 
-  it('carries any detail safely in a trailer', () => {
+  it('percent-encodes the detail trailer', () => {
     const wire = wireStatusOf(new QuorateError('EMPTY_KEY', 'line\nbreak \u00ff % "'));
     expect(decodeURIComponent(String(errorTrailers(wire)[detailTrailer]))).toBe('line\nbreak \u00ff % "');
   });
 });
 
-describe('what is no QuorateError', () => {
-  it('a broken invariant is never turned into an answer', () => {
+describe('the gRPC status of other exceptions', () => {
+  it('an InvariantError is rethrown instead of being sent to the client', () => {
     const broken = new InvariantError('applied <= commit', { applied: 2, commit: 1 });
     expect(() => wireStatusOf(broken)).toThrow(broken);
   });
 
-  it('a malformed message says so', () => {
+  it('a malformed message becomes INTERNAL with an unmarshalling error', () => {
     const wire = wireStatusOf(new MalformedMessage('unexpected EOF'));
     expect(wire).toMatchObject({ code: 13, details: 'grpc: error unmarshalling request: unexpected EOF' });
     expect(wire.isUnexpected).toBe(false);
   });
 
-  it.each([new TypeError('secret internals'), 'a string', undefined, null])('%s is an internal error', (thrown) => {
-    expect(wireStatusOf(thrown)).toMatchObject({
-      code: status.INTERNAL,
-      details: 'quorate: internal error',
-      isUnexpected: true,
-    });
-  });
+  it.each([new TypeError('secret internals'), 'a string', undefined, null])(
+    '%s becomes INTERNAL without exposing details',
+    (thrown) => {
+      expect(wireStatusOf(thrown)).toMatchObject({
+        code: status.INTERNAL,
+        details: 'quorate: internal error',
+        isUnexpected: true,
+      });
+    },
+  );
 });
 
-it('a detail that quotes a lot of what came in is cut: a long trailer would cost the connection', () => {
+it('a long error detail is truncated, because an oversized trailer would close the connection', () => {
   const wire = wireStatusOf(new QuorateError('INVALID_GRANT', `x${'🔒'.repeat(100_000)}`));
   const { details } = wire;
   const trailer = String(errorTrailers(wire)[detailTrailer]);

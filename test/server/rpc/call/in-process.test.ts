@@ -40,8 +40,8 @@ class Setup {
   }
 }
 
-describe('a unary call', () => {
-  it('is answered, once, and never before it has returned', async () => {
+describe('an in-process unary call', () => {
+  it('completes exactly once, and asynchronously', async () => {
     const setup = new Setup();
     setup.unary('/a/Unary', { hasleader: 'true' });
     await setup.clock.settle();
@@ -54,7 +54,7 @@ describe('a unary call', () => {
     expect(setup.ends).toEqual(['OK yes']);
   });
 
-  it('is refused with what a client of the network would be told', async () => {
+  it('fails with the same status and details as a network call', async () => {
     const setup = new Setup();
     setup.unary();
     await setup.clock.settle();
@@ -67,7 +67,7 @@ describe('a unary call', () => {
     ]);
   });
 
-  it('that is given up closes, and its answer goes nowhere', async () => {
+  it('notifies the handler of a cancellation, and discards a late response', async () => {
     const setup = new Setup();
     const cancel = setup.unary();
     await setup.clock.settle();
@@ -83,7 +83,7 @@ describe('a unary call', () => {
     expect(setup.ends).toEqual(['CANCELLED the client canceled the call']);
   });
 
-  it('comes too late once the member stops', async () => {
+  it('fails with UNAVAILABLE during shutdown, as does a new stream', async () => {
     const setup = new Setup();
     setup.door.drain();
     setup.unary();
@@ -93,8 +93,8 @@ describe('a unary call', () => {
   });
 });
 
-describe('a stream', () => {
-  it('carries messages both ways, those of a bundle one by one', async () => {
+describe('an in-process stream', () => {
+  it('carries messages in both directions, and delivers a batch as separate messages', async () => {
     const setup = new Setup();
     const stream = setup.stream();
     let isTaken = false;
@@ -113,7 +113,7 @@ describe('a stream', () => {
     expect(setup.ends).toEqual(['message one', 'message two', 'message three']);
   });
 
-  it('ends when the member ends it, or refuses it', async () => {
+  it("ends with the handler's status, or UNIMPLEMENTED for an unknown method", async () => {
     const setup = new Setup();
     setup.stream();
     setup.stream();
@@ -126,7 +126,7 @@ describe('a stream', () => {
     expect(setup.heard).toEqual(['closed', 'closed']);
   });
 
-  it('that is given up closes for the member too', async () => {
+  it('closes on the server when the client cancels', async () => {
     const setup = new Setup();
     const stream = setup.stream();
     await setup.clock.settle();
@@ -138,7 +138,7 @@ describe('a stream', () => {
     expect(setup.ends).toEqual(['CANCELLED the client canceled the call']);
   });
 
-  it('holds the member up while its client reads nothing', async () => {
+  it('applies backpressure to the server while the client is paused', async () => {
     const setup = new Setup();
     const stream = setup.stream();
     await setup.clock.settle();
@@ -153,7 +153,7 @@ describe('a stream', () => {
     expect(setup.ends.length).toBe(written + 1);
   });
 
-  it('holds the client up while the member reads nothing', async () => {
+  it('applies backpressure to the client while the server is paused', async () => {
     const setup = new Setup();
     const stream = setup.stream();
     await setup.clock.settle();
@@ -168,7 +168,7 @@ describe('a stream', () => {
     expect(taken).toBe(100);
   });
 
-  it('is cut when the member is gone', async () => {
+  it('ends with UNAVAILABLE when the server closes', async () => {
     const setup = new Setup();
     setup.stream();
     await setup.clock.settle();

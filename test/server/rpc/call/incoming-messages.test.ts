@@ -19,7 +19,7 @@ async function textsOf(messages: IncomingMessages): Promise<readonly string[]> {
   return texts;
 }
 
-it('gives all messages in order, those before anybody asked and those after', async () => {
+it('IncomingMessages yields messages in order, including those received before iteration began', async () => {
   const messages = new IncomingMessages(new FakeStream());
   messages.message(bytes('a'));
   const texts = textsOf(messages);
@@ -30,7 +30,7 @@ it('gives all messages in order, those before anybody asked and those after', as
   expect(await texts).toEqual(['a', 'b', 'c']);
 });
 
-it('reads no more than a few that nobody takes', async () => {
+it('IncomingMessages pauses the stream at four buffered messages, and resumes when they are consumed', async () => {
   const stream = new FakeStream();
   const messages = new IncomingMessages(stream);
   let sent = 0;
@@ -45,7 +45,7 @@ it('reads no more than a few that nobody takes', async () => {
   expect(stream.isPaused).toBe(false);
 });
 
-it('fails when the caller goes away before it has said that this was all', async () => {
+it('IncomingMessages throws if the client disconnects without a half-close', async () => {
   const messages = new IncomingMessages(new FakeStream());
   messages.message(bytes('a'));
   const texts = textsOf(messages);

@@ -19,24 +19,24 @@ async function waited(open: (ms: number) => number, backlog: (ms: number) => num
 const many = (): number => MANY;
 const fewAfter = (end: number) => (ms: number) => (ms < end ? MANY : 64);
 
-it('a caller who sends much waits until few of its calls are open, however many others have', async () => {
+it('ReadThrottle pauses a connection until at most 64 of its own calls are open', async () => {
   expect(await waited(fewAfter(40), many)).toBe(40);
   expect(await waited(fewAfter(0), many)).toBe(0);
 });
 
-it('calls that wait for something else than the cluster do not count', async () => {
+it('ReadThrottle resumes a connection with many open calls once the Raft backlog is small', async () => {
   expect(await waited(many, fewAfter(5))).toBe(5);
 });
 
-it('a member that has nothing to do reads on soon: where the cluster decides nothing, requests must be refused in time', async () => {
+it('ReadThrottle resumes a connection after 10 ms if the event loop is idle', async () => {
   expect(await waited(many, many, true)).toBe(10);
 });
 
-it('a member that is never idle reads on in the end', async () => {
+it('ReadThrottle resumes a connection after at most 250 ms if the event loop stays busy', async () => {
   expect(await waited(many, many)).toBe(250);
 });
 
-it('by default the wait ends on the idle time of the event loop, before the timeout', async () => {
+it("ReadThrottle uses the event loop's real idle time by default", async () => {
   let polls = 0;
   // Each poll leaves the event loop idle for up to 5 ms and advances the clock by 1 ms, so the timeout takes 250 polls.
   const setTimer: Clock['setTimer'] = (callback) => {

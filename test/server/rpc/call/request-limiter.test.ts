@@ -11,8 +11,8 @@ function codeOf(act: () => void): string | undefined {
   return undefined;
 }
 
-describe('the gate', () => {
-  it('refuses one request more than its limit, and lets one in when one has left', () => {
+describe('RequestLimiter', () => {
+  it('rejects a request beyond the in-flight limit until another one finishes', () => {
     const limiter = new RequestLimiter();
     for (let n = 0; n < requestsInFlightMax; n += 1) limiter.enter(0);
     expect(codeOf(() => limiter.enter(0))).toBe('TOO_MANY_REQUESTS');
@@ -20,7 +20,7 @@ describe('the gate', () => {
     expect(codeOf(() => limiter.enter(0))).toBeUndefined();
   });
 
-  it('refuses one byte more than its limit, of requests and unsent answers together', () => {
+  it('applies one byte limit to requests and unsent responses together', () => {
     const limiter = new RequestLimiter();
     limiter.enter(1000);
     limiter.hold(bytesHeldMax - 1000);
@@ -31,7 +31,7 @@ describe('the gate', () => {
     expect(limiter.bytesHeld).toBe(bytesHeldMax);
   });
 
-  it('that is closed refuses everything and waits for what entered before', async () => {
+  it('rejects new requests after close(), and waits for those in flight', async () => {
     const limiter = new RequestLimiter();
     limiter.enter(1);
     limiter.enter(1);
@@ -48,7 +48,7 @@ describe('the gate', () => {
     expect(isIdle).toBe(true);
   });
 
-  it('that is empty closes at once, and twice', async () => {
+  it('closes immediately when idle, and can be closed twice', async () => {
     const limiter = new RequestLimiter();
     await limiter.close();
     await limiter.close();

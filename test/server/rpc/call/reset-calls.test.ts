@@ -54,41 +54,47 @@ async function takeBack(port: number, code: number, path: string, said = NOTHING
 
 const { NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL } = constants;
 
-describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])('with code %i', (code) => {
-  let fixture: TestServer;
-  beforeAll(async () => {
-    fixture = await TestServer.open();
-  });
-  afterAll(() => fixture.close());
-
-  it.each([
-    ['a plain call', '/etcdserverpb.KV/Range', NOTHING],
-    ['a plain call that is too large', '/etcdserverpb.KV/Range', Buffer.of(0, 255, 255, 255, 255)],
-    ['a session', '/quorate.v1.Session/Exchange', NOTHING],
-    ['a watch', '/etcdserverpb.Watch/Watch', NOTHING],
-    ['a method that nobody has', '/etcdserverpb.KV/Nonsense', NOTHING],
-  ])('%s', async (_, path, said) => {
-    await takeBack(fixture.server.addresses[0]?.port ?? 0, code, path, said);
-    await fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from('k') }));
-  });
-
-  it.each(['application/grpc', 'text/plain'])('a call of somebody who is not let in, in %s', async (type) => {
-    const server = createServer((socket) => {
-      socket.once('data', (bytes) => {
-        socket.pause();
-        socket.unshift(bytes);
-        rejectConnection(socket, bytes, 'not you', systemClock);
-      });
+describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
+  'an immediate RST_STREAM with code %i',
+  (code) => {
+    let fixture: TestServer;
+    beforeAll(async () => {
+      fixture = await TestServer.open();
     });
-    await once(server.listen(0, '127.0.0.1'), 'listening');
-    const address = server.address();
-    await takeBack(typeof address === 'object' ? (address?.port ?? 0) : 0, code, '/a/b', NOTHING, type);
-    server.close();
-    expect(server.listening).toBe(false);
-  });
-});
+    afterAll(() => fixture.close());
 
-it('a lock goes to the next caller', async () => {
+    it.each([
+      ['a unary call', '/etcdserverpb.KV/Range', NOTHING],
+      ['an oversized unary call', '/etcdserverpb.KV/Range', Buffer.of(0, 255, 255, 255, 255)],
+      ['a session', '/quorate.v1.Session/Exchange', NOTHING],
+      ['a watch', '/etcdserverpb.Watch/Watch', NOTHING],
+      ['an unknown method', '/etcdserverpb.KV/Nonsense', NOTHING],
+    ])('on %s leaves the server working', async (_, path, said) => {
+      await takeBack(fixture.server.addresses[0]?.port ?? 0, code, path, said);
+      await fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from('k') }));
+    });
+
+    it.each(['application/grpc', 'text/plain'])(
+      "on a rejected connection's %s request causes no uncaught exception",
+      async (type) => {
+        const server = createServer((socket) => {
+          socket.once('data', (bytes) => {
+            socket.pause();
+            socket.unshift(bytes);
+            rejectConnection(socket, bytes, 'not you', systemClock);
+          });
+        });
+        await once(server.listen(0, '127.0.0.1'), 'listening');
+        const address = server.address();
+        await takeBack(typeof address === 'object' ? (address?.port ?? 0) : 0, code, '/a/b', NOTHING, type);
+        server.close();
+        expect(server.listening).toBe(false);
+      },
+    );
+  },
+);
+
+it('a Lock call that is reset immediately does not block the next client', async () => {
   const member = await serveMember();
   const client = member.connect();
   const { leaseGrant } = LeaseDefinition.methods;

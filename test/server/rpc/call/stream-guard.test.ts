@@ -23,8 +23,8 @@ function start() {
   return { member, longCalls, told, subscribe };
 }
 
-describe('a stream', () => {
-  it('is ended when the member stops, and at once when it has stopped', () => {
+describe('StreamGuard', () => {
+  it('ends open and new streams with STOPPED at shutdown', () => {
     const { longCalls, told, subscribe } = start();
     subscribe();
     longCalls.stop();
@@ -33,7 +33,7 @@ describe('a stream', () => {
     expect(told).toEqual(['STOPPED', 'STOPPED']);
   });
 
-  it('is refused by a learner', () => {
+  it('rejects a stream on a learner', () => {
     const { member, longCalls, told, subscribe } = start();
     member.isLearner = true;
     subscribe(needsLeader);
@@ -41,7 +41,7 @@ describe('a stream', () => {
     expect(told).toEqual(['NOT_ON_LEARNER']);
   });
 
-  it('that is over is not told of anything', async () => {
+  it('does not notify a stream that has unsubscribed', async () => {
     const { member, longCalls, told, subscribe } = start();
     subscribe(needsLeader)();
     member.setReady(false);
@@ -50,7 +50,7 @@ describe('a stream', () => {
     expect(told).toEqual([]);
   });
 
-  it('is told one reason, the first', async () => {
+  it('ends a stream only once if a leader loss is followed by a shutdown', async () => {
     const { member, longCalls, told, subscribe } = start();
     subscribe(needsLeader);
     member.setReady(false);

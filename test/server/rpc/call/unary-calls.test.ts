@@ -55,8 +55,8 @@ function call(request: Buffer): Promise<Buffer> {
   });
 }
 
-describe('what a call makes this member hold', () => {
-  it('is its request until it is answered', async () => {
+describe('memory accounting of a unary call', () => {
+  it('counts the request until the response is sent', async () => {
     const pending = createDeferred<Buffer>();
     answer = () => pending.promise;
     const key = Buffer.concat([Buffer.from([0x0a, 0x64]), Buffer.alloc(100, 0x6b)]);
@@ -67,7 +67,7 @@ describe('what a call makes this member hold', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('is a large answer until its stream is closed', async () => {
+  it('counts a response of 16 KiB or more until its stream closes', async () => {
     const held: number[] = [];
     const hold = limiter.hold.bind(limiter);
     limiter.hold = (bytes) => {
@@ -82,7 +82,7 @@ describe('what a call makes this member hold', () => {
     await expect.poll(() => limiter.bytesHeld).toBe(0);
   });
 
-  it('is room for an answer before that is made, which is refused where there is none', async () => {
+  it('reserves memory before building a response, or fails with RESOURCE_EXHAUSTED', async () => {
     const held: number[] = [];
     answer = (context) => {
       context.reserve(bytesHeldMax - 1_000);
@@ -98,7 +98,7 @@ describe('what a call makes this member hold', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('is room for an answer until that is made, also when the caller has gone', async () => {
+  it('keeps the reservation until the response is built, even if the client disconnects', async () => {
     const pending = createDeferred<Buffer>();
     answer = (context) => {
       context.reserve(1_000_000);
@@ -115,7 +115,7 @@ describe('what a call makes this member hold', () => {
     await expect.poll(() => limiter.bytesHeld).toBe(0);
   });
 
-  it('is nothing when it fails', async () => {
+  it('releases all memory when the call fails', async () => {
     answer = () => Promise.reject(new Error('no'));
     await expect(call(Buffer.from([0x0a, 0x01, 0x6b]))).rejects.toThrow('quorate: internal error');
     await expect(call(Buffer.from([0x0a, 0x05]))).rejects.toThrow('unexpected EOF');
@@ -132,7 +132,7 @@ const abandonable = {
   fail: () => undefined,
 };
 
-it('a member that stops waits until a large answer was sent', async () => {
+it('shutdown waits until a large unary response has been sent', async () => {
   const closed: (() => void)[] = [];
   const answered = createDeferred<Buffer>();
   answer = () => Promise.resolve(Buffer.alloc(1024 * 1024));

@@ -28,14 +28,14 @@ function dialled(port: number | undefined): ClientHttp2Session {
   return session;
 }
 
-describe('the windows for what comes are wide', () => {
-  it('where a member serves clients', async () => {
+describe('the HTTP/2 receive window', () => {
+  it('is 2 MiB on the client port', async () => {
     const member: ServedMember = await serveMember();
     ends.push(() => member.close());
     await expectWindows(dialled(member.port), 2 * MEBIBYTE);
   });
 
-  it('where a member serves other members', async () => {
+  it('is 8 MiB on the peer port', async () => {
     const identity = { memberId: 1n, clusterId: 7n };
     const parts = {
       identity,
@@ -50,7 +50,7 @@ describe('the windows for what comes are wide', () => {
     await expectWindows(dialled(transport.listening[0]?.port), 8 * MEBIBYTE);
   });
 
-  it('at a client of the SDK', async () => {
+  it('is 2 MiB in the SDK', async () => {
     const server = createServer().listen(0, '127.0.0.1');
     ends.push(() => server.close());
     await once(server, 'listening');

@@ -51,8 +51,8 @@ async function untilWaiting(count: number): Promise<void> {
   while ((await queueOf()).waiting.length < count) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-describe('Acquire', () => {
-  it('answers with a token, and waits where somebody else holds', async () => {
+describe('Coordination.Acquire', () => {
+  it('returns a fencing token, and blocks while another client holds the lock', async () => {
     expect(await gets('a', 1n)).toMatchObject({ place: 1n, token: 1n, slots: [] });
     const second = gets('b', 2n);
     await untilWaiting(1);
@@ -61,13 +61,13 @@ describe('Acquire', () => {
     expect(await gets('b', 2n)).toMatchObject({ place: 2n, token: 2n });
   });
 
-  it('takes no place where it does not want to wait', async () => {
+  it('does not join the queue with noWait', async () => {
     await gets('a', 1n);
     expect(await gets('b', 2n, { noWait: true })).toMatchObject({ place: 0n, token: 0n });
     expect((await queueOf()).waiting).toEqual([]);
   });
 
-  it('keeps the place of a caller that has gone, until it gives the attempt up', async () => {
+  it('keeps a timed-out caller in the queue until it calls Release', async () => {
     await gets('a', 1n);
     expect(await refusalOf(call(acquire, wish('b', 2n), 300))).toMatchObject({ code: 4 });
     await untilWaiting(1);
@@ -83,7 +83,7 @@ describe('Acquire', () => {
     expect(await second).toMatchObject({ code: 5, text: expect.stringContaining('quorate: no such grant') });
   });
 
-  it('shares a capacity, part by part', async () => {
+  it('assigns semaphore slots by weight, and rejects a different capacity', async () => {
     const shared = { mode: GrantMode.SHARED, capacity: 3 };
     expect(await gets('a', 1n, { ...shared, weight: 2 })).toMatchObject({ slots: [0, 1] });
     expect(await gets('b', 2n, shared)).toMatchObject({ slots: [2] });
@@ -92,7 +92,7 @@ describe('Acquire', () => {
     expect(await refusalOf(gets('d', 3n, { ...shared, capacity: 4 }))).toMatchObject({ code: 3 });
   });
 
-  it('takes several names in any order, all or none', async () => {
+  it('acquires several locks atomically, with their names in any order', async () => {
     const names = [Buffer.from('y'), Buffer.from('n')];
     await gets('a', 1n);
     expect(await gets('b', 2n, { names, noWait: true })).toMatchObject({ token: 0n });
@@ -102,43 +102,43 @@ describe('Acquire', () => {
   });
 
   it.each([
-    ['no attempt', { attempt: '' }, 'no attempt id'],
-    ['a long attempt', { attempt: 'x'.repeat(65) }, 'of 65 bytes, at most 64'],
+    ['no attempt ID', { attempt: '' }, 'no attempt id'],
+    ['an oversized attempt ID', { attempt: 'x'.repeat(65) }, 'of 65 bytes, at most 64'],
     ['no name', { names: [] }, 'no name'],
     ['an empty name', { names: [Buffer.alloc(0)] }, 'an empty name'],
     ['a long name', { names: [Buffer.alloc(1025)] }, 'of 1025 bytes, at most 1024'],
-    ['a name twice', { names: [Buffer.from('n'), Buffer.from('n')] }, 'names that do not rise'],
+    ['a duplicate name', { names: [Buffer.from('n'), Buffer.from('n')] }, 'names that do not rise'],
     [
       '17 names',
       { names: Array.from({ length: 17 }, (_, place) => Buffer.from(`${place}`)) },
       'quorate: invalid grant',
     ],
-    ['a mode that is none', { mode: 7 as GrantMode }, 'mode 7'],
-    ['an exclusive weight', { weight: 2 }, 'a weight of 2, from 1 to 1'],
-    ['more weight than there is', { mode: GrantMode.SHARED, capacity: 2, weight: 3 }, 'a weight of 3, from 1 to 2'],
+    ['an unknown mode', { mode: 7 as GrantMode }, 'mode 7'],
+    ['a weight on an exclusive lock', { weight: 2 }, 'a weight of 2, from 1 to 1'],
+    ['a weight above the capacity', { mode: GrantMode.SHARED, capacity: 2, weight: 3 }, 'a weight of 3, from 1 to 2'],
     ['too much capacity', { mode: GrantMode.SHARED, capacity: 1025 }, 'a capacity of 1025, from 0 to 1024'],
     ['a priority too high', { priority: 1_000_001 }, 'a priority of 1000001, from -1000000 to 1000000'],
     ['a lock-delay too long', { lockDelayMs: 3_600_001 }, 'of 3600001, from 0 to 3600000'],
     ['too many tokens', { tokens: 257 }, 'a number of tokens of 257, from 1 to 256'],
-    ['several tokens to share', { mode: GrantMode.SHARED, tokens: 2 }, 'a number of tokens of 2, from 1 to 1'],
+    ['several tokens for a shared lock', { mode: GrantMode.SHARED, tokens: 2 }, 'a number of tokens of 2, from 1 to 1'],
     ['long metadata', { metadata: Buffer.alloc(4097) }, 'metadata of 4097 bytes, at most 4096'],
     ['a long value', { value: Buffer.alloc(4097) }, 'a value of 4097 bytes, at most 4096'],
     ['a long owner', { owner: 'o'.repeat(129) }, 'an owner of 129 bytes, at most 128'],
-    ['a lease that is not', { lease: 9n }, 'etcdserver: requested lease not found'],
-  ])('with %s is refused', async (_, rest, text) => {
+    ['an unknown lease', { lease: 9n }, 'etcdserver: requested lease not found'],
+  ])('rejects a request with %s', async (_, rest, text) => {
     expect(await refusalOf(gets('a', 1n, rest))).toMatchObject({ text: expect.stringContaining(text) });
     expect((await queueOf()).granted).toEqual([]);
   });
 
-  it('of an owner that holds the name is refused at once', async () => {
+  it('fails immediately if the same owner already holds the lock', async () => {
     await gets('a', 1n, { owner: 'me' });
     const refused = { code: 9, text: expect.stringContaining('owner me waits for it or holds it') };
     expect(await refusalOf(gets('b', 2n, { owner: 'me' }))).toMatchObject(refused);
   });
 });
 
-describe('a holder', () => {
-  it('proclaims, hands over, and is proclaimed no more', async () => {
+describe('a lock holder in the Coordination service', () => {
+  it('can publish a value with Proclaim until it hands the lock to a chosen waiter', async () => {
     const { token } = await gets('a', 1n, { value: Buffer.from('one') });
     const others = [gets('b', 2n), untilWaiting(1).then(() => gets('c', 3n))] as const;
     await untilWaiting(2);
@@ -151,7 +151,7 @@ describe('a holder', () => {
     expect(await others[0]).toMatchObject({ token: 3n });
   });
 
-  it('is sent away by an operator, and by no old token', async () => {
+  it('is evicted by Force only with its current fencing token', async () => {
     await gets('a', 1n);
     const name = Buffer.from('n');
     expect(await refusalOf(call(force, { name, token: 9n, reason: '' }))).toMatchObject({ code: 5 });
@@ -161,7 +161,7 @@ describe('a holder', () => {
   });
 });
 
-describe('Describe', () => {
+describe('Coordination.Describe', () => {
   it('refuses a listing above the response size limit, and serves a page of it', async () => {
     const [metadata, value] = [Buffer.alloc(4_096), Buffer.alloc(4_096)];
     // The listing repeats each holder and waiter, with all its names, for each of its 16 locks.
@@ -179,7 +179,7 @@ describe('Describe', () => {
     expect((await call(describeNames, GrantDescribeRequest.fromPartial({ limit: 1 }))).more).toBe(true);
   });
 
-  it('tells names in order, as many as wanted, and who waits for whom', async () => {
+  it('lists locks in name order up to the limit, with waiter-holder pairs', async () => {
     for (const [place, name] of ['x', 'y', 'z'].entries())
       await gets(`${place}`, 1n, { names: [Buffer.from(name)], owner: name });
     void gets('w', 2n, { names: [Buffer.from('y')], owner: 'me' }).catch(() => undefined);
@@ -196,13 +196,13 @@ describe('Describe', () => {
   });
 });
 
-describe('Describe, in another order', () => {
+describe('Coordination.Describe with a sort order', () => {
   const ranked = async (fields: Partial<GrantDescribeRequest>) => {
     const { queues, more, next } = await call(describeNames, GrantDescribeRequest.fromPartial(fields));
     return { names: queues.map(({ name }) => name.toString()), more, next };
   };
 
-  it('tells what most wait for, page by page', async () => {
+  it('lists the locks with the most waiters first, in pages', async () => {
     const waiters = { a: 0, b: 1, c: 3, d: 1, e: 2 };
     for (const [name, count] of Object.entries(waiters)) {
       const names = [Buffer.from(name)];
@@ -221,7 +221,7 @@ describe('Describe, in another order', () => {
     expect(some.names).toEqual(['c', 'b']);
   });
 
-  it('refuses orders and pages that there are not', async () => {
+  it('rejects an unknown order and an invalid page token', async () => {
     const refusal = { code: 3, quorateCode: 'INVALID_GRANT' };
     expect(await refusalOf(ranked({ order: 7 as GrantOrder }))).toMatchObject({ ...refusal, detail: 'order 7' });
     const after = Buffer.from('what?');
@@ -229,8 +229,8 @@ describe('Describe, in another order', () => {
   });
 });
 
-describe('Observe', () => {
-  it('tells the state now and after each change', async () => {
+describe('Coordination.Observe', () => {
+  it('streams the state of a lock after each change', async () => {
     const bytes = encodeMessage(GrantObserveRequest, { name: Buffer.from('n'), change: 0n });
     const path = `/${CoordinationDefinition.fullName}/${observe.name}`;
     const stream = client.makeBidiStreamRequest(path, passBytes, passBytes, new Metadata());
@@ -253,8 +253,8 @@ describe('Observe', () => {
   });
 });
 
-describe('through a session', () => {
-  it('an acquire is answered at once, sent again finds itself, and is awaited', async () => {
+describe('lock requests on a session stream', () => {
+  it('an acquire returns at once and is idempotent, and a separate request waits for the lock', async () => {
     const session = new GrpcClient(client);
     session.open();
     await session.until(({ welcome }) => welcome !== undefined);
@@ -292,7 +292,7 @@ describe('through a session', () => {
   it.each([
     { role: 'holder', attempt: 'a', untilLost: true },
     { role: 'waiter', attempt: 'b', untilLost: false },
-  ])('ends the stream of a $role at shutdown, without waiting for its long poll', async ({ attempt, untilLost }) => {
+  ])('shutdown ends the stream of a $role without waiting for its long poll', async ({ attempt, untilLost }) => {
     const session = new GrpcClient(client);
     session.open();
     await session.until(({ welcome }) => welcome !== undefined);

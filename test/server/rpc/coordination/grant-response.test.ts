@@ -31,8 +31,8 @@ const waitsOf = (...queues: readonly QueueReply[]) => {
   return { count: waits.length, moreWaits, first: waits[0] };
 };
 
-describe('who waits for whom', () => {
-  it('is told for each pair', () => {
+describe('the wait-for graph in a Coordination.Describe response', () => {
+  it('has an edge for each waiter and holder of a lock', () => {
     const first = {
       name: Buffer.from('n'),
       attempt: 'waiter0',
@@ -43,7 +43,7 @@ describe('who waits for whom', () => {
     expect(waitsOf(queue(2, 3), queue(1, 1))).toEqual({ count: 7, moreWaits: false, first });
   });
 
-  it('ends at a limit, and says so', () => {
+  it('is truncated at 10,000 edges, and then sets moreWaits', () => {
     expect(waitsOf(queue(100, 100))).toMatchObject({ count: 10_000, moreWaits: false });
     expect(waitsOf(queue(100, 100), queue(1, 1))).toMatchObject({ count: 10_000, moreWaits: true });
   });

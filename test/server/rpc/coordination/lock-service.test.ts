@@ -46,8 +46,8 @@ async function until(condition: () => Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-describe('Lock', () => {
-  it('answers the key and the revision of the place, and waits until the one before is given back', async () => {
+describe("etcd's Lock service", () => {
+  it("returns the lock's key and revision, and blocks until the previous holder unlocks", async () => {
     await grant(171n);
     await grant(2n);
     const first = await lockOf('lk', 171n);
@@ -60,7 +60,7 @@ describe('Lock', () => {
     expect((await second).header?.revision).toBe(4n);
   });
 
-  it('grants a lease of its own where none is named, and takes it back when the wait is given up', async () => {
+  it('creates a lease if the request has none, and revokes it if the wait times out', async () => {
     const first = await lockOf('', 0n);
     const [, id = ''] = first.key.toString().split('/');
     const { TTL } = await call(LeaseDefinition, LeaseDefinition.methods.leaseTimeToLive, {
@@ -74,7 +74,7 @@ describe('Lock', () => {
     await until(async () => (await all()).leases.length === 1);
   });
 
-  it('refuses with the status and the texts of etcd', async () => {
+  it("fails with etcd's status codes and messages", async () => {
     expect(await refusalOf(lockOf('lk', 99n))).toMatchObject({
       code: 2,
       text: 'etcdserver: requested lease not found',
@@ -106,12 +106,12 @@ describe('Lock', () => {
   });
 });
 
-describe('Election', () => {
+describe("etcd's Election service", () => {
   const name = Buffer.from('e');
   const run = (lease: bigint, value: string) =>
     call(ElectionDefinition, campaign, { name, lease, value: Buffer.from(value) });
 
-  it('is campaigned, proclaimed, observed and resigned', async () => {
+  it('supports Campaign, Proclaim, Leader, Observe and Resign', async () => {
     await grant(1n);
     await grant(2n);
     const seen: string[] = [];
@@ -147,7 +147,7 @@ describe('Election', () => {
     await until(() => Promise.resolve(member.kv.watchers === 0));
   });
 
-  it('goes on under a lease of its own where the proof of leadership names none, not for ever', async () => {
+  it('Proclaim attaches a new expiring lease if the leader key names none', async () => {
     await grant(1n);
     const { leader: proof } = await run(1n, 'a');
     if (proof === undefined) throw new Error('no proof');
@@ -163,7 +163,7 @@ describe('Election', () => {
     expect(Number(left.TTL)).toBeGreaterThan(50);
   });
 
-  it('refuses with the status and the texts of etcd', async () => {
+  it("fails with etcd's status codes and messages", async () => {
     const huge = 'x'.repeat(1_572_864);
     expect(await refusalOf(run(1n, huge))).toMatchObject({ code: 2, text: 'etcdserver: request is too large' });
     const proofOfNothing = { name, key: Buffer.from('e/1'), rev: 1n, lease: 1n };
@@ -189,8 +189,8 @@ describe('Election', () => {
   });
 });
 
-describe('an observer', () => {
-  it('that requires a leader is refused where there is none, and another one waits for it', async () => {
+describe('Election.Observe without a Raft leader', () => {
+  it('fails with hasleader=true, and otherwise keeps waiting', async () => {
     const alone = await serveMember({ voters: 3 });
     const connection = alone.connect();
     const path = `/${ElectionDefinition.fullName}/${observe.name}`;

@@ -11,8 +11,8 @@ import {
 const int64 = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
 const bytes = fc.uint8Array({ maxLength: 300 }).map((array) => Buffer.from(array));
 
-describe('one reused writer', () => {
-  it('gives what a fresh one gives, message after message', () => {
+describe('encodeMessage with its reused protobuf writer', () => {
+  it('produces the same bytes as a new writer', () => {
     fc.assert(
       fc.property(bytes, bytes, int64, fc.boolean(), (key, value, lease, prevKv) => {
         const request = PutRequest.fromPartial({ key, value, lease, prevKv });
@@ -23,14 +23,14 @@ describe('one reused writer', () => {
     );
   });
 
-  it('never shares bytes between two results', () => {
+  it('does not overwrite an earlier result', () => {
     const first = encodeMessage(PutRequest, PutRequest.fromPartial({ key: Buffer.from('first') }));
     const copy = Buffer.from(first);
     encodeMessage(PutRequest, PutRequest.fromPartial({ key: Buffer.from('other') }));
     expect(first.equals(copy)).toBe(true);
   });
 
-  it('is dropped when encoding throws half-way, and when it has grown large', () => {
+  it('encodes correctly after an encoding error and after a large message', () => {
     const tooWide = RangeRequest.fromPartial({ key: Buffer.from('half'), limit: 2n ** 64n });
     expect(() => encodeMessage(RangeRequest, tooWide)).toThrow('too large');
     const after = PutRequest.fromPartial({ key: Buffer.from('k') });
@@ -41,10 +41,10 @@ describe('one reused writer', () => {
   });
 });
 
-describe('decoding', () => {
+describe('decodeMessage', () => {
   const types: readonly MessageType<unknown>[] = [PutRequest, RangeRequest, TxnRequest];
 
-  it('of any bytes gives a message or MalformedMessage, and nothing else', () => {
+  it('returns a message or throws MalformedMessage for arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.constantFrom(...types), (input, type) => {
         try {
@@ -57,7 +57,7 @@ describe('decoding', () => {
     );
   });
 
-  it('of a message cut short anywhere inside a field fails as in etcd', () => {
+  it("reports a truncated field with etcd's error message", () => {
     const whole = encodeMessage(PutRequest, PutRequest.fromPartial({ key: Buffer.from('key') }));
     for (const end of [1, 2, 3, 4]) {
       expect(() => decodeMessage(PutRequest, whole.subarray(0, end))).toThrow(

@@ -4,7 +4,7 @@ import { MessageBundle, serializeBundle } from '../../../../server/rpc/framing/m
 
 const passBytes = (bytes: Buffer): Buffer => bytes;
 
-it('messages that are written together arrive one by one, as they are', async () => {
+it('a batch of gRPC messages in one write arrives as separate, unchanged messages', async () => {
   const bundles = [
     [''],
     ['a'],

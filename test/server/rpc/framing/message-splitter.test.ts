@@ -29,13 +29,13 @@ function inChunksOf(size: number, bytes: Buffer): readonly Buffer[] {
   return Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) => bytes.subarray(at * size, (at + 1) * size));
 }
 
-describe('messages in chunks', () => {
-  it.each([1, 2, 5, 7, 16_384, wire.length])('are the same in chunks of %i bytes', (size) => {
+describe('MessageSplitter', () => {
+  it.each([1, 2, 5, 7, 16_384, wire.length])('reassembles gRPC messages from chunks of %i bytes', (size) => {
     expect(Buffer.concat(messages).equals(Buffer.concat(split(inChunksOf(size, wire))))).toBe(true);
     expect(split(inChunksOf(size, wire)).map(({ length }) => length)).toEqual(messages.map(({ length }) => length));
   });
 
-  it('are the same in chunks of any sizes, and hold no more memory than they need', () => {
+  it('reassembles messages from random chunks without overallocating', () => {
     const sizes = fc.array(fc.oneof(fc.integer({ min: 1, max: 12 }), fc.integer({ min: 1, max: 70_000 })));
     fc.assert(
       fc.property(sizes, (lengths) => {
@@ -53,14 +53,14 @@ describe('messages in chunks', () => {
     );
   });
 
-  it('do not hold what was read from the network', () => {
+  it('copies complete messages out of the network buffer', () => {
     const chunk = Buffer.from(wire);
     const [first] = split([chunk]);
     chunk.fill(0);
     expect(first?.toString()).toBe('one');
   });
 
-  it('do not hold it while they arrive, either', () => {
+  it('copies partial messages out of the network buffer', () => {
     const splitter = new MessageSplitter(BYTES_MAX);
     const heard = inChunksOf(6_000, wire).flatMap((view) => {
       const chunk = Buffer.from(view);
@@ -71,7 +71,7 @@ describe('messages in chunks', () => {
     expect(Buffer.concat(heard).equals(Buffer.concat(messages))).toBe(true);
   });
 
-  it('are refused before they are collected when they are too large', () => {
+  it('rejects an oversized message by its length prefix', () => {
     const head = Buffer.from([0, 0, 0, 0, 0]);
     head.writeUInt32BE(BYTES_MAX, 1);
     expect(split([head])).toEqual([]);
@@ -79,7 +79,7 @@ describe('messages in chunks', () => {
     expect(() => split([head])).toThrow(`(${BYTES_MAX + 1} vs ${BYTES_MAX})`);
   });
 
-  it('are refused when they are compressed, or no messages', () => {
+  it('rejects a compressed message and an invalid flag byte', () => {
     for (const flag of [1, 2, 0x47]) expect(() => split([Buffer.from([flag, 0, 0, 0, 1, 0])])).toThrow(FramingError);
   });
 });

@@ -10,8 +10,8 @@ function wireOf(bytes: Buffer): Buffer {
   return Buffer.concat(written);
 }
 
-describe('the one message of a request', () => {
-  it.each([1, 3, 5, 4_096, 9_000, 30_000])('is whole in pieces of %i bytes, of which it holds none', (size) => {
+describe('OneMessage (the body of a unary request)', () => {
+  it.each([1, 3, 5, 4_096, 9_000, 30_000])('reassembles a copy of the message from chunks of %i bytes', (size) => {
     const wire = wireOf(message);
     const received = new OneMessage(message.length);
     for (let at = 0; at < wire.length; at += size) {
@@ -26,7 +26,7 @@ describe('the one message of a request', () => {
     expect(received.whole()).toBeUndefined();
   });
 
-  it('may be empty, and not too large', () => {
+  it('accepts an empty message, and detects an oversized one by its length prefix', () => {
     const empty = new OneMessage(1);
     empty.add(wireOf(Buffer.alloc(0)));
     expect(empty.whole()).toHaveLength(0);

@@ -12,8 +12,8 @@ function nested(op: Buffer): Buffer {
   return Buffer.concat([Buffer.from([0x12, requestOp.length]), requestOp]);
 }
 
-describe('a well-formed message', () => {
-  it('has no fault, whatever it holds', () => {
+describe('protobuf wire validation of well-formed messages', () => {
+  it('accepts arbitrary Put and Txn requests', () => {
     const bytes = fc.uint8Array({ maxLength: 200 }).map((array) => Buffer.from(array));
     fc.assert(
       fc.property(bytes, bytes, fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), (key, value, lease) => {
@@ -28,17 +28,17 @@ describe('a well-formed message', () => {
     );
   });
 
-  it('may hold unknown fields and balanced groups', () => {
+  it('accepts unknown fields and balanced groups', () => {
     expect(wireFault(Buffer.from('a3060801a406', 'hex'), FLAT)).toBeUndefined();
     expect(wireFault(Buffer.from('f83f01', 'hex'), FLAT)).toBeUndefined();
   });
 });
 
-describe('a malformed message', () => {
+describe('protobuf wire validation of malformed messages', () => {
   const faults: readonly (readonly [name: string, hex: string, fault: string])[] = [
     ['field number 0', '020161', 'illegal tag 0'],
     ['a lone end-group tag', '2c', 'unexpected end of group 5'],
-    ['a group that ends as another', '0b14', 'unexpected end of group 2'],
+    ['a mismatched end-group tag', '0b14', 'unexpected end of group 2'],
     ['a group without an end', '0b', 'unexpected EOF'],
     ['wire type 6', '0e', 'illegal wireType 6'],
     ['wire type 7', '0f', 'illegal wireType 7'],
@@ -48,14 +48,14 @@ describe('a malformed message', () => {
     ['a varint of more than 64 bits', '18ffffffffffffffffff02', 'integer overflow'],
     ['a varint without an end', '18ff', 'unexpected EOF'],
     ['a varint of eleven bytes', '18ffffffffffffffffffff01', 'integer overflow'],
-    ['a fixed number cut short', '0900', 'unexpected EOF'],
+    ['a truncated fixed64', '0900', 'unexpected EOF'],
   ];
   for (const [name, hex, fault] of faults) {
     const bytes = Buffer.from(hex, 'hex');
-    it(`is named: ${name}`, () => {
+    it(`reports ${name}`, () => {
       expect(wireFault(bytes, FLAT)).toBe(fault);
     });
-    it(`is found behind a readable part, and inside an op: ${name}`, () => {
+    it(`detects ${name} after valid fields and in a nested message`, () => {
       expect(wireFault(Buffer.concat([put, bytes]), FLAT)).toBeDefined();
       expect(wireFault(nested(Buffer.concat([put, bytes])), txnRequestShape)).toBeDefined();
     });

@@ -53,8 +53,8 @@ async function bytesOf(stream: ClientHttp2Stream): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-describe('plain HTTP', () => {
-  it('gives a caller that reads slowly all of a large answer, and the trailers', async () => {
+describe('the relay of plain HTTP/2 requests to node:http2', () => {
+  it('delivers a large response and its trailers to a slow client', async () => {
     let over: Promise<unknown> | undefined;
     take = (stream) => {
       over = once(stream, 'close');
@@ -72,7 +72,7 @@ describe('plain HTTP', () => {
     expect((await trailers)[0]).toMatchObject({ 'x-end': 'true' });
   });
 
-  it('carries a large body there and back', async () => {
+  it('carries a large request and response body', async () => {
     take = (stream) => {
       stream.respond();
       stream.pipe(stream);
@@ -82,7 +82,7 @@ describe('plain HTTP', () => {
     expect((await bytesOf(request)).equals(LARGE)).toBe(true);
   });
 
-  it('tells a caller to go on that asks before it sends its body', async () => {
+  it('forwards 100 Continue', async () => {
     take = (stream) => {
       stream.additionalHeaders({ ':status': 100 });
       stream.respond();
@@ -94,7 +94,7 @@ describe('plain HTTP', () => {
     expect((await bytesOf(request)).toString()).toBe('body');
   });
 
-  it('knows the address of the caller', async () => {
+  it("preserves the client's source port", async () => {
     let port: number | undefined;
     take = (stream) => {
       port = stream.session?.socket.remotePort;
@@ -106,9 +106,9 @@ describe('plain HTTP', () => {
   });
 
   it.each<[how: string, lose: Take]>([
-    ['lost', (stream) => stream.session?.destroy()],
-    ['given up', (stream) => stream.session?.goaway(constants.NGHTTP2_INTERNAL_ERROR)],
-  ])('goes on after the connection within this process was %s', async (_, lose) => {
+    ['destroyed', (stream) => stream.session?.destroy()],
+    ['closed with GOAWAY', (stream) => stream.session?.goaway(constants.NGHTTP2_INTERNAL_ERROR)],
+  ])('reconnects after its internal connection was %s', async (_, lose) => {
     take = lose;
     const lost = session.request({ ':path': '/' });
     lost.on('error', () => undefined);
@@ -120,7 +120,7 @@ describe('plain HTTP', () => {
     expect((await bytesOf(session.request({ ':path': '/' }))).toString()).toBe('again');
   });
 
-  it('ends a request there that its caller takes back', async () => {
+  it('closes the relayed stream when the client cancels', async () => {
     let ended: Promise<unknown> | undefined;
     take = (stream) => {
       ended = once(stream, 'close');
@@ -134,8 +134,8 @@ describe('plain HTTP', () => {
   });
 });
 
-describe('a compressed call', () => {
-  it.each([1, 2])('with algorithm %i is answered', async (algorithm) => {
+describe('a compressed gRPC call', () => {
+  it.each([1, 2])('succeeds with compression algorithm %i', async (algorithm) => {
     const address = `127.0.0.1:${fixture.server.addresses[0]?.port}`;
     const client = new Client(address, credentials.createInsecure(), {
       'grpc.default_compression_algorithm': algorithm,
@@ -156,7 +156,7 @@ describe('a compressed call', () => {
   });
 });
 
-it('many at once are kept apart, also while some are taken back', async () => {
+it('concurrent relayed HTTP/2 requests keep their own bodies while others are reset', async () => {
   take = (stream) => {
     stream.respond();
     stream.pipe(stream);
@@ -177,7 +177,7 @@ it('many at once are kept apart, also while some are taken back', async () => {
   );
 });
 
-it('whoever asks over TLS is known by its certificate', async () => {
+it("the handler of a relayed HTTP/2 request can read the client's TLS certificate", async () => {
   const authority = new Authority();
   const { certFile, keyFile } = authority.issue('server');
   const { clientTls } = createConfig({

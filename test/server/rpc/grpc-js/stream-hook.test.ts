@@ -81,8 +81,8 @@ function cameThroughLibrary({ headers }: Answered): boolean {
   return headers['grpc-accept-encoding'] !== undefined;
 }
 
-describe('a plain call', () => {
-  it('is answered with its message and OK, not through grpc-js', async () => {
+describe('an uncompressed unary gRPC call', () => {
+  it('returns its response and status OK without going through grpc-js', async () => {
     const answered = await ask(framed(message));
     expect(answered.headers).toMatchObject({ ':status': 200, 'content-type': 'application/grpc+proto' });
     expect(answered.trailers).toMatchObject({ 'grpc-status': '0' });
@@ -92,14 +92,14 @@ describe('a plain call', () => {
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('may come in any number of pieces', async () => {
+  it('may arrive byte by byte', async () => {
     const bytes = framed(message);
     const pieces = Array.from(bytes, (_, at) => bytes.subarray(at, at + 1));
     expect((await ask(pieces)).trailers).toMatchObject({ 'grpc-status': '0' });
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('that is refused says why in its only headers', async () => {
+  it('reports an error in a trailers-only response', async () => {
     const empty = Buffer.from(PutRequest.encode(PutRequest.fromPartial({})).finish());
     const { headers, body } = await ask(framed(empty));
     expect(headers).toMatchObject({
@@ -110,7 +110,7 @@ describe('a plain call', () => {
     expect(body).toHaveLength(0);
   });
 
-  it('that requires a leader is refused at once when there is none', async () => {
+  it('fails immediately with hasleader=true if there is no leader', async () => {
     fixture.member.isReady = false;
     const answered = await ask(framed(message), { hasleader: 'true' });
     expect(answered.headers).toMatchObject({ 'grpc-status': '14', 'quorate-code': 'NO_LEADER' });
@@ -125,7 +125,7 @@ describe('a plain call', () => {
     ['1M', 60_000],
     ['1H', 3_600_000],
     ['99999999n', 99.999999],
-  ])('takes its deadline of %s along', async (timeout, ms) => {
+  ])('passes a grpc-timeout of %s to the handler as its deadline', async (timeout, ms) => {
     const before = performance.now();
     const answered = await ask(framed(message), { 'grpc-timeout': timeout });
     const deadline = fixture.member.asked[0]?.options?.deadline ?? Number.NaN;
@@ -134,7 +134,7 @@ describe('a plain call', () => {
     expect(cameThroughLibrary(answered)).toBe(false);
   });
 
-  it('is not carried out before its caller has said all', async () => {
+  it('is not executed before the client half-closes', async () => {
     const port = fixture.server.addresses[0]?.port ?? 0;
     const broken = connect(`http://127.0.0.1:${port}`);
     broken.on('error', () => undefined);
@@ -149,7 +149,7 @@ describe('a plain call', () => {
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('whose caller is gone is not answered', async () => {
+  it('leaves the connection usable if it is canceled before its response', async () => {
     const held = createDeferred<void>();
     fixture.member.hold = held.promise;
     const stream = open();
@@ -162,25 +162,25 @@ describe('a plain call', () => {
   });
 });
 
-describe('what is not one plain message', () => {
+describe('a unary gRPC call with an invalid body', () => {
   it.each([
     ['no message', Buffer.alloc(0)],
-    ['half a frame head', framed(message).subarray(0, 3)],
+    ['a truncated length prefix', framed(message).subarray(0, 3)],
     ['a message that ends too early', framed(message, 0, message.length + 1)],
-    ['a message that is longer than it says', framed(message, 0, message.length - 1)],
+    ['a message longer than its length prefix', framed(message, 0, message.length - 1)],
     ['two messages', Buffer.concat([framed(message), framed(message)])],
     ['a compressed message without an encoding', framed(gzipSync(message), 1)],
-    ['a frame of an unknown kind', framed(message, 2)],
-  ])('is refused: %s', async (_, body) => {
+    ['an invalid compression flag', framed(message, 2)],
+  ])('fails with INTERNAL for %s', async (_, body) => {
     expect((await ask(body)).headers).toMatchObject({ 'grpc-status': '13' });
     expect(fixture.member.asked).toEqual([]);
   });
 
   const limit = maxRequestBytes + receiveOverheadBytes;
   it.each([
-    ['says it is', framed(message, 0, limit + 1), limit + 1],
-    ['says nothing of the kind', framed(Buffer.alloc(limit + 1), 0, 10), limit + 1],
-  ])('is refused as soon as it is too large, and read no further: it %s', async (_, body, length) => {
+    ['the length prefix', framed(message, 0, limit + 1), limit + 1],
+    ['the received data', framed(Buffer.alloc(limit + 1), 0, 10), limit + 1],
+  ])('fails with RESOURCE_EXHAUSTED as soon as %s exceeds the limit', async (_, body, length) => {
     const stream = open();
     stream.on('error', () => undefined);
     const answered = answerOf(stream);
@@ -195,25 +195,25 @@ describe('what is not one plain message', () => {
   });
 });
 
-describe('what grpc-js serves on the same connection', () => {
-  it('is a compressed message', async () => {
+describe('the fallback to grpc-js on the same connection', () => {
+  it('serves a gzip-compressed call', async () => {
     const answered = await ask(framed(gzipSync(message), 1), { 'grpc-encoding': 'gzip' });
     expect(answered.trailers).toMatchObject({ 'grpc-status': '0' });
     expect(cameThroughLibrary(answered)).toBe(true);
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('is a timeout that makes no sense', async () => {
+  it('returns INTERNAL for a malformed grpc-timeout', async () => {
     const answered = await ask(framed(message), { 'grpc-timeout': 'soon' });
     expect(answered.headers).toMatchObject({ 'grpc-status': '13' });
     expect(fixture.member.asked).toEqual([]);
   });
 
-  it('is another content type', async () => {
+  it('returns 415 for a non-gRPC content type', async () => {
     expect((await ask(framed(message), { 'content-type': 'text/plain' })).headers).toMatchObject({ ':status': 415 });
   });
 
-  it('is a method that nobody has', async () => {
+  it('returns UNIMPLEMENTED for an unknown method', async () => {
     const answered = await ask(framed(message), { ':path': '/etcdserverpb.KV/Nonsense' });
     expect(answered.headers).toMatchObject({ 'grpc-status': '12' });
   });

@@ -102,29 +102,29 @@ async function messagesOf(stream: AsyncIterable<unknown>): Promise<Buffer[]> {
   return messages;
 }
 
-describe.each(SERVERS)('%s: a unary call', (kind) => {
+describe.each(SERVERS)('a unary call on the %s gRPC server', (kind) => {
   beforeEach(() => start(kind));
 
-  it.each([0, 1, 5, 16_379, 16_384, 70_000, 900_001])('of %i bytes is answered with as many', async (length) => {
+  it.each([0, 1, 5, 16_379, 16_384, 70_000, 900_001])('echoes a message of %i bytes', async (length) => {
     const answers = await Promise.all([1, 2, 3].map((at) => ask('/a/Same', LARGE.subarray(at, at + length))));
     for (const [at, answer] of answers.entries())
       expect(answer.equals(LARGE.subarray(at + 1, at + 1 + length))).toBe(true);
   });
 
-  it('that is too large is refused, and the next one is served', async () => {
+  it('fails with RESOURCE_EXHAUSTED if it is oversized, and the next call succeeds', async () => {
     const refused = ask('/a/Same', Buffer.alloc(5 * BYTES_MAX));
     await expect(refused).rejects.toMatchObject({ code: status.RESOURCE_EXHAUSTED });
     expect((await ask('/a/Same', Buffer.from('a'))).toString()).toBe('a');
   });
 
-  it('is told why it is refused, in any letters', async () => {
+  it('preserves non-ASCII and special characters in its error message', async () => {
     const refused = ask('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
     unary[0]?.fail({ code: status.ABORTED, details: 'ä 100% "€"\n', quorateCode: 'FENCED' });
     await expect(refused).rejects.toMatchObject({ code: status.ABORTED, details: 'ä 100% "€"\n' });
   });
 
-  it('whose answer is far larger than any window holds nobody up', async () => {
+  it('with an 8 MiB response does not block a small response', async () => {
     const huge = Buffer.alloc(8 * 1024 * 1024, 'h');
     const large = ask('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
@@ -140,7 +140,7 @@ describe.each(SERVERS)('%s: a unary call', (kind) => {
     expect((await large).equals(huge)).toBe(true);
   });
 
-  it('that its caller gives up is closed, and an answer to it is lost', async () => {
+  it('is closed at its deadline, and a late response is discarded', async () => {
     // On a busy machine, a short deadline can expire before the call reaches the server.
     for (const timeoutMs of [100, 1_000, 10_000]) {
       const late = ask('/a/Wait', Buffer.from('a'), Date.now() + timeoutMs);
@@ -153,10 +153,10 @@ describe.each(SERVERS)('%s: a unary call', (kind) => {
   });
 });
 
-describe.each(SERVERS)('%s: a stream', (kind) => {
+describe.each(SERVERS)('a streaming call on the %s gRPC server', (kind) => {
   beforeEach(() => start(kind));
 
-  it('of many messages both ways keeps them whole and in order', async () => {
+  it('delivers messages intact and in order in both directions', async () => {
     const call = openEcho();
     const sent = Array.from({ length: 150 }, (_, at) => LARGE.subarray(at, at + at * 100));
     const heard = messagesOf(call);
@@ -167,7 +167,7 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
     expect(messages.every((message, at) => sent[at]?.equals(message))).toBe(true);
   });
 
-  it('of answers reaches a slow reader whole', async () => {
+  it('delivers all responses to a slow client', async () => {
     const call = client.makeServerStreamRequest('/a/Count', pass, pass, Buffer.from('500'));
     let heard = 0;
     for await (const message of call) {
@@ -178,7 +178,7 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
     expect(heard).toBe(500);
   });
 
-  it('of requests has one answer', async () => {
+  it('returns one response to a client stream', async () => {
     const answer = new Promise((resolve, reject) => {
       const call = client.makeClientStreamRequest('/a/Echo', pass, pass, (error, value) =>
         error === null ? resolve(value) : reject(error),
@@ -189,7 +189,7 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
     expect(await answer).toEqual(Buffer.from('only'));
   });
 
-  it('with a message that is too large is refused, and others go on', async () => {
+  it('fails with RESOURCE_EXHAUSTED for an oversized message, without affecting other streams', async () => {
     const other = openEcho();
     const call = openEcho();
     call.write(Buffer.alloc(BYTES_MAX + 1));
@@ -198,7 +198,7 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
     expect(await messagesOf(other)).toHaveLength(1);
   });
 
-  it('that its caller cancels ends here as well', async () => {
+  it('closes on the server when the client cancels', async () => {
     const call = openEcho();
     call.write(LARGE);
     await once(call, 'data');
@@ -207,7 +207,7 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
     await expect.poll(() => cancelled).toBe(1);
   });
 
-  it('with a deadline ends in time', async () => {
+  it('ends with DEADLINE_EXCEEDED when its grpc-timeout expires', async () => {
     // A grpc-js client enforces the deadline itself, possibly before it has sent the call. Here only the server does.
     const session = connect(`http://127.0.0.1:${port()}`);
     const headers = { ':method': 'POST', ':path': '/a/Echo', 'content-type': 'application/grpc', te: 'trailers' };
@@ -218,7 +218,7 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
     session.destroy();
   });
 
-  it('of answers that was asked nothing is refused', async () => {
+  it('fails with UNIMPLEMENTED if a server stream has no request message', async () => {
     const session = connect(`http://127.0.0.1:${port()}`);
     const headers = { ':method': 'POST', ':path': '/a/Count', 'content-type': 'application/grpc', te: 'trailers' };
     const stream = session.request(headers, { endStream: true });
@@ -229,10 +229,10 @@ describe.each(SERVERS)('%s: a stream', (kind) => {
   });
 });
 
-describe.each(SERVERS)('%s: when the server drains', (kind) => {
+describe.each(SERVERS)('draining the %s gRPC server', (kind) => {
   beforeEach(() => start(kind));
 
-  it('a call under way is answered, and the connection ends', async () => {
+  it('completes an in-flight call and then closes the connection', async () => {
     const answer = ask('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
     connections.drain();
@@ -241,7 +241,7 @@ describe.each(SERVERS)('%s: when the server drains', (kind) => {
     await expect.poll(() => new Promise((resolve) => server.getConnections((_, open) => resolve(open)))).toBe(0);
   });
 
-  it('one that comes only then is told as well', async () => {
+  it('sends GOAWAY on a new connection', async () => {
     connections.drain();
     const session = connect(`http://127.0.0.1:${port()}`);
     await once(session, 'goaway');

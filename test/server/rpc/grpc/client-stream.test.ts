@@ -81,7 +81,7 @@ class Caller {
   }
 }
 
-describe('a stream without grpc-js, at both ends', () => {
+describe('OutgoingStream (the gRPC client between peers)', () => {
   it('carries messages of any size both ways, in order', async () => {
     const caller = await connected((stream) => ({ ...silent, message: (bytes) => void stream.write(bytes) }));
     const sent = [0, 1, 70_000, 3_000_000, 5].map((bytes, at) => Buffer.alloc(bytes, `${at}`));
@@ -90,7 +90,7 @@ describe('a stream without grpc-js, at both ends', () => {
     expect(caller.heard.every((bytes, at) => bytes.equals(sent[at] ?? Buffer.alloc(0)))).toBe(true);
   });
 
-  it('carries them to a member of an older release as well, which speaks the HTTP/2 of Node.js', async () => {
+  it('interoperates with the node:http2 server of older releases', async () => {
     const server = createServer();
     server.on('stream', (stream: ServerHttp2Stream) => {
       stream.respond({ ':status': 200, 'content-type': 'application/grpc+proto' });
@@ -103,7 +103,7 @@ describe('a stream without grpc-js, at both ends', () => {
     expect(Buffer.concat(caller.heard).equals(Buffer.concat(sent))).toBe(true);
   });
 
-  it('carries them also when the other end lets more be on its way while some wait', async () => {
+  it('sends queued data when SETTINGS enlarges the flow-control window', async () => {
     const server = createServer();
     server.on('session', (session) => session.setLocalWindowSize(1_000_000));
     let taken = 0;
@@ -120,7 +120,7 @@ describe('a stream without grpc-js, at both ends', () => {
     await expect.poll(() => [taken, ...caller.ends]).toEqual([400_005]);
   });
 
-  it('says when it takes no more, and when it does again', async () => {
+  it('signals backpressure, and then drain', async () => {
     let paused: MessageStream | undefined;
     const caller = await connected((stream) => {
       stream.pause();
@@ -137,7 +137,7 @@ describe('a stream without grpc-js, at both ends', () => {
     await expect.poll(() => caller.drains).toBeGreaterThan(0);
   });
 
-  it('tells the caller why it was refused', async () => {
+  it("reports the server's error message", async () => {
     const caller = await connected((stream) => ({
       ...silent,
       message: () => stream.end({ code: 9, details: 'cluster id mismatch: 1, not 2' }),
@@ -146,7 +146,7 @@ describe('a stream without grpc-js, at both ends', () => {
     await expect.poll(() => caller.ends).toEqual(['cluster id mismatch: 1, not 2']);
   });
 
-  it('is over although it was paused with more to come, once both ends have ended it', async () => {
+  it('closes on both sides when the server ends a paused stream with unread data', async () => {
     let closed = 0;
     const caller = await connected((stream) => ({
       ...silent,
@@ -161,7 +161,7 @@ describe('a stream without grpc-js, at both ends', () => {
     await expect.poll(() => closed).toBe(1);
   });
 
-  it('is closed once the caller was told why, also when the caller does not end it', async () => {
+  it('is closed by the server after an error status, even without a half-close', async () => {
     let closed = 0;
     const port = await listening((stream) => ({
       ...silent,
@@ -180,7 +180,7 @@ describe('a stream without grpc-js, at both ends', () => {
     expect(said).toMatchObject({ 'grpc-status': '9', 'grpc-message': 'enough' });
   });
 
-  it('takes any text as a reason', async () => {
+  it('accepts a grpc-message with invalid percent-encoding', async () => {
     const server = createServer();
     server.on('stream', (stream) => {
       stream.respond({ ':status': 200, 'grpc-status': 9, 'grpc-message': '100% wrong' }, { endStream: true });
@@ -189,7 +189,7 @@ describe('a stream without grpc-js, at both ends', () => {
     await expect.poll(() => caller.ends).toEqual(['100% wrong']);
   });
 
-  it('is over for both when the caller closes it, who hears no more', async () => {
+  it("closes the server's stream on close(), without calling its own end callback", async () => {
     let closed = 0;
     const caller = await connected((stream) => ({
       ...silent,
@@ -204,9 +204,9 @@ describe('a stream without grpc-js, at both ends', () => {
   });
 
   it.each([
-    ['after the end', frame('headers', 1, okHeaders, flag.endHeaders | flag.endStream), 0],
-    ['after one that made the caller close it', headersFrame(1, 0, okHeaders), 1],
-  ])('gives no message that comes %s', async (_when, headers, heard) => {
+    ['after END_STREAM', frame('headers', 1, okHeaders, flag.endHeaders | flag.endStream), 0],
+    ['after a message handler has called close()', headersFrame(1, 0, okHeaders), 1],
+  ])('drops a message that arrives %s', async (_when, headers, heard) => {
     const message = Buffer.of(0, 0, 0, 0, 1, 7);
     const server = createTcpServer((socket) => {
       socket.on('error', nothing).resume();
@@ -219,7 +219,7 @@ describe('a stream without grpc-js, at both ends', () => {
     expect(caller.heard.length).toBe(heard);
   });
 
-  it('refuses what is too large, without reading it', async () => {
+  it("fails if a message exceeds the server's size limit", async () => {
     const received: number[] = [];
     let closed = 0;
     const caller = await connected(() => ({
@@ -233,7 +233,7 @@ describe('a stream without grpc-js, at both ends', () => {
     expect(closed).toBeGreaterThan(0);
   });
 
-  it('is given up when the other end gives no sign of life, and when nobody is there', async () => {
+  it('fails on a keepalive timeout and on a refused connection', async () => {
     const mute = createTcpServer((socket) => socket.on('error', nothing).resume());
     const caller = new Caller(await portOf(mute), 50);
     await expect.poll(() => caller.ends, { timeout: 5_000 }).toEqual(['keepalive timed out']);
@@ -241,7 +241,7 @@ describe('a stream without grpc-js, at both ends', () => {
     await expect.poll(() => gone.ends.join()).toContain('ECONNREFUSED');
   });
 
-  it('is given up when the other end sends headers without end', async () => {
+  it('fails if the response headers span more than 16 frames', async () => {
     const part = frame('continuation', 1, Buffer.alloc(1_000));
     const endless = createTcpServer((socket) => {
       socket.on('error', nothing).resume();
@@ -251,7 +251,7 @@ describe('a stream without grpc-js, at both ends', () => {
     await expect.poll(() => caller.ends.join()).toContain('headers in more than 16 frames');
   });
 
-  it('is not given up while the other end takes data: on a slow line the sign of life waits behind it', async () => {
+  it('postpones the keepalive timeout while the server keeps accepting data', async () => {
     // Each write must fill the socket's buffer, whose default size depends on the Node.js release.
     const defaultBytes = getDefaultHighWaterMark(false);
     setDefaultHighWaterMark(false, 16_384);
@@ -275,7 +275,7 @@ describe('a stream without grpc-js, at both ends', () => {
     expect(caller.ends).toEqual(['keepalive timed out']);
   });
 
-  it('lives on as long as there are signs of life', async () => {
+  it('stays open while the server acknowledges PINGs', async () => {
     const server = createServer();
     server.on('stream', (stream) => stream.respond({ ':status': 200 }));
     let pings = 0;

@@ -108,7 +108,7 @@ beforeAll(async () => {
 });
 afterAll(() => plain.close());
 
-it(`${SEEDS} damaged connections cost nobody else anything`, async () => {
+it(`the gRPC server leaks no memory and keeps serving after ${SEEDS} connections with corrupt frames`, async () => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const random = seededRandom(seed);
     const near = take();

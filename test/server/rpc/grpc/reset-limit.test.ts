@@ -44,21 +44,24 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
   ['direct gRPC', RESET_BURST_MAX + BATCH, (id) => [requestFrame(id, KEEP_ALIVE, GRPC), renewal(id, GRPC)]],
   ['gzip gRPC', 1_400, (id) => [requestFrame(id, KEEP_ALIVE, GZIP), renewal(id, GZIP)]],
   ['/watch', 1_400, (id) => [requestFrame(id, 'GET /watch/other', {}, flag.endStream)]],
-])('%s: cancelling %i answered streams leaves other streams open', async (_, count, call) => {
-  const client = RawClient.connect(member.port);
-  client.send(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));
-  expect(await areAnswered(client, [1])).toBe(true);
-  for (let done = 0; done < count; done += BATCH) {
-    const ids = streamIds(3 + 2 * done, BATCH);
-    client.send(...ids.flatMap(call));
-    expect(await areAnswered(client, ids), `after ${done} resets`).toBe(true);
-    client.send(...ids.map(cancel));
-  }
-  await member.ask('/kv/key', { method: 'PUT', body: 'v' });
-  expect(await areAnswered(client, [1])).toBe(true);
-  expect(warnings).toEqual([]);
-  client.socket.destroy();
-});
+])(
+  '%s: canceling %i streams after their first response does not trigger the stream reset limit',
+  async (_, count, call) => {
+    const client = RawClient.connect(member.port);
+    client.send(frame('window', 0, number32(2 ** 30)), requestFrame(1, 'GET /watch/key', {}, flag.endStream));
+    expect(await areAnswered(client, [1])).toBe(true);
+    for (let done = 0; done < count; done += BATCH) {
+      const ids = streamIds(3 + 2 * done, BATCH);
+      client.send(...ids.flatMap(call));
+      expect(await areAnswered(client, ids), `after ${done} resets`).toBe(true);
+      client.send(...ids.map(cancel));
+    }
+    await member.ask('/kv/key', { method: 'PUT', body: 'v' });
+    expect(await areAnswered(client, [1])).toBe(true);
+    expect(warnings).toEqual([]);
+    client.socket.destroy();
+  },
+);
 
 it('too many resets of unanswered calls close the connection, with one warning per host', async () => {
   for (const _ of [1, 2]) {

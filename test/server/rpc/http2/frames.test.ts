@@ -6,7 +6,7 @@ import { frame, NOTHING } from './loopback.js';
 const payloadBytes = fc.oneof(fc.nat(30), fc.nat(FRAME_BYTES_MAX), fc.constant(FRAME_BYTES_MAX));
 const chunkBytes = fc.oneof(fc.nat(20), fc.nat(70_000), fc.constant(FRAME_HEAD_BYTES + FRAME_BYTES_MAX));
 
-it('frames come whole, once and in order, wherever they are cut and whenever no more are wanted', () => {
+it('FrameSplitter delivers each HTTP/2 frame once and in order, for any chunking and pauses', () => {
   const sizes = fc.array(payloadBytes, { maxLength: 12 });
   fc.assert(
     fc.property(sizes, fc.infiniteStream(chunkBytes), fc.infiniteStream(fc.boolean()), (lengths, cuts, answers) => {

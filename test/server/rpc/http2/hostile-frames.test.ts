@@ -37,17 +37,17 @@ beforeAll(async () => {
 afterEach(() => other.settled());
 afterAll(() => served.close());
 
-describe('ends the connection', () => {
+describe('HTTP/2 flood protection', () => {
   const settings = [1, 2].map((value) => frame('settings', 0, setting(WINDOW, value)));
   const reopened = (reset: (id: number) => Buffer): Buffer[] =>
     Array.from({ length: 10_000 }, (_, at) => Buffer.concat([headersFrame(2 * at + 1), reset(2 * at + 1)]));
   it.each<[what: string, said: readonly Buffer[]]>([
-    ['calls that are taken back', reopened((id) => frame('reset', id, number32(8)))],
-    ['calls that this end must end', reopened((id) => frame('window', id, number32(0)))],
-    ['calls that this end must end for another reason', reopened((id) => headersFrame(id))],
+    ['streams that the client resets', reopened((id) => frame('reset', id, number32(8)))],
+    ['streams with a zero WINDOW_UPDATE', reopened((id) => frame('window', id, number32(0)))],
+    ['streams with repeated HEADERS', reopened((id) => headersFrame(id))],
     ['CONTINUATION frames', [frame('headers', 1), ...Array<Buffer>(2_000).fill(frame('continuation', 1))]],
-    ['windows that change all the time', Array.from({ length: 5_000 }, () => Buffer.concat(settings))],
-  ])('thousands of %s', async (_, said) => {
+    ['SETTINGS frames that change the window', Array.from({ length: 5_000 }, () => Buffer.concat(settings))],
+  ])('sends GOAWAY with ENHANCE_YOUR_CALM after thousands of %s', async (_, said) => {
     const client = RawClient.connect(served.port);
     client.send(...said);
     expect(await client.ended()).toBe('ENHANCE_YOUR_CALM');
@@ -55,7 +55,7 @@ describe('ends the connection', () => {
   });
 });
 
-describe('ends the stream alone', () => {
+describe('HTTP/2 stream limits', () => {
   const large = Buffer.concat([requestHeaders, encodeHeaders({ a: 'a'.repeat(70_000) })]);
   const cut = Array.from({ length: 5 }, (_, at) => large.subarray(at * 16_384, (at + 1) * 16_384));
   const tooLarge = cut.map((part, at) =>
@@ -64,7 +64,7 @@ describe('ends the stream alone', () => {
   it.each<[what: string, code: string, said: readonly Buffer[]]>([
     ['headers that are too large', 'ENHANCE_YOUR_CALM', tooLarge],
     ['too many headers', 'ENHANCE_YOUR_CALM', [headersFrame(1, 0, Buffer.alloc(200, 0x90))]],
-  ])('%s: %s', async (_, code, said) => {
+  ])('%s reset only their own stream, with %s', async (_, code, said) => {
     const client = RawClient.connect(served.port);
     // A window of one byte keeps the two-byte response from completing first.
     client.send(frame('settings', 0, setting(WINDOW, 1)));
@@ -79,7 +79,7 @@ describe('ends the stream alone', () => {
     client.socket.destroy();
   });
 
-  it('a call beyond those that a connection may have', async () => {
+  it('a stream beyond the concurrency limit gets REFUSED_STREAM until another one closes', async () => {
     const client = RawClient.connect(served.port);
     client.send(...Array.from({ length: 101 }, (_, at) => headersFrame(2 * at + 1)));
     expect(await client.ended(201)).toBe('REFUSED_STREAM');
@@ -89,11 +89,11 @@ describe('ends the stream alone', () => {
   });
 });
 
-describe('is of no interest', () => {
+describe('the HTTP/2 server', () => {
   it.each<[what: string, said: readonly Buffer[]]>([
-    ['that the client goes away', [frame('goAway', 0, Buffer.alloc(8))]],
-    ['data without bytes', [open, ...Array(2_000).fill(frame('data', 1))]],
-  ])('%s', async (_, said) => {
+    ['a GOAWAY from the client', [frame('goAway', 0, Buffer.alloc(8))]],
+    ['2,000 empty DATA frames', [open, ...Array(2_000).fill(frame('data', 1))]],
+  ])('tolerates %s', async (_, said) => {
     const client = RawClient.connect(served.port);
     client.send(...said);
     await client.settled();
@@ -101,7 +101,7 @@ describe('is of no interest', () => {
     client.socket.destroy();
   });
 
-  it('how the bytes are cut', async () => {
+  it('parses frames that are written byte by byte', async () => {
     const client = new RawClient(served.port);
     const data = frame('data', 1, Buffer.from('xhello  '), flag.padded | flag.endStream);
     data[9] = 2;

@@ -25,7 +25,7 @@ const responses = [
 /** A table size update to 256 bytes, which the RFC's response examples assume. */
 const SMALL_TABLE = '3fe101';
 
-describe('the examples of the standard', () => {
+describe('the HPACK decoder', () => {
   it.each<[section: string, headers: readonly object[], blocks: readonly string[]]>([
     ['C.2.1', [{ 'custom-key': 'custom-header' }], ['400a637573746f6d2d6b65790d637573746f6d2d686561646572']],
     ['C.2.2', [{ ':path': '/sample/path' }], ['040c2f73616d706c652f70617468']],
@@ -67,7 +67,7 @@ describe('the examples of the standard', () => {
         '88c16196d07abe941054d444a8200595040b8166e084a62d1bffc05a839bd9ab77ad94e7821dd7f2e6c7b335dfdfcd5b3960d5af27087f3672c1ab270fb5291f9587316065c003ed4ee5b1063d5007',
       ],
     ],
-  ])('%s', (_, headers, blocks) => {
+  ])('decodes the example of RFC 7541, %s', (_, headers, blocks) => {
     const decoder = new HeaderDecoder();
     expect(blocks.map((block) => ({ ...(decoder.decode(Buffer.from(block, 'hex')) as object) }))).toEqual(headers);
   });
@@ -75,13 +75,13 @@ describe('the examples of the standard', () => {
   it.each([
     ['C.1.1, 10', 10],
     ['C.1.2, 1337', 1_337],
-  ])('lengths as in %s', (_, length) => {
+  ])('decodes a string length as in RFC 7541, %s', (_, length) => {
     const headers = { a: 'b'.repeat(length) };
     expect({ ...(new HeaderDecoder().decode(encodeHeaders(headers)) as object) }).toEqual(headers);
   });
 });
 
-describe('RFC 7541: decoding errors', () => {
+describe('HPACK decoding errors (RFC 7541)', () => {
   it.each([
     ['2.3.3: an index beyond both tables', 'be'],
     ['2.3.3: a name index beyond both tables', '7e0161'],
@@ -100,7 +100,7 @@ describe('RFC 7541: decoding errors', () => {
     ['6.2.2: a reference to a field that was sent without indexing', '0001610162be'],
     ['6.2.3: a reference to a never-indexed field', '1001610162be'],
     ['6.3: a table size above the limit', '3fe21f'],
-  ])('%s', (_, block) => {
+  ])('rejects %s', (_, block) => {
     const decoder = new HeaderDecoder();
     const decodeAll = (): unknown => block.split(' ').map((hex) => decoder.decode(Buffer.from(hex, 'hex')));
     expect(decodeAll).toThrow('cannot be decompressed');
@@ -112,11 +112,11 @@ it.each([
   ['3.2: fields keep their order', '00016101310001610132', { a: '1, 2' }],
   ['4.2: two table size updates at the start of a block', '203fe11f82', { ':method': 'GET' }],
   ['4.4: a new entry names the entry that it evicts', '3f0940016101627e0163be', { a: 'b, c, c' }],
-])('RFC 7541, %s', (_, block, headers) => {
+])('the HPACK decoder supports RFC 7541, %s', (_, block, headers) => {
   expect(new HeaderDecoder().decode(Buffer.from(block, 'hex'))).toEqual(headers);
 });
 
-it('headers that are refused still count for those that refer to them', () => {
+it('a rejected header block still updates the HPACK dynamic table', () => {
   const decoder = new HeaderDecoder();
   const bad = Buffer.concat([Buffer.of(0x40, 1), Buffer.from('A'), Buffer.of(1), Buffer.from('b')]);
   const good = Buffer.concat([Buffer.of(0x40, 1), Buffer.from('c'), Buffer.of(1), Buffer.from('d')]);

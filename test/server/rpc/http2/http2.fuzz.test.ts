@@ -76,7 +76,7 @@ class MemorySocket extends Duplex {
   }
 }
 
-describe.each([7, 65_536])('with reads of %i bytes', (readBytes) => {
+describe.each([7, 65_536])('HTTP/2 fuzzing with reads of %i bytes', (readBytes) => {
   /** Delivers `input`, closes the socket, and checks that the output is proportional to the input. */
   async function deliver(socket: MemorySocket, input: Buffer): Promise<void> {
     try {
@@ -137,7 +137,7 @@ describe.each([7, 65_536])('with reads of %i bytes', (readBytes) => {
     return fuzz(valid, serve, { mutations: frameMutations(frames) });
   });
 
-  test('the calling end survives mutated frames', () => {
+  test('the client survives mutated frames', () => {
     const frames = [
       ...shared,
       frame('headers', 1, okHeaders.subarray(0, 1)),

@@ -43,12 +43,12 @@ function standStill(ms: number, timer: number, before = (): void => undefined): 
 
 const isQuestion = ({ type, flags }: Frame): boolean => type === frameType.ping && flags === 0;
 
-it('is asked first, however long this process stood still', async () => {
+it('the HTTP/2 server pings an idle client before it disconnects, even after a long process stall', async () => {
   await standStill(3_600_000, keepaliveMs.interval);
   expect(await client.waitForFrame(isQuestion)).toBeDefined();
 });
 
-it('is heard when its answer came while this process stood still', async () => {
+it('the HTTP/2 server keeps a connection whose PING ack arrived during a process stall', async () => {
   await standStill(keepaliveMs.interval, keepaliveMs.interval);
   await client.waitForFrame(isQuestion);
   const answer = frame('ping', 0, Buffer.alloc(8), flag.ack);
@@ -57,7 +57,7 @@ it('is heard when its answer came while this process stood still', async () => {
   expect(client.socket.destroyed).toBe(false);
 });
 
-it('is given up when it does not answer', async () => {
+it('the HTTP/2 server closes a connection that does not acknowledge a keepalive PING', async () => {
   await standStill(keepaliveMs.interval, keepaliveMs.interval);
   await client.waitForFrame(isQuestion);
   await standStill(keepaliveMs.timeout, keepaliveMs.timeout);

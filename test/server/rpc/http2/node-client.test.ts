@@ -41,7 +41,7 @@ async function bytesOf(stream: ClientHttp2Stream): Promise<Buffer> {
   return Buffer.concat(chunks);
 }
 
-describe('headers', () => {
+describe('headers from a node:http2 client', () => {
   /** Echoes the request headers as response headers. */
   class Mirror extends Echo {
     constructor(stream: Http2Stream, headers: RequestHeaders) {
@@ -63,7 +63,7 @@ describe('headers', () => {
     return trailersOf(stream);
   }
 
-  it('of every byte that a value may have', async () => {
+  it('round-trip with every permitted byte value', async () => {
     // Node's client rejects control characters in a response.
     const codes = Array.from({ length: 256 }, (_, code) => code).filter((code) => code >= 32 && code !== 127);
     const headers = Object.fromEntries(codes.map((code) => [`x-${code % 100}`, '']));
@@ -73,13 +73,13 @@ describe('headers', () => {
 
   it.each([
     ['long names', { [`x-${'n'.repeat(5_000)}`]: 'v' }],
-    ['many', Object.fromEntries(Array.from({ length: 120 }, (_, at) => [`x-${at}`, `${at}`]))],
-    ['more than fits in a frame', { 'x-a': '{'.repeat(20_000), 'x-b': '}'.repeat(20_000) }],
-  ])('%s', async (_, headers: Readonly<Record<string, string>>) => {
+    ['120 fields', Object.fromEntries(Array.from({ length: 120 }, (_, at) => [`x-${at}`, `${at}`]))],
+    ['a header block larger than one frame', { 'x-a': '{'.repeat(20_000), 'x-b': '}'.repeat(20_000) }],
+  ])('round-trip with %s', async (_, headers: Readonly<Record<string, string>>) => {
     expect(await mirrored(headers)).toEqual(headers);
   });
 
-  it('again and again, as the client remembers them', async () => {
+  it('round-trip over 300 requests that share the HPACK dynamic table', async () => {
     accept = (stream, asked) => new Mirror(stream, asked);
     const session = open();
     for (let at = 0; at < 300; at += 1) {
@@ -90,19 +90,22 @@ describe('headers', () => {
   });
 });
 
-describe('data', () => {
-  it.each([1_000, 16_383, 65_535, 2_000_000])('both ways with a window of %i bytes', async (initialWindowSize) => {
-    const session = open({ settings: { initialWindowSize } });
-    const streams = [0, 1, 2].map((at) => {
-      const stream = session.request({ ':method': 'POST' });
-      stream.end(LARGE.subarray(at));
-      return bytesOf(stream);
-    });
-    for (const [at, bytes] of (await Promise.all(streams)).entries())
-      expect(bytes.equals(LARGE.subarray(at))).toBe(true);
-  });
+describe('a large body exchanged with a node:http2 client', () => {
+  it.each([1_000, 16_383, 65_535, 2_000_000])(
+    'arrives intact in both directions with a window of %i bytes',
+    async (initialWindowSize) => {
+      const session = open({ settings: { initialWindowSize } });
+      const streams = [0, 1, 2].map((at) => {
+        const stream = session.request({ ':method': 'POST' });
+        stream.end(LARGE.subarray(at));
+        return bytesOf(stream);
+      });
+      for (const [at, bytes] of (await Promise.all(streams)).entries())
+        expect(bytes.equals(LARGE.subarray(at))).toBe(true);
+    },
+  );
 
-  it('while the window changes', async () => {
+  it('arrives intact while SETTINGS change the window size', async () => {
     const session = open({ settings: { initialWindowSize: 50_000 } });
     const stream = session.request({ ':method': 'POST' });
     stream.end(LARGE);
@@ -118,7 +121,7 @@ describe('data', () => {
     expect((await bytesOf(stream)).equals(LARGE)).toBe(true);
   });
 
-  it('for a reader that stops and goes on at both ends', async () => {
+  it('arrives intact while the reader pauses and resumes', async () => {
     const stream = open().request({ ':method': 'POST' });
     stream.end(LARGE);
     stream.on('data', () => {
@@ -128,7 +131,7 @@ describe('data', () => {
     expect((await bytesOf(stream)).equals(LARGE)).toBe(true);
   });
 
-  it('in the order of headers, data and trailers', async () => {
+  it('arrives after the headers and before the trailers', async () => {
     accept = (stream) => {
       stream.respond(okHeaders);
       for (let at = 0; at < LARGE.length; at += 70_000) stream.write(LARGE.subarray(at, at + 70_000));
@@ -147,7 +150,7 @@ describe('data', () => {
 });
 
 it.each(['at once', 'response', 'data', 'end'])(
-  'a call that is taken back (%s) ends once, and others go on',
+  'an HTTP/2 stream that is canceled (%s) closes exactly once, and later streams work',
   async (when) => {
     const echoes: Echo[] = [];
     accept = (stream) => {
@@ -173,7 +176,7 @@ it.each(['at once', 'response', 'data', 'end'])(
   },
 );
 
-it('a connection that drains answers what it was asked, and refuses the rest', async () => {
+it('a draining HTTP/2 connection sends GOAWAY, completes its open stream and closes', async () => {
   const session = open();
   const stream = session.request({ ':method': 'POST' });
   stream.write('a');

@@ -22,10 +22,10 @@ function requests(count: number): readonly Buffer[] {
 }
 
 it.each([
-  ['other work has its turn before all are read', new ReadThrottle(systemClock, () => 0), true],
-  ['others have no more than their turn while the cluster decides nothing', stuckPace(), true],
-  ['all are read at once of a caller who must not wait', undefined, false],
-])('of requests that take long, %s', async (_, throttle, isShared) => {
+  ['yields to the event loop', new ReadThrottle(systemClock, () => 0), true],
+  ['yields and still finishes while Raft is stalled', stuckPace(), true],
+  ['does not yield on an unthrottled connection', undefined, false],
+])('reading a burst of CPU-heavy HTTP/2 requests %s', async (_, throttle, isShared) => {
   let isServed = false;
   let turns = 0;
   const otherWork = (): void => {
@@ -50,7 +50,7 @@ it.each([
   await door.close();
 });
 
-it('who asks much waits while many requests wait for the cluster, and goes on by itself', async () => {
+it('a connection with many open calls is paused during a Raft backlog, and resumes when it clears', async () => {
   let backlog = 1_000_000;
   const throttle = stuckPace(() => backlog);
   const last = 2 * MANY + 1;
@@ -75,7 +75,7 @@ it('who asks much waits while many requests wait for the cluster, and goes on by
   await door.close();
 });
 
-it('a large value does not wait for what others ask of the cluster', async () => {
+it('a single large upload is not throttled during a Raft backlog', async () => {
   const accept: ConnectionOptions['accept'] = (stream) => ({
     data: () => undefined,
     ended: () => stream.respond(okHeaders, true),
@@ -92,9 +92,9 @@ it('a large value does not wait for what others ask of the cluster', async () =>
 });
 
 it.each([
-  ['are streams that go on', 0],
-  ['wait for something else than the cluster', flag.endStream],
-])('a caller is read on while others keep the cluster busy, and its many open calls %s', async (_, flags) => {
+  ['are long-lived streams', 0],
+  ['are not waiting for Raft', flag.endStream],
+])('a connection is still read during a Raft backlog if its many open calls %s', async (_, flags) => {
   const door = await serve(() => IDLE_READER, {
     throttle: new ReadThrottle(systemClock, () => 1_000),
     streamsMax: 2 * MANY,

@@ -58,7 +58,7 @@ async function handshake(options: ConnectionOptions = {}): Promise<TLSSocket> {
   return socket.on('error', () => undefined);
 }
 
-it('3.2, 9.2 and 9.2.2: negotiates h2 and never h2c, with SNI, TLS 1.2 and P-256', async () => {
+it('RFC 9113, 3.2, 9.2 and 9.2.2: the server negotiates h2 and never h2c, with SNI, TLS 1.2 and P-256', async () => {
   const socket = await handshake({
     ALPNProtocols: ['h2c', 'h2'],
     servername: 'localhost',
@@ -69,18 +69,18 @@ it('3.2, 9.2 and 9.2.2: negotiates h2 and never h2c, with SNI, TLS 1.2 and P-256
   socket.destroy();
 });
 
-it('3.4: an HTTP/1.1 request is an invalid preface once h2 is negotiated', async () => {
+it('RFC 9113, 3.4: an HTTP/1.1 request is an invalid preface once h2 is negotiated', async () => {
   const socket = await handshake();
   socket.write('GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n');
   expect(Buffer.concat(await socket.toArray()).toString()).toContain('invalid HTTP/2 connection preface');
 });
 
-it('9.2: refuses TLS 1.1', async () => {
+it('RFC 9113, 9.2: the server rejects TLS 1.1', async () => {
   const options = { minVersion: 'TLSv1.1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;
   await expect(handshake(options)).rejects.toThrow(/alert protocol version|disconnected/);
 });
 
-it('9.2.1: renegotiation closes the connection', async () => {
+it('RFC 9113, 9.2.1: TLS renegotiation closes the connection', async () => {
   const socket = await handshake({ maxVersion: 'TLSv1.2' });
   socket.write(Buffer.concat([PREFACE, frame('settings', 0)]));
   await once(socket, 'data');
@@ -91,7 +91,7 @@ it('9.2.1: renegotiation closes the connection', async () => {
   expect(outcome).toBe('closed');
 });
 
-it('9.2.1: does not select TLS compression when the client offers it', async () => {
+it('RFC 9113, 9.2.1: the server does not select TLS compression when the client offers it', async () => {
   // Node's TLS client cannot offer compression, so the ClientHello is written by hand (RFC 5246, section 7.4.1.2).
   const withLength = (bytes: number, hex: string): string =>
     (hex.length / 2).toString(16).padStart(2 * bytes, '0') + hex;
@@ -119,7 +119,7 @@ it('9.2.1: does not select TLS compression when the client offers it', async () 
   });
 });
 
-it('9.2.2: supports TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 with P-256', async () => {
+it('RFC 9113, 9.2.2: the server supports TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 with P-256', async () => {
   const socket = await handshake({ maxVersion: 'TLSv1.2', ciphers: 'ECDHE-RSA-AES128-GCM-SHA256', ecdhCurve: 'P-256' });
   expect(socket.alpnProtocol).toBe('h2');
   expect(socket.getCipher().standardName).toBe('TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256');
@@ -127,7 +127,7 @@ it('9.2.2: supports TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256 with P-256', async () 
   socket.destroy();
 });
 
-it('9.2.3: requests the client certificate in the TLS 1.3 handshake, and not after it', async () => {
+it('RFC 9113, 9.2.3: the server requests the client certificate during the TLS 1.3 handshake only', async () => {
   // Node's TLS client can neither offer post-handshake authentication nor list handshake messages.
   const options = ['-tls1_3', '-enable_pha', '-alpn', 'h2', '-msg', '-nocommands'];
   const files = ['-cert', client.certFile, '-key', client.keyFile];
@@ -146,7 +146,7 @@ it('9.2.3: requests the client certificate in the TLS 1.3 handshake, and not aft
   expect(received).toEqual(['CertificateRequest', 'Finished']);
 });
 
-it('8.3.1: :authority takes precedence over Host', async () => {
+it('RFC 9113, 8.3.1: :authority takes precedence over Host', async () => {
   const session = connectHttp2(`http://127.0.0.1:${member.server.addresses[1]?.port}`);
   const statusOf = async (authorityField: string, host: string): Promise<unknown> => {
     const request = session.request({ ':path': '/', ':authority': authorityField, host }).resume();

@@ -163,11 +163,11 @@ describe.each<[code: string, cases: Case[]]>([
     'COMPRESSION_ERROR',
     [
       ['4.3: a header block that cannot be decoded', [headersFrame(1, 0, Buffer.of(0x80))]],
-      ['4.3: such a block on a closed stream', [open, reset, headersFrame(1, END, Buffer.of(0x80))]],
+      ['4.3: an undecodable header block on a closed stream', [open, reset, headersFrame(1, END, Buffer.of(0x80))]],
     ],
   ],
-])('connection error %s, after which the connection closes (5.4.1)', (code, cases) => {
-  it.each(cases)('%s', async (_, frames) => {
+])('HTTP/2 connection error %s (RFC 9113, 5.4.1)', (code, cases) => {
+  it.each(cases)('sends GOAWAY and closes the connection for %s', async (_, frames) => {
     const client = await exchange(...frames);
     expect(ofType(client, 'goAway')).toHaveLength(1);
     expect(await client.ended()).toBe(code);
@@ -179,7 +179,7 @@ it.each<Case>([
   ['another version', [Buffer.from('PRI * HTTP/3.0\r\n\r\nSM\r\n\r\n')]],
   ['no SETTINGS frame', [PREFACE, ping]],
   ['a SETTINGS acknowledgment', [PREFACE, frame('settings', 0, NOTHING, flag.ack)]],
-])('3.4: a preface with %s is a connection error', async (_, bytes) => {
+])('RFC 9113, 3.4: a preface with %s is a connection error', async (_, bytes) => {
   const client = new RawClient(served.port);
   client.send(...bytes);
   expect(await client.ended()).toBe('PROTOCOL_ERROR');
@@ -264,8 +264,8 @@ describe.each<[code: string, cases: Case[]]>([
   ],
   ['FRAME_SIZE_ERROR', [['6.3: PRIORITY of 4 bytes', [open, frame('priority', 1, zeros(4))]]]],
   ['FLOW_CONTROL_ERROR', [['6.9.1: a stream window above 2^31-1', [open, frame('window', 1, number32(MAX))]]]],
-])('stream error %s, which other streams survive (5.4.2)', (code, cases) => {
-  it.each(cases)('%s', async (_, frames) => {
+])('HTTP/2 stream error %s (RFC 9113, 5.4.2)', (code, cases) => {
+  it.each(cases)('resets only the affected stream for %s', async (_, frames) => {
     const before = completedRequests;
     const client = await exchange(...frames, request({ ':path': '/echo' }, 0, 3));
     expect(ofType(client, 'reset').map(({ stream }) => stream)).toEqual([1]);
@@ -324,13 +324,13 @@ it.each<Case>([
   ['8.3.1: OPTIONS *', [request({ ':method': 'OPTIONS', ':path': '*' })]],
   ['8.3.1: no authority, or an empty one', [request({ ':authority': undefined }), request({ ':authority': '' }, 0, 3)]],
   ['8.5: CONNECT', [request(connectFields)]],
-])('accepts %s', async (_, frames) => {
+])('the HTTP/2 server accepts RFC 9113, %s', async (_, frames) => {
   const client = await exchange(...frames);
   expect([...ofType(client, 'goAway'), ...ofType(client, 'reset')]).toEqual([]);
   expect(ofType(client, 'ping')).toHaveLength(1);
 });
 
-describe('frames that the server sends', () => {
+describe('frames that the HTTP/2 server sends (RFC 9113)', () => {
   it('3.4, 6.5.2 and 6.5.3: SETTINGS come first and enable no push, and each SETTINGS frame is acknowledged', async () => {
     const client = await exchange(settings(PUSH, 0), frame('settings', 0, NOTHING, flag.ack));
     const [first, ...acknowledgments] = ofType(client, 'settings');
@@ -409,7 +409,7 @@ describe('frames that the server sends', () => {
   });
 });
 
-it('8.2.3: cookie fields are joined with a semicolon', async () => {
+it('RFC 9113, 8.2.3: cookie fields are joined with a semicolon', async () => {
   await exchange(request({ cookie: ['a=b', 'c=d'] }));
   expect(lastRequest?.['cookie']).toBe('a=b; c=d');
 });

@@ -35,8 +35,8 @@ function reader(parts: Partial<DataReader>): DataReader {
   return { data: nothing, ended: nothing, drained: nothing, closed: nothing, ...parts };
 }
 
-describe('whoever writes', () => {
-  it('is told when there is room again, also if it has written more than it was to', () => {
+describe('writing to an Http2Stream', () => {
+  it('signals drain once, even if the writer ignored backpressure', () => {
     const transport = new Notes();
     const stream = new Http2Stream(1, transport, 10);
     let drains = 0;
@@ -54,7 +54,7 @@ describe('whoever writes', () => {
     expect(drains).toBe(1);
   });
 
-  it('is not told so while it writes: what it wrote then would overtake the rest of what it is writing', () => {
+  it('never signals drain from inside write(), which could reorder data', () => {
     const transport = new Notes();
     const stream = new Http2Stream(1, transport, 2 * WINDOW);
     let drains = 0;
@@ -71,8 +71,8 @@ describe('whoever writes', () => {
   });
 });
 
-describe('whoever reads', () => {
-  it('gets all in order, also if it pauses and goes on while it reads', () => {
+describe('reading from an Http2Stream', () => {
+  it('delivers data in order if the reader pauses and resumes inside its callback', () => {
     const stream = new Http2Stream(1, new Notes(), WINDOW);
     const heard: string[] = [];
     stream.setReader(
@@ -96,7 +96,7 @@ describe('whoever reads', () => {
     expect(begun.map((text) => text.replace(' begins', '')).join('')).toBe(`a${long}c`);
   });
 
-  it('hears of the end of a stream that was over before it came', () => {
+  it('reports the close to a reader that is attached after a reset', () => {
     const stream = new Http2Stream(1, new Notes(), WINDOW);
     stream.reset(0);
     let closes = 0;
@@ -104,7 +104,7 @@ describe('whoever reads', () => {
     expect(closes).toBe(1);
   });
 
-  it('that pauses holds few pieces, however small those are that come', () => {
+  it('coalesces tiny DATA frames while the reader is paused', () => {
     const transport = new Notes();
     const stream = new Http2Stream(1, transport, WINDOW);
     const heard: Buffer[] = [];

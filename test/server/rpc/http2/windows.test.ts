@@ -16,7 +16,7 @@ const SILENT: DataReader = {
 let served: Served;
 afterEach(() => served.close());
 
-it('a stream that writes again while it waits keeps its place', async () => {
+it('an HTTP/2 stream that writes again keeps its position in the send queue', async () => {
   const streams: Http2Stream[] = [];
   served = await serve((stream) => {
     streams.push(stream);
@@ -42,7 +42,7 @@ it('a stream that writes again while it waits keeps its place', async () => {
   expect(order.indexOf(1)).toBeLessThan(order.indexOf(11));
 });
 
-it('a slow reader holds nobody up on its connection', async () => {
+it('a slow HTTP/2 stream does not block other streams on its connection', async () => {
   served = await serve((stream) => {
     stream.respond(okHeaders);
     stream.write(Buffer.alloc(100_000));

@@ -82,8 +82,8 @@ function encodeVarint(value: number): Buffer {
   }
 }
 
-describe('converts requests', () => {
-  it('a put, byte for byte', async () => {
+describe('KV request decoding', () => {
+  it('preserves the binary key and value of a Put', async () => {
     const request = PutRequest.fromPartial({
       key: bytes('\x00k\xff'),
       value: bytes('\x80\x00v'),
@@ -107,7 +107,7 @@ describe('converts requests', () => {
     ]);
   });
 
-  it('a range with everything set; wide integers become the nearest safe ones', async () => {
+  it('converts every Range field, and clamps int64 values to safe integers', async () => {
     await fixture.call(KVDefinition, range, {
       key: bytes('a'),
       rangeEnd: bytes('\0'),
@@ -150,7 +150,7 @@ describe('converts requests', () => {
     [0, 'none'],
     [1, 'ascend'],
     [2, 'descend'],
-  ] as const)('sort order %i is %s', async (sortOrder, expected) => {
+  ] as const)('maps sort order %i to %s', async (sortOrder, expected) => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortOrder }));
     expect(fixture.member.asked).toMatchObject([{ request: { sortOrder: expected } }]);
   });
@@ -161,12 +161,12 @@ describe('converts requests', () => {
     [2, 'create'],
     [3, 'mod'],
     [4, 'value'],
-  ] as const)('sort target %i is %s', async (sortTarget, expected) => {
+  ] as const)('maps sort target %i to %s', async (sortTarget, expected) => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortTarget }));
     expect(fixture.member.asked).toMatchObject([{ request: { sortTarget: expected } }]);
   });
 
-  it('a delete and a compaction', async () => {
+  it('converts DeleteRange and Compact', async () => {
     await fixture.call(KVDefinition, deleteRange, { key: bytes('a'), rangeEnd: bytes('b'), prevKv: true });
     await fixture.call(KVDefinition, compact, { revision: 9n, physical: true });
     expect(fixture.member.asked).toMatchObject([
@@ -219,12 +219,15 @@ describe('converts requests', () => {
     ],
   ];
 
-  it.each(compares)('a compare %#; an operand that does not belong to the target is zero', async (fields, expected) => {
-    await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({ compare: [{ key, ...fields }] }));
-    expect(fixture.member.asked).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
-  });
+  it.each(compares)(
+    'converts a Compare, with a zero operand if the operand does not match the target (%#)',
+    async (fields, expected) => {
+      await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({ compare: [{ key, ...fields }] }));
+      expect(fixture.member.asked).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
+    },
+  );
 
-  it('a transaction with nested ones, in order', async () => {
+  it('preserves the order of operations in nested transactions', async () => {
     const inner = txnOp({ failure: [deleteOp({ key: bytes('d') })] });
     await fixture.call(
       KVDefinition,
@@ -247,7 +250,7 @@ describe('converts requests', () => {
     ]);
   });
 
-  it('fields that this release does not know are ignored', async () => {
+  it('ignores unknown fields', async () => {
     const unknownField = Buffer.from([0xfa, 0x07, 0x02, 0x01, 0x02]);
     const request = encodeMessage(PutRequest, PutRequest.fromPartial({ key }));
     await fixture.raw('/etcdserverpb.KV/Put', Buffer.concat([request, unknownField]));
@@ -334,20 +337,20 @@ const badRequests: readonly Bad[] = [
   raw('Range', 'with an endless varint', Buffer.from('18ffffffffffffffffffffff01', 'hex'), malformed),
   raw('Range', 'with an end-group tag', Buffer.from([0x0a, 0x01, 0x61, 0x0c, 0x00]), malformed),
   raw('Range', 'with a zero tag', Buffer.from([0x0a, 0x01, 0x61, 0x00, 0x00]), malformed),
-  raw('Range', 'beyond what gRPC receives', beyondReceiving, receivedTooLarge),
+  raw('Range', 'above the gRPC message size limit', beyondReceiving, receivedTooLarge),
 
   badPut('without a key', { value: bytes('v') }, emptyKey),
   badPut('with ignore_value and a value', { key, value: bytes('v'), ignoreValue: true }, valueProvided),
   badPut('with ignore_lease and a lease', { key, lease: 1n, ignoreLease: true }, leaseProvided),
   badPut(
-    'with both ignored and both given',
+    'with ignore_value, ignore_lease, a value and a lease',
     { key, value: key, lease: 1n, ignoreValue: true, ignoreLease: true },
     valueProvided,
   ),
   badPut('without a key, ignoring a value that is given', { value: key, ignoreValue: true }, emptyKey),
   badPut('of a value as large as the limit', { key, value: tooLargeValue }, tooLarge),
   badPut('without a key, and too large', { value: tooLargeValue }, emptyKey),
-  badPut('beyond what gRPC receives', { key, value: beyondReceiving }, receivedTooLarge),
+  badPut('above the gRPC message size limit', { key, value: beyondReceiving }, receivedTooLarge),
   raw('Put', 'of random bytes', Buffer.from('deadbeefdeadbeef', 'hex'), malformed),
 
   badDelete('without a key', {}, emptyKey),
@@ -358,11 +361,11 @@ const badRequests: readonly Bad[] = [
   badTxn('with too many operations in the branch not taken', { failure: puts(129) }, tooManyOps),
   badTxn('with too many compares', { compare: Array.from({ length: 129 }, () => ({ key })) }, tooManyOps),
   badTxn(
-    'whose nested one gets no budget',
+    'whose nested Txn exceeds the remaining operations',
     { success: [...puts(127), txnOp({ success: [rangeOp({ key }), rangeOp({ key })] })] },
     tooManyOps,
   ),
-  badTxn('with an operation that holds nothing', { success: [opWithNothing] }, keyNotFound),
+  badTxn('with an empty operation', { success: [opWithNothing] }, keyNotFound),
   badTxn('with a compare without a key', { compare: [{}] }, emptyKey),
   badTxn('with a put without a key', { success: [putOp({})] }, emptyKey),
   badTxn('with a range without a key', { failure: [rangeOp({})] }, emptyKey),
@@ -377,14 +380,14 @@ const badRequests: readonly Bad[] = [
     duplicateKey,
   ),
   badTxn(
-    'with a key put again by a nested one',
+    'with a key put again by a nested Txn',
     { success: [putOp({ key }), txnOp({ success: [putOp({ key })] })] },
     duplicateKey,
   ),
   badTxn('too large', { success: [putOp({ key, value: tooLargeValue })] }, tooLarge),
   raw('Txn', 'nested 17 deep', encodeMessage(TxnRequest, nested(17)), tooDeep),
-  raw('Txn', 'nested deeper than the decoder follows', encodeMessage(TxnRequest, nested(60)), malformed),
-  raw('Txn', 'nested ten thousand deep', deeplyNested(100_000), malformed),
+  raw('Txn', 'nested beyond the recursion limit of the decoder', encodeMessage(TxnRequest, nested(60)), malformed),
+  raw('Txn', 'nested 100,000 deep', deeplyNested(100_000), malformed),
   raw('Txn', 'with an unknown compare result', txnWithCompare(withEnum(compareOfK, 0x08, 4)), invalidCompare),
   raw('Txn', 'with an unknown compare target', txnWithCompare(withEnum(compareOfK, 0x10, 5)), invalidCompare),
   // Two faults: etcd tells the first that it comes across.
@@ -410,13 +413,13 @@ const badRequests: readonly Bad[] = [
   raw('Compact', 'that ends too early', Buffer.from([0x08]), malformed),
 ];
 
-describe('refuses, before the member is asked,', () => {
-  it.each(badRequests)('$name', async ({ path, bytes: message, refused }) => {
+describe('KV request validation', () => {
+  it.each(badRequests)('rejects $name without executing it', async ({ path, bytes: message, refused }) => {
     expect(await refusalOf(fixture.raw(path, message))).toMatchObject(refused);
     expect(fixture.member.asked).toEqual([]);
   });
 
-  it('a request that names limit and value in its trailer', async () => {
+  it('states the actual size and the limit in the error trailer', async () => {
     const refused = await refusalOf(
       fixture.call(KVDefinition, put, PutRequest.fromPartial({ key, value: tooLargeValue })),
     );
@@ -428,39 +431,39 @@ describe('refuses, before the member is asked,', () => {
   });
 });
 
-describe('lets through, at the edge of a limit,', () => {
-  it('a value of 1,570,000 bytes', async () => {
+describe('KV request limits', () => {
+  it('allow a value of 1,570,000 bytes', async () => {
     await fixture.call(KVDefinition, put, PutRequest.fromPartial({ key, value: Buffer.alloc(1_570_000) }));
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('a request of exactly max-request-bytes', async () => {
+  it('allow a request of exactly max-request-bytes', async () => {
     const request = PutRequest.fromPartial({ key, value: Buffer.alloc(maxRequestBytes - 7) });
     expect(encodeMessage(PutRequest, request)).toHaveLength(maxRequestBytes);
     await fixture.call(KVDefinition, put, request);
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('a read larger than max-request-bytes: only what is logged is bounded by it', async () => {
+  it('allow a read above max-request-bytes, which limits only writes', async () => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, rangeEnd: tooLargeValue }));
     const request = TxnRequest.fromPartial({ success: [rangeOp({ key, rangeEnd: tooLargeValue })] });
     await fixture.call(KVDefinition, txn, request);
     expect(fixture.member.asked.map(({ method }) => method)).toEqual(['range', 'txn']);
   });
 
-  it('128 operations in each list', async () => {
+  it('allow 128 compares and 128 operations in each branch of a Txn', async () => {
     const compare = Array.from({ length: 128 }, () => ({ key }));
     const request = TxnRequest.fromPartial({ compare, success: puts(128), failure: puts(128) });
     await fixture.call(KVDefinition, txn, request);
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('16 levels of transactions', async () => {
+  it('allow 16 levels of nested transactions', async () => {
     await fixture.call(KVDefinition, txn, nested(16));
     expect(fixture.member.asked).toHaveLength(1);
   });
 
-  it('more operations when it is told so', async () => {
+  it('allow exactly the configured max-txn-ops', async () => {
     const wide = await TestServer.open({ maxTxnOps: 1000 });
     await wide.call(KVDefinition, txn, TxnRequest.fromPartial({ success: puts(1000) }));
     const refused = await refusalOf(wide.call(KVDefinition, txn, TxnRequest.fromPartial({ success: puts(1001) })));
@@ -494,8 +497,8 @@ const wireKv = {
   lease: -9n,
 };
 
-describe('converts answers', () => {
-  it('of a range', async () => {
+describe('KV response encoding', () => {
+  it('converts a Range response', async () => {
     fixture.member.onRange = { header, kvs: [kv, { ...kv, value: '' }], more: true, count: 5_000_000_000 };
     const answer = await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
     expect(answer).toEqual({
@@ -506,7 +509,7 @@ describe('converts answers', () => {
     });
   });
 
-  it('of a put, with and without a previous value', async () => {
+  it('converts a Put response, with and without a previous value', async () => {
     expect(await fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }))).toEqual({
       header: wireHeader,
       prevKv: undefined,
@@ -518,7 +521,7 @@ describe('converts answers', () => {
     });
   });
 
-  it('of a delete and of a compaction', async () => {
+  it('converts DeleteRange and Compact responses', async () => {
     fixture.member.onDeleteRange = { header, deleted: 2, prevKvs: [kv] };
     const request = DeleteRangeRequest.fromPartial({ key });
     const answer = await fixture.call(KVDefinition, deleteRange, request);
@@ -562,13 +565,13 @@ describe('converts answers', () => {
     ],
   });
 
-  it('of a transaction: inner headers show a revision only, a nested one an empty header', async () => {
+  it('gives Txn operations a header with only the revision, and a nested Txn an empty header', async () => {
     fixture.member.onTxn = txnAnswer([kv]);
     const answer = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
     expect(answer).toEqual(wireTxnAnswer([wireKv]));
   });
 
-  it('that are large, in slices, to the same messages', async () => {
+  it('encodes large responses incrementally, with the same result', async () => {
     const large: KeyValue = { ...kv, value: '\xab'.repeat(1000) };
     const kvs = Array.from({ length: 2000 }, (_, n) => ({ ...large, version: n }));
     const wireKvs = kvs.map(({ version }) => ({
@@ -595,7 +598,7 @@ describe('converts answers', () => {
     expect(encodeMessage(TxnResponse, answer).equals(expected)).toBe(true);
   });
 
-  it('that are large, no further once the caller has gone', async () => {
+  it('stops encoding a large response when the client disconnects', async () => {
     const kvs = Array.from({ length: 2000 }, () => ({ ...kv, value: 'v'.repeat(1000) }));
     const reader = { isGone: false };
     const encoded = encodeLargeRange({ header, kvs, more: false, count: kvs.length }, reader);
@@ -603,7 +606,7 @@ describe('converts answers', () => {
     await expect(encoded).rejects.toMatchObject({ code: 'CANCELED' });
   });
 
-  it('that are too large are refused with limit and size', async () => {
+  it('rejects an oversized response with RESPONSE_TOO_LARGE and the limit', async () => {
     const huge: KeyValue = { ...kv, value: 'x'.repeat(1024 * 1024) };
     const kvs = Array.from({ length: 128 }, () => huge);
     fixture.member.onRange = { header, kvs, more: false, count: 128 };
@@ -613,7 +616,7 @@ describe('converts answers', () => {
     fixture.member.onRange = { header, kvs: [], more: false, count: 0 };
   });
 
-  it('that are too large are no refusal of a write, which has happened', async () => {
+  it('reports OUTCOME_UNKNOWN if the response of an applied write is oversized', async () => {
     const kvs = Array.from({ length: 128 }, () => ({ ...kv, value: 'x'.repeat(1024 * 1024) }));
     fixture.member.onTxn = txnAnswer(kvs);
     fixture.member.onDeleteRange = { header, deleted: 128, prevKvs: kvs };
@@ -633,8 +636,8 @@ describe('converts answers', () => {
   });
 });
 
-describe('what the member refuses', () => {
-  it('reaches the client with code, text and trailers', async () => {
+describe('errors in a KV handler', () => {
+  it('a QuorateError reaches the client with its code, message and trailers', async () => {
     fixture.member.failure = new QuorateError('FUTURE_REVISION', 'revision 9, current 5');
     const refused = await refusalOf(fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key })));
     fixture.member.failure = undefined;
@@ -646,7 +649,7 @@ describe('what the member refuses', () => {
     });
   });
 
-  it('with an unexpected error fails only that request and is logged', async () => {
+  it('an unexpected exception is logged, and fails only that request', async () => {
     const logged: unknown[] = [];
     const other = await TestServer.open({ logger: { ...silentLogger, error: (...line) => void logged.push(line) } });
     other.member.failure = new TypeError('x is undefined');
@@ -658,7 +661,7 @@ describe('what the member refuses', () => {
     await other.close();
   });
 
-  it('because an invariant is broken ends the process: nothing here catches it', async () => {
+  it('an InvariantError is left unhandled, so that it ends the process', async () => {
     const broken = new InvariantError('applied <= commit');
     const escaped = new Promise((resolve) => {
       const others = process.listeners('unhandledRejection');

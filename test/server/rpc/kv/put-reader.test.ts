@@ -16,7 +16,7 @@ const request = fc.record({
 });
 const wireOf = (put: PutRequest): Buffer => Buffer.from(PutRequest.encode(put).finish());
 
-test('puts are read as they were written', () => {
+test('the fast PutRequest decoder reads every valid request', () => {
   fc.assert(
     fc.property(request, (put) => {
       expect(readPut(wireOf(put))).toEqual(put);
@@ -24,7 +24,7 @@ test('puts are read as they were written', () => {
   );
 });
 
-test('any bytes are read as the generated code reads them, or left to it', () => {
+test('the fast PutRequest decoder matches the generated decoder on corrupt input, or falls back to it', () => {
   let count = 0;
   fc.assert(
     fc.property(damaged(request.map(wireOf)), (wire) => {

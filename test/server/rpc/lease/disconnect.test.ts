@@ -34,47 +34,50 @@ const CASES: readonly (readonly [string, boolean, (ends: Ends) => unknown])[] = 
   ['a shutdown', false, ({ fixture }) => fixture.server.stop(0)],
 ];
 
-describe.each(['builtin', 'grpc-js'] as const)('the %s server', (grpcServer) => {
-  it('requests new bindings after a leader change, and does not count a cancellation by the SDK', async () => {
-    const fixture = await TestServer.open({ grpcServer });
-    const connection = new GrpcTransport().connect(`127.0.0.1:${fixture.server.addresses[0]?.port}`);
-    onTestFinished(async () => {
-      connection.close();
-      await fixture.close();
+describe.each(['builtin', 'grpc-js'] as const)(
+  'disconnect detection for lease keepalive streams on the %s server',
+  (grpcServer) => {
+    it('makes the client re-register its leases after a leader change, and ignores an SDK cancellation', async () => {
+      const fixture = await TestServer.open({ grpcServer });
+      const connection = new GrpcTransport().connect(`127.0.0.1:${fixture.server.addresses[0]?.port}`);
+      onTestFinished(async () => {
+        connection.close();
+        await fixture.close();
+      });
+      const ids: string[] = [];
+      const onMessage = (bytes: Uint8Array): void => void ids.push(readKeepAliveResponse(bytes).id);
+      const stream = connection.stream(METHOD, {}, { onMessage, onEnd: ignore });
+      stream.send(body);
+      await expect.poll(() => ids.length).toBe(1);
+      fixture.leases.changeLeader?.();
+      await expect.poll(() => ids[1]).toBe(REBIND_ID);
+      stream.cancel();
+      await expect.poll(() => fixture.leases.asked[1]).toEqual(['close', { isDisconnect: false }]);
     });
-    const ids: string[] = [];
-    const onMessage = (bytes: Uint8Array): void => void ids.push(readKeepAliveResponse(bytes).id);
-    const stream = connection.stream(METHOD, {}, { onMessage, onEnd: ignore });
-    stream.send(body);
-    await expect.poll(() => ids.length).toBe(1);
-    fixture.leases.changeLeader?.();
-    await expect.poll(() => ids[1]).toBe(REBIND_ID);
-    stream.cancel();
-    await expect.poll(() => fixture.leases.asked[1]).toEqual(['close', { isDisconnect: false }]);
-  });
 
-  it.each(CASES)('counts %s as a disconnect: %s', async (_, isDisconnect, end) => {
-    const fixture = await TestServer.open({ grpcServer });
-    let member: Socket | undefined;
-    const onAccepted = (event: unknown): void => {
-      member = (event as { socket: Socket }).socket;
-    };
-    subscribe('net.server.socket', onAccepted);
-    const client = createConnection(fixture.server.addresses[0]?.port ?? 0, '127.0.0.1');
-    onTestFinished(async () => {
-      unsubscribe('net.server.socket', onAccepted);
-      client.destroy();
-      await fixture.close();
+    it.each(CASES)('counts %s as a disconnect: %s', async (_, isDisconnect, end) => {
+      const fixture = await TestServer.open({ grpcServer });
+      let member: Socket | undefined;
+      const onAccepted = (event: unknown): void => {
+        member = (event as { socket: Socket }).socket;
+      };
+      subscribe('net.server.socket', onAccepted);
+      const client = createConnection(fixture.server.addresses[0]?.port ?? 0, '127.0.0.1');
+      onTestFinished(async () => {
+        unsubscribe('net.server.socket', onAccepted);
+        client.destroy();
+        await fixture.close();
+      });
+      const session = connect('http://127.0.0.1', { createConnection: () => client }).on('error', ignore);
+      const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
+      const stream = session.request({ ...headers, ':path': METHOD }).on('error', ignore);
+      // The pending renewal keeps the stream open after a half-close.
+      fixture.leases.onKeepAlive = () => new Promise(ignore);
+      stream.write(RENEWAL);
+      await expect.poll(() => fixture.leases.asked.length).toBe(1);
+      await end({ fixture, client, member });
+      await expect.poll(() => fixture.leases.asked.length).toBe(2);
+      expect(fixture.leases.asked[1]).toEqual(['close', { isDisconnect }]);
     });
-    const session = connect('http://127.0.0.1', { createConnection: () => client }).on('error', ignore);
-    const headers = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
-    const stream = session.request({ ...headers, ':path': METHOD }).on('error', ignore);
-    // The pending renewal keeps the stream open after a half-close.
-    fixture.leases.onKeepAlive = () => new Promise(ignore);
-    stream.write(RENEWAL);
-    await expect.poll(() => fixture.leases.asked.length).toBe(1);
-    await end({ fixture, client, member });
-    await expect.poll(() => fixture.leases.asked.length).toBe(2);
-    expect(fixture.leases.asked[1]).toEqual(['close', { isDisconnect }]);
-  });
-});
+  },
+);

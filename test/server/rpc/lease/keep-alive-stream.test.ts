@@ -47,7 +47,7 @@ function start(onKeepAlive: FakeLeases['onKeepAlive']): FakeCall {
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it('writes the answers of one moment together, and none before those of earlier requests', async () => {
+it('LeaseKeepAlive batches its responses into one write, in request order', async () => {
   const [first, second] = [createDeferred<bigint>(), createDeferred<bigint>()];
   const call = start((id) => (id <= 3n ? first : second).promise);
   for (let id = 1n; id <= 5n; id += 1n) call.ask(id);
@@ -59,7 +59,7 @@ it('writes the answers of one moment together, and none before those of earlier 
   expect(call.writes).toEqual([[1n, 2n, 3n, 4n, 5n]]);
 });
 
-it('writes what was answered before an error', async () => {
+it('LeaseKeepAlive sends the responses that precede a failed renewal', async () => {
   const held = createDeferred<void>();
   const call = start(async (id) => {
     await held.promise;
@@ -72,7 +72,7 @@ it('writes what was answered before an error', async () => {
   expect(call.writes).toEqual([[1n, 2n]]);
 });
 
-it('writes no more while the client does not take it', async () => {
+it('LeaseKeepAlive stops writing under backpressure, and resumes on drain', async () => {
   const call = start(async () => 60n);
   call.isBlocking = true;
   call.ask(1n);

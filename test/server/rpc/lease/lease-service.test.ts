@@ -28,7 +28,7 @@ const INT64_MIN = -(2n ** 63n);
 const INT64_MAX = 2n ** 63n - 1n;
 const PATH = `/${LeaseDefinition.fullName}/LeaseKeepAlive`;
 
-describe('single calls', () => {
+describe('unary Lease RPCs', () => {
   it.each([
     [
       { ID: 0n, TTL: 5n },
@@ -42,7 +42,7 @@ describe('single calls', () => {
       { ID: INT64_MAX, TTL: INT64_MAX },
       { ID: INT64_MAX, TTL: INT64_MAX },
     ],
-  ])('LeaseGrant %o', async (request, answer) => {
+  ])('LeaseGrant converts the ID and TTL of %o without loss', async (request, answer) => {
     expect(await fixture.call(LeaseDefinition, leaseGrant, request)).toEqual({
       header: wireHeader,
       ...answer,
@@ -51,7 +51,7 @@ describe('single calls', () => {
     expect(fixture.leases.asked).toEqual([['grant', { id: request.ID, ttl: request.TTL }]]);
   });
 
-  it('LeaseRevoke, LeaseTimeToLive and LeaseLeases', async () => {
+  it('LeaseRevoke, LeaseTimeToLive and LeaseLeases convert their requests and responses', async () => {
     expect(await fixture.call(LeaseDefinition, leaseRevoke, { ID: -3n })).toEqual({ header: wireHeader });
     expect(await fixture.call(LeaseDefinition, leaseTimeToLive, { ID: 4n, keys: true })).toEqual({
       header: wireHeader,
@@ -75,13 +75,13 @@ describe('single calls', () => {
   it.each([
     ['LEASE_EXISTS', 9, 'etcdserver: lease already exists'],
     ['LEASE_TTL_TOO_LARGE', 11, 'etcdserver: too large lease TTL'],
-  ] as const)('%s has its status', async (code, status, text) => {
+  ] as const)("%s maps to status %i and etcd's message", async (code, status, text) => {
     fixture.leases.failure = new QuorateError(code);
     const refused = await refusalOf(fixture.call(LeaseDefinition, leaseGrant, { ID: 1n, TTL: 1n }));
     expect(refused).toMatchObject({ code: status, text, quorateCode: code });
   });
 
-  it('are refused at once where a leader is required and there is none', async () => {
+  it('fail with UNAVAILABLE with hasleader=true if there is no leader', async () => {
     fixture.member.setReady(false);
     const options = { metadata: { hasleader: 'true' } };
     expect(await refusalOf(fixture.call(LeaseDefinition, leaseRevoke, { ID: 1n }, options))).toMatchObject({
@@ -118,8 +118,8 @@ class Renewals {
   }
 }
 
-describe('a stream of renewals', () => {
-  it('answers each request, in their order, and ends well when the client has said all', async () => {
+describe('a LeaseKeepAlive stream', () => {
+  it('responds in request order, and ends with OK after a half-close', async () => {
     const held = createDeferred<bigint>();
     fixture.leases.onKeepAlive = (id) => (id === 1n ? held.promise : Promise.resolve(id * 10n));
     const renewals = new Renewals();
@@ -137,7 +137,7 @@ describe('a stream of renewals', () => {
     ]);
   });
 
-  it('ends with the error of the first request that has one, after the answers before it', async () => {
+  it('ends with the first error, after the preceding responses', async () => {
     fixture.leases.onKeepAlive = async (id) => {
       if (id === 2n) throw new QuorateError('NO_LEADER');
       return 9n;
@@ -148,13 +148,13 @@ describe('a stream of renewals', () => {
     expect(renewals.answers).toEqual([[1n, 9n]]);
   });
 
-  it('ends when a request is no message', async () => {
+  it('ends with INTERNAL on a malformed message', async () => {
     const renewals = new Renewals();
     renewals.call.write(Buffer.from([0xff]));
     expect(await renewals.ended).toMatchObject({ code: 13 });
   });
 
-  it(`takes no more than ${renewalsPerStreamMax} requests before it has answered some`, async () => {
+  it(`stops reading at ${renewalsPerStreamMax} pending renewals`, async () => {
     const held = createDeferred<bigint>();
     fixture.leases.onKeepAlive = () => held.promise;
     const renewals = new Renewals();
@@ -172,7 +172,7 @@ describe('a stream of renewals', () => {
     expect(renewals.answers.map(([id]) => id)).toEqual(Array.from({ length: count }, (_, id) => BigInt(id)));
   });
 
-  it('that requires a leader is refused without one, and ends three election timeouts after its loss', async () => {
+  it('with hasleader=true is rejected without a leader, and ends some time after the leader is lost', async () => {
     const noLeader = { code: 14, details: 'etcdserver: no leader' };
     const renewals = new Renewals({ hasleader: 'true' });
     const other = new Renewals();
@@ -188,7 +188,7 @@ describe('a stream of renewals', () => {
     expect(await other.ended).toMatchObject({ code: 0 });
   });
 
-  it('stays where the leader came back in time', async () => {
+  it('with hasleader=true survives a brief leader loss', async () => {
     const renewals = new Renewals({ hasleader: 'true' });
     renewals.ask(1n);
     await expect.poll(() => renewals.answers.length).toBe(1);
@@ -200,7 +200,7 @@ describe('a stream of renewals', () => {
     expect(renewals.answers).toHaveLength(2);
   });
 
-  it('that the client gives up frees what it held', async () => {
+  it('can be canceled while a renewal is pending', async () => {
     const held = createDeferred<bigint>();
     fixture.leases.onKeepAlive = () => held.promise;
     const renewals = new Renewals();

@@ -13,7 +13,7 @@ const int64 = fc.oneof(
 );
 const ids = { clusterId: 2n ** 64n - 1n, memberId: 7n };
 
-it('requests name their lease, whatever stands beside it', () => {
+it('the fast keepalive decoder reads the lease ID despite unknown or repeated fields', () => {
   fc.assert(
     fc.property(int64, (ID) => {
       const bytes = encodeMessage(LeaseKeepAliveRequest, { ID });
@@ -25,7 +25,7 @@ it('requests name their lease, whatever stands beside it', () => {
   );
 });
 
-it('any other bytes are read, or refused, as the generated code does it', () => {
+it('the fast keepalive decoder matches the generated decoder on arbitrary bytes', () => {
   const outcome = (decode: () => bigint): unknown => {
     try {
       return decode();
@@ -45,7 +45,7 @@ it('any other bytes are read, or refused, as the generated code does it', () => 
   );
 });
 
-it('answers have all that they say, under a header that changes now and then', () => {
+it('the fast keepalive encoder matches the generated encoder as the response header changes', () => {
   const header: fc.Arbitrary<Header> = fc.record({
     clusterId: fc.constant(ids.clusterId),
     memberId: fc.constant(ids.memberId),

@@ -8,7 +8,7 @@ test.each([
   ['4096', 3_072, 256],
   ['65536', 16_384, 256],
   ['unlimited', 16_384, 256],
-])('with %s descriptors', (descriptors, connections, inner) => {
+])('a file descriptor limit of %s allows %i client and %i peer connections', (descriptors, connections, inner) => {
   const limits = `Max processes             96355                96355                processes
 Max open files            ${descriptors.padEnd(20)} ${descriptors.padEnd(20)} files
 `;

@@ -11,7 +11,7 @@ import { freePort } from '../../../harness/ports.js';
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'));
 
-it('0.0.0.0 reports plain IPv4 addresses, and has one connection limit for both IP versions', async () => {
+it('a listener on 0.0.0.0 reports plain IPv4 addresses, and has one connection limit for both IP versions', async () => {
   const callers: unknown[] = [];
   const listeners = new Listeners({
     clock: systemClock,

@@ -6,7 +6,7 @@ import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { Listeners } from '../../../../server/rpc/listener/listeners.js';
 
-it('small answers do not wait until the caller has confirmed those before', async () => {
+it('accepted connections set TCP_NODELAY', async () => {
   const setNoDelay = vi.spyOn(Socket.prototype, 'setNoDelay');
   const accepted = new Promise<Socket>((resolve) => {
     const listeners = new Listeners({ clock: systemClock, logger: silentLogger, onConnection: resolve });

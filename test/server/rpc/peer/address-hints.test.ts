@@ -83,203 +83,216 @@ function load(folder: string, podIps = ['127.0.0.1']): Promise<PeerAddresses | u
 }
 const saved = (folder: string) => readFile(join(folder, 'peer-addresses'), 'utf8');
 
-describe.each(['builtin', 'grpc-js'] as const)('with the %s gRPC server', (grpcServer) => {
-  async function start(memberId: bigint, parts: Partial<PeerTransportParts>) {
-    const logged: string[] = [];
-    const problems: string[] = [];
-    const refusals: unknown[] = [];
-    const log = (text: string, facts?: { reason?: unknown }): void => {
-      logged.push(text);
-      if (text === 'peer refused') refusals.push(facts?.reason);
-    };
-    const warn = (text: string, facts?: { reason?: unknown }): void => {
-      problems.push([text, ...Object.values(facts ?? {})].join());
-      if (text === 'peer refused') refusals.push(facts?.reason);
-    };
-    const transport = new GrpcPeerTransport({
-      ...{ grpcServer, clock, identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)] },
-      ...{ peers: new Map(), logger: { debug: log, info: log, warn, error: warn }, ...parts },
-    });
-    ends.push(() => transport.stop());
-    await transport.listen();
-    await transport.start({
-      receive: () => undefined,
-      receiveSnapshot: async () => 9,
-      exited: () => undefined,
-      unreachable: () => undefined,
-    });
-    return { transport, logged, problems, refusals, urls: transport.listening.map(({ url }) => url) };
-  }
-
-  type Member = Awaited<ReturnType<typeof start>>;
-  const dialing = (port: number, scheme = 'http') => ({ peers: new Map([[2n, [`${scheme}://${NAME}:${port}`]]]) });
-  const startTwo = (one: Member, port: number, parts: Partial<PeerTransportParts> = {}) =>
-    start(2n, { listen: [endpointUrl('127.0.0.1', port)], peers: new Map([[1n, one.urls]]), ...parts });
-  const connected = ({ transport }: Member) => expect.poll(() => transport.levelOf(2n)).toBeDefined();
-  const sendSnapshot = ({ transport }: Member) =>
-    transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
-
-  it('a member abandons a hanging attempt, and sends snapshots to the source address too', async () => {
-    const port = await freePort();
-    record = OTHER_IP;
-    (await proxy(port)).freeze();
-    const one = await start(1n, dialing(port));
-    await startTwo(one, port);
-    await connected(one);
-    expect(await sendSnapshot(one)).toBe(9);
-  });
-
-  it('a member reaches a new member whose name does not resolve yet', async () => {
-    const port = await freePort();
-    const one = await start(1n, {});
-    await startTwo(one, port, { identity: { memberId: 2n, clusterId: 7n, peerUrls: [`http://${NAME}:${port}`] } });
-    await connected(one);
-  });
-
-  it('a member replaces a link only when the peer has restarted', async () => {
-    const port = await freePort();
-    record = OTHER_IP;
-    const oldAddress = await proxy(port);
-    const before = await start(2n, { listen: [endpointUrl('127.0.0.1', port)] });
-    const one = await start(1n, dialing(port));
-    await connected(one);
-    before.transport.update(new Map([[1n, one.urls]]), new Set());
-    await expect.poll(() => before.transport.levelOf(1n)).toBeDefined();
-    expect(one.problems).toEqual([]);
-    oldAddress.freeze();
-    await before.transport.stop();
-    await startTwo(one, port);
-    await expect.poll(() => one.logged.filter((line) => line === 'peer connected')).toHaveLength(2);
-    expect(one.problems.join()).toContain('the peer has restarted');
-  });
-
-  it('a member uses DNS, and logs no error, if the source address leads to itself', async () => {
-    const port = await freePort();
-    const one = await start(1n, { ...dialing(port), listen: [endpointUrl('127.0.0.1', port)] });
-    await startTwo(one, port, { listen: [endpointUrl(OTHER_IP, port)] });
-    await expect.poll(() => one.logged).toContain('peer refused');
-    record = OTHER_IP;
-    await connected(one);
-    expect(one.problems).toEqual([]);
-  });
-
-  it('a member of another cluster provides no hint', async () => {
-    const port = await freePort();
-    const hints = memoryHints();
-    const one = await start(1n, { ...dialing(port), hints });
-    await startTwo(one, port, { identity: { memberId: 2n, clusterId: 8n } });
-    await expect.poll(() => one.problems.join()).toContain('cluster id mismatch');
-    expect(hints.get(2n)).toBeUndefined();
-  });
-
-  /** Connects members 1 and 2 without a DNS record for member 2, and stops both once member 1 has saved its hint. */
-  async function stoppedPair() {
-    const [port, first, second] = [await freePort(), await dataDir(), await dataDir()];
-    const one = await start(1n, { ...dialing(port), hints: await load(first) });
-    const hintsOfTwo = await load(second);
-    const two = await startTwo(one, port, { hints: hintsOfTwo });
-    await connected(one);
-    await expect.poll(() => saved(first)).toContain('127.0.0.1');
-    for (const { transport } of [one, two]) await transport.stop();
-    return { port, first, second, hintsOfTwo, listen: [endpointUrl('127.0.0.1', port)] };
-  }
-
-  it('a restarted member dials the addresses that its previous process saw', async () => {
-    const { port, first, hintsOfTwo, listen } = await stoppedPair();
-    await start(2n, { listen, hints: hintsOfTwo });
-    await connected(await start(1n, { ...dialing(port), hints: await load(first) }));
-  });
-
-  it('a copy of a stopped member at another site does not dial the original peer', async () => {
-    const { port, first, hintsOfTwo, listen } = await stoppedPair();
-    const original = await start(2n, { listen, hints: hintsOfTwo });
-    const copy = await start(1n, { ...dialing(port), hints: await load(first, [OTHER_IP]) });
-    await expect.poll(() => copy.logged.filter((line) => line === 'peer not reached').length).toBeGreaterThan(4);
-    expect([copy.logged.includes('peer connected'), original.refusals]).toEqual([false, []]);
-  });
-
-  it('a copy that takes over the address of a stopped member refuses the original peer', async () => {
-    const { port, first, second, listen } = await stoppedPair();
-    const copy = await start(2n, { listen, hints: await load(second) });
-    await start(1n, { ...dialing(port), hints: await load(first) });
-    await expect.poll(() => copy.refusals[0]).toContain('data directory mismatch');
-  });
-
-  it.each([0n, 1n])('another installation that removed member %s refuses a hinted connection', async (removed) => {
-    const { port, first, listen } = await stoppedPair();
-    const stranger = await start(2n, { listen });
-    stranger.transport.update(new Map(), new Set([removed]));
-    const one = await start(1n, { ...dialing(port), hints: await load(first) });
-    await expect.poll(() => stranger.refusals[0]).toContain('data directory mismatch');
-    expect([one.transport.levelOf(2n), one.problems, stranger.problems]).toEqual([undefined, [], []]);
-  });
-
-  it('another installation that takes over the address of an open link refuses a snapshot', async () => {
-    const port = await freePort();
-    const listen = [endpointUrl('127.0.0.1', port)];
-    // Without timers, the link keeps its hinted route after the peer stops.
-    const stopped: Clock = { ...clock, setTimer: (call) => clock.setTimer(call, 600_000) };
-    const one = await start(1n, { ...dialing(port), clock: stopped });
-    const two = await startTwo(one, port);
-    await connected(one);
-    await two.transport.stop();
-    await start(2n, { listen });
-    await expect(sendSnapshot(one)).rejects.toThrow('data directory mismatch');
-  });
-
-  it.each(['DNS', 'a copied data directory'])('another namespace refuses a connection through %s', async (way) => {
-    const { port, first, second, listen } = await stoppedPair();
-    if (way === 'DNS') record = '127.0.0.1';
-    const hints = way === 'DNS' ? undefined : await load(first);
-    const identity = (memberId: bigint, namespace: string) => ({ memberId, clusterId: 7n, namespace });
-    const two = await start(2n, { listen, identity: identity(2n, 'b'), hints: await load(second) });
-    const one = await start(1n, { ...dialing(port), identity: identity(1n, 'a'), hints });
-    await expect.poll(() => two.refusals[0]).toContain('namespace mismatch');
-    expect(one.transport.levelOf(2n)).toBeUndefined();
-  });
-
-  it('a peer without a directory ID, as of an older release, is dialed only through DNS', async () => {
-    const port = await freePort();
-    const hints = memoryHints();
-    const one = await start(1n, { ...dialing(port), hints, identity: { memberId: 1n, clusterId: 7n, namespace: 'a' } });
-    const two = await startTwo(one, port, { hints: { ...memoryHints(), directoryId: 0n } });
-    await expect.poll(() => two.transport.levelOf(1n)).toBeDefined();
-    expect([hints.get(2n), one.transport.levelOf(2n)]).toEqual([undefined, undefined]);
-    record = '127.0.0.1';
-    await connected(one);
-  });
-
-  it('TLS verifies the advertised name, not the source address', async () => {
-    const authority = new Authority();
-    const secure = (name: string, san: string, port: number) => {
-      const { certFile, keyFile } = authority.issue(name, { san });
-      const files = {
-        'peer-cert-file': certFile,
-        'peer-key-file': keyFile,
-        'peer-trusted-ca-file': authority.certFile,
+describe.each(['builtin', 'grpc-js'] as const)(
+  'dialing peers by their last source IP when DNS is stale (%s gRPC server)',
+  (grpcServer) => {
+    async function start(memberId: bigint, parts: Partial<PeerTransportParts>) {
+      const logged: string[] = [];
+      const problems: string[] = [];
+      const refusals: unknown[] = [];
+      const log = (text: string, facts?: { reason?: unknown }): void => {
+        logged.push(text);
+        if (text === 'peer refused') refusals.push(facts?.reason);
       };
-      const certificates = new Certificates({ settings: createConfig(files).peerTls, clock, logger: silentLogger });
-      ends.push(() => certificates.close());
-      return { certificates, listen: [endpointUrl('127.0.0.1', port, 'https')] };
-    };
-    const port = await freePort();
-    const one = await start(1n, { ...dialing(port, 'https'), ...secure('one', 'IP:127.0.0.1', 0) });
-    const wrong = await startTwo(one, port, secure('wrong', 'IP:127.0.0.1', port));
-    await expect.poll(() => one.logged).toContain('peer not reached at its address hint');
-    expect(one.logged).not.toContain('peer connected');
-    await wrong.transport.stop();
-    await startTwo(one, port, secure('two', `DNS:${NAME}`, port));
-    await connected(one);
-    expect(await sendSnapshot(one)).toBe(9);
-  });
-});
+      const warn = (text: string, facts?: { reason?: unknown }): void => {
+        problems.push([text, ...Object.values(facts ?? {})].join());
+        if (text === 'peer refused') refusals.push(facts?.reason);
+      };
+      const transport = new GrpcPeerTransport({
+        ...{ grpcServer, clock, identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)] },
+        ...{ peers: new Map(), logger: { debug: log, info: log, warn, error: warn }, ...parts },
+      });
+      ends.push(() => transport.stop());
+      await transport.listen();
+      await transport.start({
+        receive: () => undefined,
+        receiveSnapshot: async () => 9,
+        exited: () => undefined,
+        unreachable: () => undefined,
+      });
+      return { transport, logged, problems, refusals, urls: transport.listening.map(({ url }) => url) };
+    }
+
+    type Member = Awaited<ReturnType<typeof start>>;
+    const dialing = (port: number, scheme = 'http') => ({ peers: new Map([[2n, [`${scheme}://${NAME}:${port}`]]]) });
+    const startTwo = (one: Member, port: number, parts: Partial<PeerTransportParts> = {}) =>
+      start(2n, { listen: [endpointUrl('127.0.0.1', port)], peers: new Map([[1n, one.urls]]), ...parts });
+    const connected = ({ transport }: Member) => expect.poll(() => transport.levelOf(2n)).toBeDefined();
+    const sendSnapshot = ({ transport }: Member) =>
+      transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
+
+    it('a member bypasses a hanging DNS address, for snapshots too', async () => {
+      const port = await freePort();
+      record = OTHER_IP;
+      (await proxy(port)).freeze();
+      const one = await start(1n, dialing(port));
+      await startTwo(one, port);
+      await connected(one);
+      expect(await sendSnapshot(one)).toBe(9);
+    });
+
+    it('a member reaches a new member whose name does not resolve yet', async () => {
+      const port = await freePort();
+      const one = await start(1n, {});
+      await startTwo(one, port, { identity: { memberId: 2n, clusterId: 7n, peerUrls: [`http://${NAME}:${port}`] } });
+      await connected(one);
+    });
+
+    it('a member replaces an open connection only when the peer has restarted', async () => {
+      const port = await freePort();
+      record = OTHER_IP;
+      const oldAddress = await proxy(port);
+      const before = await start(2n, { listen: [endpointUrl('127.0.0.1', port)] });
+      const one = await start(1n, dialing(port));
+      await connected(one);
+      before.transport.update(new Map([[1n, one.urls]]), new Set());
+      await expect.poll(() => before.transport.levelOf(1n)).toBeDefined();
+      expect(one.problems).toEqual([]);
+      oldAddress.freeze();
+      await before.transport.stop();
+      await startTwo(one, port);
+      await expect.poll(() => one.logged.filter((line) => line === 'peer connected')).toHaveLength(2);
+      expect(one.problems.join()).toContain('the peer has restarted');
+    });
+
+    it('a member uses DNS, and logs no error, if the source address leads to itself', async () => {
+      const port = await freePort();
+      const one = await start(1n, { ...dialing(port), listen: [endpointUrl('127.0.0.1', port)] });
+      await startTwo(one, port, { listen: [endpointUrl(OTHER_IP, port)] });
+      await expect.poll(() => one.logged).toContain('peer refused');
+      record = OTHER_IP;
+      await connected(one);
+      expect(one.problems).toEqual([]);
+    });
+
+    it('the source IP of a member of another cluster is not recorded', async () => {
+      const port = await freePort();
+      const hints = memoryHints();
+      const one = await start(1n, { ...dialing(port), hints });
+      await startTwo(one, port, { identity: { memberId: 2n, clusterId: 8n } });
+      await expect.poll(() => one.problems.join()).toContain('cluster id mismatch');
+      expect(hints.get(2n)).toBeUndefined();
+    });
+
+    /** Connects members 1 and 2 without a DNS record for member 2, and stops both once member 1 has saved its hint. */
+    async function stoppedPair() {
+      const [port, first, second] = [await freePort(), await dataDir(), await dataDir()];
+      const one = await start(1n, { ...dialing(port), hints: await load(first) });
+      const hintsOfTwo = await load(second);
+      const two = await startTwo(one, port, { hints: hintsOfTwo });
+      await connected(one);
+      await expect.poll(() => saved(first)).toContain('127.0.0.1');
+      for (const { transport } of [one, two]) await transport.stop();
+      return { port, first, second, hintsOfTwo, listen: [endpointUrl('127.0.0.1', port)] };
+    }
+
+    it('a restarted member dials the addresses that its previous process saw', async () => {
+      const { port, first, hintsOfTwo, listen } = await stoppedPair();
+      await start(2n, { listen, hints: hintsOfTwo });
+      await connected(await start(1n, { ...dialing(port), hints: await load(first) }));
+    });
+
+    it('a copy of a stopped member at another site does not dial the original peer', async () => {
+      const { port, first, hintsOfTwo, listen } = await stoppedPair();
+      const original = await start(2n, { listen, hints: hintsOfTwo });
+      const copy = await start(1n, { ...dialing(port), hints: await load(first, [OTHER_IP]) });
+      await expect.poll(() => copy.logged.filter((line) => line === 'peer not reached').length).toBeGreaterThan(4);
+      expect([copy.logged.includes('peer connected'), original.refusals]).toEqual([false, []]);
+    });
+
+    it('a copy that takes over the address of a stopped member refuses the original peer', async () => {
+      const { port, first, second, listen } = await stoppedPair();
+      const copy = await start(2n, { listen, hints: await load(second) });
+      await start(1n, { ...dialing(port), hints: await load(first) });
+      await expect.poll(() => copy.refusals[0]).toContain('data directory mismatch');
+    });
+
+    it.each([0n, 1n])(
+      'another installation with equal IDs, which removed member %s, rejects a connection by stored IP',
+      async (removed) => {
+        const { port, first, listen } = await stoppedPair();
+        const stranger = await start(2n, { listen });
+        stranger.transport.update(new Map(), new Set([removed]));
+        const one = await start(1n, { ...dialing(port), hints: await load(first) });
+        await expect.poll(() => stranger.refusals[0]).toContain('data directory mismatch');
+        expect([one.transport.levelOf(2n), one.problems, stranger.problems]).toEqual([undefined, [], []]);
+      },
+    );
+
+    it("another installation that takes over a connected peer's IP rejects a snapshot", async () => {
+      const port = await freePort();
+      const listen = [endpointUrl('127.0.0.1', port)];
+      // Without timers, the link keeps its hinted route after the peer stops.
+      const stopped: Clock = { ...clock, setTimer: (call) => clock.setTimer(call, 600_000) };
+      const one = await start(1n, { ...dialing(port), clock: stopped });
+      const two = await startTwo(one, port);
+      await connected(one);
+      await two.transport.stop();
+      await start(2n, { listen });
+      await expect(sendSnapshot(one)).rejects.toThrow('data directory mismatch');
+    });
+
+    it.each(['DNS', 'a copied data directory'])(
+      'a member in another Kubernetes namespace rejects a connection made through %s',
+      async (way) => {
+        const { port, first, second, listen } = await stoppedPair();
+        if (way === 'DNS') record = '127.0.0.1';
+        const hints = way === 'DNS' ? undefined : await load(first);
+        const identity = (memberId: bigint, namespace: string) => ({ memberId, clusterId: 7n, namespace });
+        const two = await start(2n, { listen, identity: identity(2n, 'b'), hints: await load(second) });
+        const one = await start(1n, { ...dialing(port), identity: identity(1n, 'a'), hints });
+        await expect.poll(() => two.refusals[0]).toContain('namespace mismatch');
+        expect(one.transport.levelOf(2n)).toBeUndefined();
+      },
+    );
+
+    it('a peer of an older release, which sends no data directory ID, is dialed only through DNS', async () => {
+      const port = await freePort();
+      const hints = memoryHints();
+      const one = await start(1n, {
+        ...dialing(port),
+        hints,
+        identity: { memberId: 1n, clusterId: 7n, namespace: 'a' },
+      });
+      const two = await startTwo(one, port, { hints: { ...memoryHints(), directoryId: 0n } });
+      await expect.poll(() => two.transport.levelOf(1n)).toBeDefined();
+      expect([hints.get(2n), one.transport.levelOf(2n)]).toEqual([undefined, undefined]);
+      record = '127.0.0.1';
+      await connected(one);
+    });
+
+    it('TLS verifies the advertised name, not the source address', async () => {
+      const authority = new Authority();
+      const secure = (name: string, san: string, port: number) => {
+        const { certFile, keyFile } = authority.issue(name, { san });
+        const files = {
+          'peer-cert-file': certFile,
+          'peer-key-file': keyFile,
+          'peer-trusted-ca-file': authority.certFile,
+        };
+        const certificates = new Certificates({ settings: createConfig(files).peerTls, clock, logger: silentLogger });
+        ends.push(() => certificates.close());
+        return { certificates, listen: [endpointUrl('127.0.0.1', port, 'https')] };
+      };
+      const port = await freePort();
+      const one = await start(1n, { ...dialing(port, 'https'), ...secure('one', 'IP:127.0.0.1', 0) });
+      const wrong = await startTwo(one, port, secure('wrong', 'IP:127.0.0.1', port));
+      await expect.poll(() => one.logged).toContain('peer not reached at its address hint');
+      expect(one.logged).not.toContain('peer connected');
+      await wrong.transport.stop();
+      await startTwo(one, port, secure('two', `DNS:${NAME}`, port));
+      await connected(one);
+      expect(await sendSnapshot(one)).toBe(9);
+    });
+  },
+);
 
 it('sourceIpOf accepts IPv4, mapped IPv4 and IPv6 addresses', () => {
   const addresses = ['10.0.0.1:5', '::ffff:10.0.0.1:5', 'fd00::1:5', 'fe80::1%eth0:5', ':0'];
   expect(addresses.map(sourceIpOf)).toEqual(['10.0.0.1', '10.0.0.1', 'fd00::1', undefined, undefined]);
 });
 
-it('only a hinted handshake has a protocol version that older releases refuse', () => {
+it('only a peer handshake to a stored IP uses protocol version 2, which older releases reject', () => {
   const versionOf = (toDirectoryId?: bigint) =>
     hello({ clusterId: 7n, memberId: 1n }, 2n, 'snapshot', toDirectoryId).protocolVersion;
   expect([versionOf(), versionOf(5n)]).toEqual([1, 2]);
@@ -295,7 +308,7 @@ it('PeerAddresses keeps addresses across restarts, and skips damaged and truncat
   await expect.poll(() => saved(folder)).toBe('a 10.0.0.1 1\ne fd00::5 5\n');
 });
 
-it('PeerAddresses takes only the confirmed addresses from a file of 0.2.0, and not its directory ID', async () => {
+it('PeerAddresses loads only DNS-verified IPs from a file of release 0.2.0, and ignores its own old ID', async () => {
   const folder = await dataDir();
   await writeFile(join(folder, 'peer-addresses'), 'self f\na 10.0.0.1 1\nb 10.0.0.2 2\n');
   const addresses = await load(folder, ['10.0.0.2']);
@@ -303,6 +316,6 @@ it('PeerAddresses takes only the confirmed addresses from a file of 0.2.0, and n
   expect(addresses?.directoryId).not.toBe(0xfn);
 });
 
-it('a member without --peer-service has no stored addresses', async () => {
+it('a member without --peer-service stores no peer IP addresses', async () => {
   expect(await PeerAddresses.load(createConfig({ 'data-dir': await dataDir() }), silentLogger)).toBeUndefined();
 });

@@ -46,8 +46,8 @@ function readByGenerated(bytes: Buffer): readonly (Message | undefined)[] {
   return frame?.$case === 'messages' ? frame.value.messages.map(messageFromWire) : [];
 }
 
-describe('frames with entries', () => {
-  it('are written as the generated code writes them', () => {
+describe('the fast codec for Raft append messages', () => {
+  it('produces the same bytes as the generated encoder', () => {
     fc.assert(
       fc.property(fc.oneof(append, commonAppend), (sent) => {
         expect(encodeAppendFrame(sent).equals(generated(sent))).toBe(true);
@@ -56,7 +56,7 @@ describe('frames with entries', () => {
     );
   });
 
-  it('hold large entries without a copy', () => {
+  it('does not copy large entries', () => {
     const [small, large] = [Buffer.alloc(1_000, 's'), Buffer.alloc(100_000, 'l')];
     const entries = [small, large, large, small].map(
       (data, place): Entry => ({ term: 1, index: place + 1, kind: 'normal', data }),
@@ -78,7 +78,7 @@ describe('frames with entries', () => {
     expect(encodeAppendFrame(sent).equals(generated(sent))).toBe(true);
   });
 
-  it('arrive as they were sent, the common ones without the generated code', () => {
+  it('round-trips every message, and decodes normal entries without the generated code', () => {
     fc.assert(
       fc.property(append, (sent) => {
         expect(messagesFrom(encodeAppendFrame(sent))).toEqual([{ kind: 'raft', message: sent }]);
@@ -91,7 +91,7 @@ describe('frames with entries', () => {
     );
   });
 
-  it('are read by hand as the generated code reads them, or left to it, whatever the bytes are', () => {
+  it('matches the generated decoder on corrupt input, or falls back to it', () => {
     fc.assert(
       fc.property(damaged(fc.oneof(append, commonAppend).map(encodeAppendFrame)), (bytes) => {
         const read = readAppendFrame(bytes);

@@ -31,7 +31,7 @@ async function connected(onConnection: (socket: Socket) => void = (socket) => so
   return { server, detector, seen, control, closeIncoming };
 }
 
-it('reports one exit when all streams have closed and the port refuses a connection', async () => {
+it("ExitDetector reports a peer's exit once its streams have closed and its port refuses a connection", async () => {
   const { server, detector, seen, closeIncoming } = await connected();
   server.close();
   closeIncoming();
@@ -40,13 +40,16 @@ it('reports one exit when all streams have closed and the port refuses a connect
   expect(seen.probes).toHaveLength(1);
 });
 
-it.each(['end', 'resetAndDestroy'] as const)('reports an exit if a proxy accepts and then calls %s', async (close) => {
-  const { seen, closeIncoming } = await connected((socket) => socket[close]());
-  closeIncoming();
-  await expect.poll(() => seen.exits).toBe(1);
-});
+it.each(['end', 'resetAndDestroy'] as const)(
+  "ExitDetector reports a peer's exit if a proxy accepts the TCP probe and then calls %s()",
+  async (close) => {
+    const { seen, closeIncoming } = await connected((socket) => socket[close]());
+    closeIncoming();
+    await expect.poll(() => seen.exits).toBe(1);
+  },
+);
 
-it('reports nothing if the port accepts the probe, and closes the probe at its timeout', async () => {
+it('ExitDetector reports no exit if the peer accepts the TCP probe, and closes the probe on timeout', async () => {
   const { server, seen, closeIncoming } = await connected();
   closeIncoming();
   const [socket] = await once(server, 'connection');
@@ -55,7 +58,7 @@ it('reports nothing if the port accepts the probe, and closes the probe at its t
   expect(seen.exits).toBe(0);
 });
 
-it('does not probe while a stream in either direction is open', async () => {
+it('ExitDetector does not probe a peer while a stream in either direction is open', async () => {
   const { detector, seen, control, closeIncoming } = await connected();
   detector.incomingClosed(control);
   seen.isOutgoingOpen = true;
@@ -66,7 +69,7 @@ it('does not probe while a stream in either direction is open', async () => {
   expect(seen.probes).toHaveLength(1);
 });
 
-it('ignores a half-open stream that a newer stream has replaced', async () => {
+it('ExitDetector ignores a half-open stream that a newer stream has replaced', async () => {
   const { detector, seen, control } = await connected();
   const newer = {};
   detector.incomingUsed('bulk', newer);
@@ -74,12 +77,15 @@ it('ignores a half-open stream that a newer stream has replaced', async () => {
   expect(seen.probes).toHaveLength(1);
 });
 
-it.each(['incoming', 'outgoing'])('reports nothing if the %s stream reconnects during the probe', async (direction) => {
-  const { server, detector, seen, closeIncoming } = await connected();
-  server.close();
-  closeIncoming();
-  if (direction === 'incoming') detector.incomingUsed('control', {});
-  else seen.isOutgoingOpen = true;
-  await expect.poll(() => seen.endedProbes).toBe(1);
-  expect(seen.exits).toBe(0);
-});
+it.each(['incoming', 'outgoing'])(
+  "ExitDetector reports no exit if the peer's %s stream reconnects during the probe",
+  async (direction) => {
+    const { server, detector, seen, closeIncoming } = await connected();
+    server.close();
+    closeIncoming();
+    if (direction === 'incoming') detector.incomingUsed('control', {});
+    else seen.isOutgoingOpen = true;
+    await expect.poll(() => seen.endedProbes).toBe(1);
+    expect(seen.exits).toBe(0);
+  },
+);

@@ -22,7 +22,7 @@ it('a call to a peer fails at the connect deadline and closes its socket', async
   expect(sockets().map(({ destroyed }) => destroyed)).toEqual([true, true]);
 }, 20_000);
 
-it('a client that is closed after a failed call does not connect again', async () => {
+it('a peer client that is closed after a failed call does not reconnect', async () => {
   const port = await freePort();
   const sockets = recordSockets(port);
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });

@@ -30,8 +30,8 @@ const answers: fc.Arbitrary<PeerMessage> = fc.record({
   refused: fc.array(safe, { maxLength: 5 }),
 });
 
-describe('frames of the core', () => {
-  it('come back in the order in which they were sent; entries have a frame to themselves', () => {
+describe('peer encoding of Raft messages', () => {
+  it('round-trips in order, with a separate frame for each message that carries log entries', () => {
     const raft = message.map((sent): PeerMessage => ({ kind: 'raft', message: sent }));
     fc.assert(
       fc.property(fc.array(fc.oneof(raft, questions), { maxLength: 8 }), (sent) => {
@@ -46,7 +46,7 @@ describe('frames of the core', () => {
   });
 });
 
-describe('frames with proposals', () => {
+describe('peer encoding of forwarded proposals', () => {
   const proposals = fc.array(fc.record({ attempt: safe, data: fc.uint8Array().map((bytes) => Buffer.from(bytes)) }));
   const forward: fc.Arbitrary<PeerMessage> = fc.record({
     kind: fc.constant('forward' as const),
@@ -67,7 +67,7 @@ describe('frames with proposals', () => {
     refused: fc.array(refused),
   });
 
-  it('come back as they went in, and older members ignore those that need a feature level', () => {
+  it('round-trips, and puts proposals that need a newer release into a frame type of their own', () => {
     fc.assert(
       fc.property(fc.oneof(forward, result), (sent) => {
         const [frame = Buffer.alloc(0)] = encodeFrames([sent]);
@@ -79,7 +79,7 @@ describe('frames with proposals', () => {
   });
 });
 
-describe('frames about states', () => {
+describe('peer encoding of state hash checks', () => {
   const check: fc.Arbitrary<PeerMessage> = fc.record({
     kind: fc.constant('stateCheck' as const),
     purpose: fc.constantFrom('ask', 'answer', 'refute'),
@@ -87,7 +87,7 @@ describe('frames about states', () => {
     sum: fc.record({ origin: safe, sum: fc.nat(2 ** 32 - 1) }),
   });
 
-  it('come back as they went in, on the lane of small messages', () => {
+  it('round-trips, and uses the control channel', () => {
     fc.assert(
       fc.property(check, (sent) => {
         expect(encodeFrames([sent]).flatMap(messagesFrom)).toEqual([sent]);
@@ -96,7 +96,7 @@ describe('frames about states', () => {
     );
   });
 
-  it('are passed over when a later release counts or asks in another way', () => {
+  it('ignores a check with an unknown purpose or hash format', () => {
     for (const value of [
       { purpose: StateCheckPurpose.ASK, index: 1n, sum: undefined },
       { purpose: 9 as StateCheckPurpose, index: 1n, sum: { origin: 0n, sum: 1 } },
@@ -107,8 +107,8 @@ describe('frames about states', () => {
   });
 });
 
-describe('frames about leases', () => {
-  it('come back as they went in, in order, on the lane of small messages', () => {
+describe('peer encoding of lease messages', () => {
+  it('round-trips in order, and uses the control channel', () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(questions, answers), { maxLength: 4 }), (messages) => {
         const arrived = encodeFrames(messages).flatMap(messagesFrom);
@@ -118,7 +118,7 @@ describe('frames about leases', () => {
     );
   });
 
-  it('count by what they carry', () => {
+  it('estimates the size from the number of leases in a message', () => {
     const ask = { number: 1, id: 1n, renew: true };
     const many: PeerMessage = { kind: 'leaseQuestions', boot: 1, asks: Array.from({ length: 1000 }, () => ask) };
     const bytes = encodeFrames([many]).reduce((sum, frame) => sum + frame.length, 0);
@@ -128,7 +128,7 @@ describe('frames about leases', () => {
     expect(sizeOf(some) - sizeOf({ ...some, refused: [] })).toBe(48);
   });
 
-  it('say whole milliseconds, rounded down', () => {
+  it('rounds the remaining TTL down to whole milliseconds', () => {
     const message: PeerMessage = {
       kind: 'leaseAnswers',
       boot: 1,

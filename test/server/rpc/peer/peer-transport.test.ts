@@ -91,8 +91,8 @@ const deaf = {
   unreachable: () => undefined,
 };
 
-describe('members', () => {
-  it('tell each other what they have to say, in order, and speak for themselves only', async () => {
+describe('GrpcPeerTransport', () => {
+  it('delivers Raft messages in order, and drops those with a forged sender ID', async () => {
     const [one, two] = await pair([7n, 7n]);
     for (const { logged } of [one, two]) await expect.poll(() => logged.join()).toContain('peer connected');
     for (const term of [1, 2, 3]) {
@@ -104,7 +104,7 @@ describe('members', () => {
     await expect.poll(() => one.heard).toEqual(['2: heartbeat 4']);
   });
 
-  it('send large and small appends whole and in order, also when more of them wait than leave at once', async () => {
+  it('delivers a backlog of large and small appends intact and in order', async () => {
     const [one] = await pair([7n, 7n]);
     const reader = await listen(3n, 7n, new Map());
     const heard: string[] = [];
@@ -136,7 +136,7 @@ describe('members', () => {
     expect(heard).toEqual(sizes.map((bytes, index) => `${index}: ${bytes} whole`));
   });
 
-  it('do not wait for each other behind the turns of clients', async () => {
+  it('does not queue peer messages behind pending client work', async () => {
     const [one] = await pair([7n, 7n]);
     const busy = await listen(3n, 7n, new Map());
     const turns: number[] = [];
@@ -158,7 +158,7 @@ describe('members', () => {
     expect(turns[1]).toBeLessThan(500);
   });
 
-  it('state the feature level that they know, for as long as they are connected', async () => {
+  it("reports a peer's supported feature level only while it is connected", async () => {
     const [one, two] = await pair([7n, 7n]);
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
     expect(one.transport.levelOf(3n)).toBeUndefined();
@@ -166,7 +166,7 @@ describe('members', () => {
     await expect.poll(() => one.transport.levelOf(2n)).toBeUndefined();
   });
 
-  it('call back at once who was not there before', async () => {
+  it('reconnects to a previously unreachable peer as soon as that peer connects', async () => {
     const receiver = {
       receive: () => undefined,
       receiveSnapshot: () => Promise.resolve(9),
@@ -187,7 +187,7 @@ describe('members', () => {
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
   });
 
-  it('measure their links, and forget a member that was removed', async () => {
+  it('records traffic metrics per peer, and drops those of a removed member', async () => {
     const [one, two] = await pair([7n, 7n]);
     const link = one.stats.of(2n);
     expect(link).toMatchObject({ lastContactAt: undefined, sentBytes: 0, sendFailures: 0 });
@@ -203,7 +203,7 @@ describe('members', () => {
     expect([...one.stats.all().keys()]).toEqual([]);
   });
 
-  it('hear a caller that says nowhere how it is reached', async () => {
+  it('accepts messages from an unknown peer that advertises no URL', async () => {
     const [one] = await pair([7n, 7n]);
     const stranger = await listen(9n, 7n, new Map([[1n, [one.url]]]));
     await stranger.transport.start(deaf);
@@ -213,7 +213,7 @@ describe('members', () => {
     expect(one.logged.join()).not.toContain('peer refused');
   });
 
-  it('hear a caller also when it says no more how it is reached', async () => {
+  it('stops dialing an unknown peer that reconnects without a URL, but accepts its messages', async () => {
     const [one] = await pair([7n, 7n]);
     const peers = new Map([[1n, [one.url]]]);
     const nobodyThere = `http://127.0.0.1:${await freePort()}`;
@@ -232,7 +232,7 @@ describe('members', () => {
     await expect.poll(() => one.heard).toEqual(['9: heartbeat 1']);
   });
 
-  it('forget a caller that is no member when it has gone', async () => {
+  it('stops dialing a non-member after it disconnects', async () => {
     const [one] = await pair([7n, 7n]);
     const nobodyThere = `http://127.0.0.1:${await freePort()}`;
     const stranger = await listen(9n, 7n, new Map([[1n, [one.url]]]), { peerUrls: [nobodyThere] });
@@ -250,7 +250,7 @@ describe('members', () => {
     expect((await triesInQuietPeriod()) && (await triesInQuietPeriod())).toBe(0);
   });
 
-  it('send snapshots directly, whatever proxy the environment names', async () => {
+  it('ignores http_proxy when it sends a snapshot', async () => {
     vi.stubEnv('http_proxy', 'http://127.0.0.1:1');
     const [one, two] = await pair([7n, 7n]);
     const chunks = ['a', 'b'].map((text) => Buffer.from(text));
@@ -258,7 +258,7 @@ describe('members', () => {
     expect([index, two.heard]).toEqual([9, ['1: chunk a', '1: chunk b']]);
   });
 
-  it('send large snapshots no faster than they are taken, and leave nothing behind for each pause', async () => {
+  it('sends a large snapshot with backpressure, without leaking event listeners', async () => {
     const warnings: string[] = [];
     const note = ({ name }: Error): void => void warnings.push(name);
     process.on('warning', note);
@@ -289,14 +289,14 @@ describe('members', () => {
     expect(ahead).toBeLessThan(40_000_000);
   });
 
-  it('send snapshots to where the other one was reached, also when it is listed elsewhere by now', async () => {
+  it('sends a snapshot to the connected address, even if the peer URL has changed', async () => {
     const [one] = await pair([7n, 7n]);
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
     one.transport.update(new Map([[2n, [`http://127.0.0.1:${await freePort()}`]]]), new Set());
     expect(await one.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined })).toBe(9);
   });
 
-  it('share one request among concurrent fetches of a report, and omit old events from a large report', async () => {
+  it('shares one request among concurrent fetches of a diagnostic report, and trims a large report', async () => {
     const [one, two] = await pair([7n, 7n]);
     const events = Array.from({ length: 400 }, (_, at) =>
       ClusterEvent.fromPartial({ number: BigInt(at + 1), text: 'x'.repeat(2_000) }),
@@ -312,7 +312,7 @@ describe('members', () => {
     expect([report?.events.length, report?.events.at(-1)?.number]).toEqual([200, 400n]);
   });
 
-  it('stop waiting for a report that does not arrive, and send none to a non-member', async () => {
+  it('times out the fetch of a diagnostic report, and sends no report to a non-member', async () => {
     const [one, two] = await pair([7n, 7n]);
     two.transport.reports.provide(() => new Promise(() => undefined));
     await expect.poll(() => one.transport.levelOf(2n)).toBe(FEATURE_LEVEL);
@@ -321,7 +321,7 @@ describe('members', () => {
     expect((await one.transport.reports.fetch(2n)).problem).toBe('the sender is not a member');
   });
 
-  it('do not talk to one of another cluster, and both say why', async () => {
+  it('rejects a peer of another cluster, and both sides log the cluster ID mismatch', async () => {
     const [one, two] = await pair([7n, 8n]);
     await expect.poll(() => two.logged.join()).toContain("cluster id mismatch: 7, this member's is 8");
     await expect.poll(() => one.logged.join()).toContain("cluster id mismatch: 7, this member's is 8");

@@ -72,83 +72,83 @@ const NOT_LOGGED = undefined;
 
 it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: string, atCallee: string | undefined]>([
   [
-    'the caller shows no certificate',
+    'the client presents no certificate',
     () => ({}),
     () => ({}),
     'the client certificate is missing',
     'the client certificate is missing',
   ],
   [
-    'the caller has one of another authority',
+    'the client certificate is from another CA',
     () => showing(other.issue('x')),
     () => ({}),
     'the client certificate is signed by an untrusted CA',
     'the client certificate is signed by an untrusted CA',
   ],
   [
-    'the certificate of the caller has expired',
+    'the client certificate has expired',
     () => issued({ fromDays: -9, toDays: -1 }),
     () => ({}),
     'the client certificate has expired',
     'the client certificate has expired',
   ],
   [
-    'the certificate of the caller was revoked',
+    'the client certificate was revoked',
     () => showing(revoked),
     () => ({ 'peer-crl-file': authority.crlFile }),
     'the client certificate was revoked',
     'the client certificate was revoked',
   ],
   [
-    'the name of the caller is not allowed',
+    'the common name of the client is not allowed',
     () => issued({ cn: 'a "stranger"' }),
     () => ({ 'peer-cert-allowed-cn': 'good' }),
     'has the common name "a \\"stranger\\"", which is not allowed here',
     'has the common name "a \\"stranger\\"", which is not allowed here',
   ],
   [
-    'the one that is called has a certificate of another authority',
+    'the server certificate is from another CA',
     () => showing(good),
     () => showing(other.issue('x')),
     'the remote certificate is signed by an untrusted CA',
     NOT_LOGGED,
   ],
   [
-    'its certificate has expired',
+    'the server certificate has expired',
     () => showing(good),
     () => issued({ fromDays: -9, toDays: -1 }),
     'the remote certificate has expired',
     NOT_LOGGED,
   ],
   [
-    'its certificate is for later',
+    'the server certificate is not yet valid',
     () => showing(good),
     () => issued({ fromDays: 1 }),
     'the remote certificate is not valid yet',
     NOT_LOGGED,
   ],
   [
-    'its certificate was revoked',
+    'the server certificate was revoked',
     () => ({ ...showing(good), 'peer-crl-file': authority.crlFile }),
     () => showing(revoked),
     'the remote certificate was revoked',
     NOT_LOGGED,
   ],
   [
-    'its certificate is for another host',
+    'the server certificate is for another host',
     () => showing(good),
     () => issued({ san: 'DNS:elsewhere.test' }),
     'the remote certificate does not match the host name',
     NOT_LOGGED,
   ],
   [
-    'its name is not allowed',
+    'the common name of the server is not allowed',
     () => ({ ...showing(good), 'peer-cert-allowed-cn': 'good' }),
     () => issued({ cn: 'stranger' }),
     'has the common name "stranger", which is not allowed here',
     NOT_LOGGED,
   ],
-])('%s', async (_, caller, callee, atCaller, atCallee) => {
+])('a peer TLS connection fails and logs the reason if %s', async (_, caller, callee, atCaller, atCallee) => {
   const called = await member(2n, { ...TRUSTED(), ...showing(good), ...callee() }, 'https');
   const url = called.transport.listening[0]?.url;
   const calling = await member(1n, { ...TRUSTED(), ...caller() }, 'http', url);
@@ -162,9 +162,9 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
 });
 
 it.each<[name: string, spoken: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
-  ['TLS where plain text is spoken', 'http', 'https', 'the other side speaks plain text, not TLS', 'use http://'],
-  ['plain text where TLS is spoken', 'https', 'http', 'use https://', 'use https://'],
-])('%s', async (_, spoken, dialled, atCaller, atCallee) => {
+  ['a plaintext port with TLS', 'http', 'https', 'the other side speaks plain text, not TLS', 'use http://'],
+  ['a TLS port in plaintext', 'https', 'http', 'use https://', 'use https://'],
+])('both peers log the mismatch when one dials %s', async (_, spoken, dialled, atCaller, atCallee) => {
   const options = { ...TRUSTED(), ...showing(good) };
   const called = await member(2n, options, spoken);
   const url = called.transport.listening[0]?.url.replace(/^https?/, dialled);
@@ -173,7 +173,7 @@ it.each<[name: string, spoken: Scheme, dialled: Scheme, atCaller: string, atCall
   await expect.poll(() => called.said.join('\n')).toContain(atCallee);
 });
 
-it('members with good certificates are connected, and send snapshots', async () => {
+it('peers with valid certificates connect and transfer a snapshot over TLS', async () => {
   const options = { ...TRUSTED(), ...showing(good), 'peer-cert-allowed-hostname': 'localhost' };
   const called = await member(2n, options, 'https');
   const calling = await member(1n, options, 'http', called.transport.listening[0]?.url);

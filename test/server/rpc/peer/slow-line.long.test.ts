@@ -13,7 +13,7 @@ async function listening(memberId: bigint, peers: ReadonlyMap<bigint, readonly s
   return transport;
 }
 
-it('a snapshot arrives over a line on which answers take 5 s', async () => {
+it("a snapshot transfer succeeds if the receiver's responses are delayed by 5 s", async () => {
   const receiver = await listening(2n, new Map([[1n, ['http://127.0.0.1:1']]]));
   const proxy = await FaultProxy.start(`127.0.0.1:${receiver.listening[0]?.port}`);
   const sender = await listening(1n, new Map([[2n, [`http://${proxy.endpoint}`]]]));

@@ -44,7 +44,7 @@ function fetch(url: string, take: (chunk: Buffer) => Promise<void>, from = 2n, c
   return fetchState({ url, certificates: undefined }, greeting, take, systemClock);
 }
 
-it('comes whole and in order, no faster than it is taken', async () => {
+it('the peer RPC FetchState streams all snapshot chunks in order to a slow reader', async () => {
   const url = await listen(60);
   const taken: (number | undefined)[] = [];
   await fetch(url, async (chunk) => {
@@ -57,20 +57,20 @@ it('comes whole and in order, no faster than it is taken', async () => {
 });
 
 it.each([
-  ['a stranger', 9n, CLUSTER, 'the sender is not a member'],
+  ['a non-member', 9n, CLUSTER, 'the sender is not a member'],
   ['a member of another cluster', 2n, 8n, 'cluster id mismatch: 8'],
-])('is not for %s', async (_, from, clusterId, reason) => {
+])('the peer RPC FetchState rejects %s', async (_, from, clusterId, reason) => {
   const url = await listen(1);
   const taken: Buffer[] = [];
   await expect(fetch(url, async (chunk) => void taken.push(chunk), from, clusterId)).rejects.toThrow(reason);
   expect(taken).toEqual([]);
 });
 
-it('is not given by a member that does not lead', async () => {
+it('the peer RPC FetchState fails on a member that is not the leader', async () => {
   await expect(fetch(await listen(1, 'does not lead'), async () => undefined)).rejects.toThrow('does not lead');
 });
 
-it('is let go when whoever asked cannot take it', async () => {
+it('the peer RPC FetchState closes the snapshot if the receiver fails', async () => {
   const url = await listen(10_000);
   await expect(fetch(url, () => Promise.reject(new Error('the disk is full')))).rejects.toThrow('the disk is full');
   await expect.poll(() => closed).toBe(1);

@@ -43,7 +43,7 @@ function generated(value: Replies): Buffer {
   return Buffer.from(ServerFrame.encode({ frame: { $case: 'replies', value } }).finish());
 }
 
-test('frames of replies', () => {
+test('the fast encoder for session replies matches the generated encoder for batches', () => {
   fc.assert(
     fc.property(fc.array(reply, { maxLength: 5 }), number, (replies, wallTime) => {
       const expected = generated({ replies: replies.map(({ wire }) => wire), wallTimeMs: BigInt(wallTime) });
@@ -53,7 +53,7 @@ test('frames of replies', () => {
   );
 });
 
-test('frames of a large reply', () => {
+test('the encoder for a single large session reply matches the generated encoder', () => {
   fc.assert(
     fc.property(number, range, number, (of, answer, wallTime) => {
       const value = rangeToWire(answer);
@@ -65,7 +65,7 @@ test('frames of a large reply', () => {
   );
 });
 
-test('a key that hangs on a lease is left to the generated code', () => {
+test('the fast encoder for session replies leaves ranges with leased keys to the generated code', () => {
   const answer = { header: { clusterId: 1n, memberId: 1n, revision: 1, raftTerm: 1 }, more: false, count: 1 };
   const free = { key: 'k', value: 'v', createRevision: 1, modRevision: 1, version: 1, lease: 0n };
   expect(isPlainRange({ ...answer, kvs: [free] })).toBe(true);

@@ -87,8 +87,8 @@ function answer(read: number, ...kvs: readonly KeyValue[]): void {
   sessions.reads[read]?.answer.resolve({ header, kvs, more: false, count: kvs.length });
 }
 
-describe('an exchange begins', () => {
-  it('with a new session, which is welcomed with its bounds and who leads', async () => {
+describe('opening a session stream', () => {
+  it('registers a new session, and returns its limits and the current leader', async () => {
     const { heard } = await opened();
     expect(sessions.registered).toEqual(['test']);
     expect(heard.welcome).toEqual({
@@ -106,7 +106,7 @@ describe('an exchange begins', () => {
     });
   });
 
-  it('with a session that the client has, and tells how far that has come', async () => {
+  it('resumes an existing session, and returns its last applied sequence number', async () => {
     sessions.onFind = async (id) => sessionInfo(id, { applied: 41, settled: 40, ttlMs: 9 });
     const client = new MemoryClient(source);
     client.open({ sessionId: 12n });
@@ -116,7 +116,7 @@ describe('an exchange begins', () => {
     expect(sessions.writes[0]?.stamp).toEqual({ session: 12, sequence: 42, settled: 40 });
   });
 
-  it('and answers what came before the welcome after it', async () => {
+  it('defers early requests until the session is registered', async () => {
     const client = new MemoryClient(source);
     client.open();
     client.send(puts(1, 2));
@@ -129,9 +129,9 @@ describe('an exchange begins', () => {
   });
 
   it.each<[string, () => Parameters<MemoryClient['open']>[0], string]>([
-    ['another version', () => ({ protocolVersion: 2 }), 'UNSUPPORTED_VERSION NOT_APPLIED'],
+    ['an unsupported protocol version', () => ({ protocolVersion: 2 }), 'UNSUPPORTED_VERSION NOT_APPLIED'],
     [
-      'a session that is not there',
+      'an unknown session ID',
       () => {
         sessions.onFind = async () => undefined;
         return { sessionId: 12n };
@@ -139,16 +139,16 @@ describe('an exchange begins', () => {
       'SESSION_EXPIRED NOT_APPLIED',
     ],
     [
-      'a session that another client began',
+      'the session ID of another client',
       () => {
         sessions.onFind = async (id) => sessionInfo(id, { clientName: 'other' });
         return { sessionId: 12n };
       },
       'SESSION_EXPIRED NOT_APPLIED',
     ],
-    ['an id that no session has', () => ({ sessionId: 2n ** 64n - 1n }), 'SESSION_EXPIRED NOT_APPLIED'],
+    ['an out-of-range session ID', () => ({ sessionId: 2n ** 64n - 1n }), 'SESSION_EXPIRED NOT_APPLIED'],
     [
-      'nobody who leads',
+      'a registration timeout',
       () => {
         sessions.onRegister = () => Promise.reject(new QuorateError('DEADLINE_EXCEEDED'));
         return {};
@@ -156,14 +156,14 @@ describe('an exchange begins', () => {
       'DEADLINE_EXCEEDED NOT_APPLIED again',
     ],
     [
-      'a learner',
+      'a learner as the server',
       () => {
         member.isLearner = true;
         return {};
       },
       'NOT_ON_LEARNER NOT_APPLIED again',
     ],
-  ])('not, with %s', async (_, open, code) => {
+  ])('fails with %s', async (_, open, code) => {
     const client = new MemoryClient(source);
     const known = sessions.onFind;
     sessions.onFind = async (id) => (Number.isSafeInteger(id) ? known(id) : undefined);
@@ -176,15 +176,15 @@ describe('an exchange begins', () => {
   });
 });
 
-describe('a frame that makes no sense', () => {
+describe('an invalid frame on a session stream', () => {
   it.each<[string, () => Buffer]>([
     ['garbage', () => Buffer.from([0xff])],
-    ['a second opening', () => openFrame()],
-    ['a number that was used', () => requestsFrame(puts(1, 1))],
-    ['a number that does not rise', () => requestsFrame([request(9, putting('k'), 2), request(8, putting('k'), 3)])],
-    ['a number that no integer is', () => requestsFrame([request(2 ** 60, putting('k'), 2)])],
-    ['something settled that no integer is', () => requestsFrame([], 2n ** 63n)],
-  ])('ends the exchange: %s', async (_, frame) => {
+    ['a second Open frame', () => openFrame()],
+    ['a reused request number', () => requestsFrame(puts(1, 1))],
+    ['a decreasing request number', () => requestsFrame([request(9, putting('k'), 2), request(8, putting('k'), 3)])],
+    ['a number above 2^53', () => requestsFrame([request(2 ** 60, putting('k'), 2)])],
+    ['an acknowledged sequence number above 2^53', () => requestsFrame([], 2n ** 63n)],
+  ])('ends the stream with INVALID_FRAME: %s', async (_, frame) => {
     const client = await opened();
     client.send(puts(1, 1));
     client.exchange.receive(frame());
@@ -197,7 +197,7 @@ describe('a frame that makes no sense', () => {
     expect(client.heard.replies).toEqual([]);
   });
 
-  it('ends the exchange: requests before it is opened, and a kind of a later release', async () => {
+  it('ends the stream: a request before the Open frame, or an unknown frame type', async () => {
     const early = new MemoryClient(source);
     early.send(puts(1, 1));
     expect(goodbye(early)).toBe('INVALID_FRAME NOT_APPLIED');
@@ -207,8 +207,8 @@ describe('a frame that makes no sense', () => {
   });
 });
 
-describe('requests', () => {
-  it('of one frame are asked in one turn, in order, and answered in one frame', async () => {
+describe('requests on a session stream', () => {
+  it('are submitted in order if they arrive in one batch, and get one batch of replies', async () => {
     const client = await opened();
     client.send(puts(1, 3), 0n);
     expect(sessions.writes.map(({ stamp }) => stamp)).toEqual(
@@ -220,7 +220,7 @@ describe('requests', () => {
     expect(client.heard.replyTo(2)).toMatchObject({ $case: 'put', value: { header: { revision: 9007199254740991n } } });
   });
 
-  it('are answered as they are done, not as they came', async () => {
+  it('get their replies in order of completion', async () => {
     const client = await opened();
     client.send([request(1, reading('a')), ...puts(2, 1)]);
     sessions.answerWrites();
@@ -230,14 +230,14 @@ describe('requests', () => {
     expect(client.heard.replies.map(({ number }) => Number(number))).toEqual([2, 1]);
   });
 
-  it('tell what is settled, which never falls', async () => {
+  it("carry the client's acknowledged sequence number, which never decreases", async () => {
     const client = await opened();
     client.send(puts(10, 1), 9n);
     client.send(puts(11, 1), 4n);
     expect(sessions.writes.map(({ stamp }) => stamp.settled)).toEqual([9, 9]);
   });
 
-  it('are waited for as long as their client says, from when they came', async () => {
+  it("get a deadline of their arrival time plus the client's timeout", async () => {
     const client = await opened();
     await clock.advance(1000);
     client.send([request(1, putting('k'), 1, 250), request(2, putting('k'), 2), request(3, reading('k'), 0, 30)]);
@@ -245,7 +245,7 @@ describe('requests', () => {
     expect(sessions.reads[0]?.options?.deadline).toBe(1030);
   });
 
-  it('of every kind reach the member as what they are', async () => {
+  it('are dispatched by type, and get a reply of the matching type', async () => {
     const client = await opened();
     const read = TxnRequest.fromPartial({
       success: [{ request: { $case: 'requestRange', value: { key: Buffer.from('k') } } }],
@@ -302,7 +302,7 @@ describe('requests', () => {
     ]);
   });
 
-  it('that the cluster cannot take yet leave no hole behind them', async () => {
+  it('consume their sequence number with a no-op if an older member does not support them', async () => {
     const client = await opened();
     client.send([request(1, { $case: 'compact', value: CompactionRequest.fromPartial({ revision: 4n }) }, 1)]);
     sessions.writes[0]?.answer.reject(new QuorateError('UNIMPLEMENTED', 'member 3 runs an older release'));
@@ -324,30 +324,30 @@ describe('requests', () => {
     [{ $case: 'serializable', value: {} } as const, { kind: 'serializable' }],
     [{ $case: 'session', value: { seenRevision: 12n } } as const, { kind: 'session', seenRevision: 12 }],
     [{ $case: 'maxStalenessMs', value: 900n } as const, { kind: 'maxStaleness', ms: 900 }],
-  ])('that read say how fresh the answer must be: %o', async (consistency, expected) => {
+  ])('pass on the read consistency %o', async (consistency, expected) => {
     const client = await opened();
     client.send([request(1, reading('k', consistency, { revision: 3n }))]);
     expect(sessions.reads[0]).toMatchObject({ consistency: expected, query: { key: 'k', revision: 3 } });
   });
 });
 
-describe('a request that is refused', () => {
+describe('a rejected session request', () => {
   const deep = TxnRequest.fromPartial({
     success: [{ request: { $case: 'requestPut', value: { key: Buffer.from('a') } } }],
   });
   it.each<[string, Asked | undefined, number, string]>([
-    ['a write without a number', putting('k'), 0, 'INVALID_SEQUENCE NOT_APPLIED'],
-    ['a read with a number', reading('k'), 4, 'INVALID_SEQUENCE NOT_APPLIED'],
-    ['a transaction that writes, without a number', { $case: 'txn', value: deep }, 0, 'INVALID_SEQUENCE NOT_APPLIED'],
-    ['a number that no integer is', putting('k'), 2 ** 60, 'INVALID_SEQUENCE NOT_APPLIED'],
-    ['a read of nothing', reading(''), 0, 'EMPTY_KEY NOT_APPLIED'],
+    ['a write without a sequence number', putting('k'), 0, 'INVALID_SEQUENCE NOT_APPLIED'],
+    ['a read with a sequence number', reading('k'), 4, 'INVALID_SEQUENCE NOT_APPLIED'],
+    ['a writing Txn without a sequence number', { $case: 'txn', value: deep }, 0, 'INVALID_SEQUENCE NOT_APPLIED'],
+    ['a number above 2^53', putting('k'), 2 ** 60, 'INVALID_SEQUENCE NOT_APPLIED'],
+    ['a read without a key', reading(''), 0, 'EMPTY_KEY NOT_APPLIED'],
     [
-      'a read in no order',
+      'a read with an invalid sort order',
       reading('k', undefined, { sortOrder: 9 as RangeRequest_SortOrder }),
       0,
       'INVALID_SORT_OPTION NOT_APPLIED',
     ],
-  ])('is told so, and nobody is asked: %s', async (_, asked, sequence, code) => {
+  ])('fails without being executed: %s', async (_, asked, sequence, code) => {
     const client = await opened();
     client.send([request(1, asked, sequence)]);
     await settle();
@@ -357,7 +357,7 @@ describe('a request that is refused', () => {
 
   it.each<[string, Asked | undefined, string]>([
     ['without a key', putting(''), 'EMPTY_KEY'],
-    ['too large', putting('k', 'x'.repeat(1000)), 'REQUEST_TOO_LARGE'],
+    ['that is too large', putting('k', 'x'.repeat(1000)), 'REQUEST_TOO_LARGE'],
     [
       'with too many operations',
       {
@@ -366,9 +366,9 @@ describe('a request that is refused', () => {
       },
       'TOO_MANY_OPS',
     ],
-    ['of a lease for too long', { $case: 'leaseGrant', value: { ID: 1n, TTL: 101n } }, 'LEASE_TTL_TOO_LARGE'],
-    ['of a kind that nobody knows', undefined, 'UNIMPLEMENTED'],
-  ])('takes its number all the same, so that those after it leave no hole: %s', async (_, asked, code) => {
+    ['with an excessive lease TTL', { $case: 'leaseGrant', value: { ID: 1n, TTL: 101n } }, 'LEASE_TTL_TOO_LARGE'],
+    ['of an unknown type', undefined, 'UNIMPLEMENTED'],
+  ])('still consumes its sequence number, so that later writes can proceed: a write %s', async (_, asked, code) => {
     const client = await opened();
     client.send([request(1, asked, 1), request(2, putting('k'), 2)]);
     expect(sessions.writes.map(({ command, stamp }) => [command.kind, stamp.sequence])).toEqual([
@@ -380,7 +380,7 @@ describe('a request that is refused', () => {
     expect(client.heard.failureOf(1)).toBe(`${code} NOT_APPLIED`);
   });
 
-  it('and was refused before, is told that it never happens, though nothing is wrong with it now', async () => {
+  it('fails with SEQUENCE_SETTLED if it is retried after a no-op consumed its sequence number', async () => {
     const client = await opened();
     client.send([request(1, putting('k'), 1)]);
     sessions.writes[0]?.answer.resolve({ kind: 'void' });
@@ -388,7 +388,7 @@ describe('a request that is refused', () => {
     expect(client.heard.failureOf(1)).toBe('SEQUENCE_SETTLED NOT_APPLIED');
   });
 
-  it('is told what was applied under its number, if anything was, and the fault when nobody knows', async () => {
+  it('returns the stored reply if its sequence number was already applied, or else the validation error', async () => {
     const client = await opened();
     client.send([request(1, putting(''), 1), request(2, putting(''), 2)]);
     sessions.writes[0]?.answer.resolve({ kind: 'put', answer: { header, prevKv: undefined } });
@@ -398,7 +398,7 @@ describe('a request that is refused', () => {
     expect(client.heard.failureOf(2)).toBe('EMPTY_KEY NOT_APPLIED');
   });
 
-  it('by the member is told what became of it', async () => {
+  it('reports whether it may have been applied and whether it is retryable', async () => {
     const client = await opened();
     client.send(puts(1, 3));
     client.send([request(4, reading('k'))]);
@@ -419,8 +419,8 @@ describe('a request that is refused', () => {
   });
 });
 
-describe('a request that is given up', () => {
-  it('is taken back from the member and gets no reply', async () => {
+describe('canceling a session request', () => {
+  it('abandons the request, and sends no reply', async () => {
     const client = await opened();
     client.send(puts(1, 2));
     client.send([request(3, reading('k'))]);
@@ -436,7 +436,7 @@ describe('a request that is given up', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('is none of an unknown number, and none that was answered', async () => {
+  it('has no effect on an unknown or completed request', async () => {
     const client = await opened();
     client.takesMore = false;
     client.send(puts(1, 1));
@@ -448,8 +448,8 @@ describe('a request that is given up', () => {
   });
 });
 
-describe('what a client can make a member hold', () => {
-  it(`is ${requestsInFlightMax} requests: then it is read no further, until there is room`, async () => {
+describe('flow control on a session stream', () => {
+  it(`pauses reading at ${requestsInFlightMax} in-flight requests, and resumes as they complete`, async () => {
     const client = await opened();
     client.send(puts(1, requestsInFlightMax - 1));
     expect(client.isPaused).toBe(false);
@@ -469,7 +469,7 @@ describe('what a client can make a member hold', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('is not more because the client takes no replies', async () => {
+  it('pauses reading while the client does not read its replies', async () => {
     const client = await opened();
     client.takesMore = false;
     client.exchange.drained();
@@ -489,7 +489,7 @@ describe('what a client can make a member hold', () => {
     expect(client.isPaused).toBe(false);
   });
 
-  it('is not more because it gives requests up whose replies it does not take', async () => {
+  it('cannot be bypassed by canceling requests whose replies are unread', async () => {
     const client = await opened();
     client.takesMore = false;
     client.send([request(1, reading('k'))]);
@@ -508,7 +508,7 @@ describe('what a client can make a member hold', () => {
     expect(client.isPaused).toBe(true);
   });
 
-  it('is left once, when a request that makes no sense ends the exchange between replies of one frame', async () => {
+  it('releases memory exactly once if an invalid request ends the stream during a batch of replies', async () => {
     const client = await opened();
     for (let number = 1; number <= requestsInFlightMax; number += 1) client.send([request(number, reading('k'))]);
     client.send([request(1, reading('k'))]);
@@ -519,7 +519,7 @@ describe('what a client can make a member hold', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('is bounded for all clients by the gate, which refuses each request of a frame', async () => {
+  it('rejects each request of a batch when the server-wide memory limit is reached', async () => {
     const client = await opened();
     const other = await opened();
     limiter.hold(bytesHeldMax);
@@ -534,7 +534,7 @@ describe('what a client can make a member hold', () => {
     expect(sessions.writes).toHaveLength(1);
   });
 
-  it('counts a large answer until the client takes it', async () => {
+  it('counts a large reply against the memory limit until the client reads it', async () => {
     const client = await opened();
     client.takesMore = false;
     client.send([request(1, reading('a')), request(2, reading('b'))]);
@@ -555,7 +555,7 @@ describe('what a client can make a member hold', () => {
   });
 });
 
-it('a large answer counts until it is encoded, also when the client has gone', async () => {
+it('a large session reply counts against the memory limit until encoding ends, even after a disconnect', async () => {
   const client = await opened();
   client.send([request(1, reading('a')), request(2, reading('b'))]);
   answer(0, kv(300_000), kv(300_000));
@@ -568,8 +568,8 @@ it('a large answer counts until it is encoded, also when the client has gone', a
   await expect.poll(() => limiter.bytesHeld).toBe(0);
 });
 
-describe('replies', () => {
-  it('that are many are written in frames of a bounded size, some in each turn', async () => {
+describe('replies on a session stream', () => {
+  it('are written in frames of bounded size, over several event loop iterations', async () => {
     const client = await opened();
     const count = 200;
     client.send(Array.from({ length: count }, (_, at) => request(at + 1, reading('k'))));
@@ -582,7 +582,7 @@ describe('replies', () => {
     expect(client.heard.replies).toHaveLength(count);
   });
 
-  it('that are large come alone, and later than those that pass them by', async () => {
+  it('can overtake a large reply, which gets its own frame', async () => {
     const client = await opened();
     client.send([request(1, reading('a')), request(2, reading('b')), request(3, putting('k'), 1)]);
     const many = Array.from({ length: 300 }, () => kv(10_000));
@@ -599,7 +599,7 @@ describe('replies', () => {
     expect(limiter.bytesHeld).toBe(0);
   });
 
-  it('say what time it is when they are written, in whole milliseconds', async () => {
+  it('carry the wall-clock time at which they were written, in whole milliseconds', async () => {
     const start = 1_767_268_800_000;
     clock.wallTime = () => start + clock.now() + 0.9;
     const client = await opened();
@@ -618,7 +618,7 @@ describe('replies', () => {
     expect(client.heard.times).toEqual([start, start + 5_000]);
   });
 
-  it('that are too large are refused: a read was not, a write was applied', async () => {
+  it('fail with RESPONSE_TOO_LARGE if oversized, and still mark a write as applied', async () => {
     const client = await opened();
     const value = 'x'.repeat(1024 * 1024);
     const huge = Array.from({ length: 130 }, () => ({ ...kv(0), value }));
@@ -631,8 +631,8 @@ describe('replies', () => {
   });
 });
 
-describe('who leads, and where the members are,', () => {
-  it('is told when it changes, and only then', async () => {
+describe('leader and membership updates on a session stream', () => {
+  it('are sent only when the leader or the member URLs change', async () => {
     const client = await opened();
     const tell = (leadership: typeof LEADERSHIP): void =>
       sessions.listeners.forEach((listener) => listener(leadership));
@@ -662,7 +662,7 @@ describe('who leads, and where the members are,', () => {
     expect(sessions.listeners.size).toBe(0);
   });
 
-  it('is told once, as it is, to a client that did not listen', async () => {
+  it('are coalesced into the latest one under backpressure', async () => {
     const client = await opened();
     client.takesMore = false;
     client.send(puts(1, 1));
@@ -676,8 +676,8 @@ describe('who leads, and where the members are,', () => {
   });
 });
 
-describe('an exchange ends', () => {
-  it('when the member stops: what is in flight is answered, what came later is refused, and then it says why', async () => {
+describe('closing a session stream', () => {
+  it('shutdown completes in-flight requests, executes no new ones, and ends with STOPPED', async () => {
     const client = await opened();
     client.send(puts(1, 2));
     const stopped = limiter.close();
@@ -697,7 +697,7 @@ describe('an exchange ends', () => {
     expect(client.heard.isEnded).toBe(true);
   });
 
-  it('when the member stops, and those that were not taken are told so', async () => {
+  it('shutdown rejects queued requests with a retryable STOPPED', async () => {
     const client = await opened();
     client.send(puts(1, requestsInFlightMax + 2));
     void limiter.close();
@@ -710,7 +710,7 @@ describe('an exchange ends', () => {
     expect(client.heard.isEnded).toBe(true);
   });
 
-  it('at once at a member that has stopped, and while it begins', async () => {
+  it('shutdown immediately ends streams that are new or still opening', async () => {
     const opening = new MemoryClient(source);
     sessions.onRegister = () => new Promise(() => undefined);
     opening.open();
@@ -719,7 +719,7 @@ describe('an exchange ends', () => {
     expect(goodbye(new MemoryClient(source))).toBe('STOPPED NOT_APPLIED again');
   });
 
-  it('when the client has said all, and has its replies', async () => {
+  it('a half-close ends the stream after the pending replies', async () => {
     const client = await opened();
     client.send(puts(1, 1));
     client.exchange.halfClosed();
@@ -732,7 +732,7 @@ describe('an exchange ends', () => {
     expect(client.heard.goodbye).toBeUndefined();
   });
 
-  it('when the client is gone: what is in flight is given up, whatever is not taken is forgotten', async () => {
+  it('a disconnect abandons in-flight requests and drops queued ones', async () => {
     const client = await opened();
     client.send(puts(1, requestsInFlightMax));
     client.send(puts(requestsInFlightMax + 1, 10));
@@ -746,7 +746,7 @@ describe('an exchange ends', () => {
     expect(client.heard.goodbye).toBeUndefined();
   });
 
-  it('when the client is gone before it is welcome', async () => {
+  it('a disconnect during session registration executes nothing and leaks nothing', async () => {
     const client = new MemoryClient(source);
     client.open();
     client.send(puts(1, 1));
@@ -757,7 +757,7 @@ describe('an exchange ends', () => {
   });
 });
 
-it('an empty frame of requests only settles', async () => {
+it('an empty batch on a session stream only advances the acknowledged sequence number', async () => {
   const client = await opened();
   client.exchange.receive(
     encodeMessage(ClientFrame, { frame: { $case: 'requests', value: { requests: [], settled: 5n } } }),

@@ -11,8 +11,8 @@ function codesOf(outcome: Outcome): string[] {
     .sort();
 }
 
-describe('what a failed request of a session is told', () => {
-  it('a write may have happened under one code, and has happened under those that only miss the reply', () => {
+describe('the error reply to a session request', () => {
+  it('marks only OUTCOME_UNKNOWN as uncertain, and only undeliverable replies as applied', () => {
     expect(codesOf(Outcome.UNKNOWN)).toEqual(['OUTCOME_UNKNOWN']);
     expect(codesOf(Outcome.APPLIED)).toEqual(['REPLY_TOO_LARGE', 'REPLY_TOO_OLD', 'RESPONSE_TOO_LARGE']);
     expect(codesOf(Outcome.UNSPECIFIED)).toEqual([]);
@@ -28,11 +28,11 @@ describe('what a failed request of a session is told', () => {
     ['NO_LEADER', true],
     ['OUTCOME_UNKNOWN', true],
     ['STOPPED', true],
-  ])('%s, sent again, may succeed: %s', (code, retryable) => {
+  ])('marks %s as retryable: %s', (code, retryable) => {
     expect(failureOf(new QuorateError(code), true).retryable).toBe(retryable);
   });
 
-  it('a read never happened, and the text is the one that other clients know', () => {
+  it('marks a failed read as not applied, with the same message as a unary call', () => {
     const failure = failureOf(new QuorateError('RESPONSE_TOO_LARGE', '9 bytes, at most 8'), false);
     expect(failure).toEqual({
       code: 'RESPONSE_TOO_LARGE',

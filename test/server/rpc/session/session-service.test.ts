@@ -80,8 +80,8 @@ const txn: Asked = {
   }),
 };
 
-describe('a session over gRPC', () => {
-  it('is told byte for byte what it was told before its connection was lost', async () => {
+describe('a session stream over gRPC', () => {
+  it('returns identical replies to writes that are retried after a reconnect, and applies them once', async () => {
     const { session, id } = await opened();
     const writes = [putting('a', '1'), txn, { $case: 'void', value: {} } as const];
     const send = (to: GrpcClient): void => to.send(writes.map((asked, at) => request(at + 1, asked, at + 1)));
@@ -98,7 +98,7 @@ describe('a session over gRPC', () => {
     expect(member.node.machine.revision).toBe(3);
   });
 
-  it('is the same without a port', async () => {
+  it('can be resumed in-process, where a retried write is deduplicated too', async () => {
     const { session, id } = await opened();
     session.send([request(1, putting('a', '1'), 1)]);
     await session.until(({ replies }) => replies.length === 1);
@@ -111,14 +111,14 @@ describe('a session over gRPC', () => {
     expect(inside.heard.replyTo(2)).toMatchObject({ $case: 'range', value: { kvs: [{ version: 1n }] } });
   });
 
-  it('that is not there ends with the reason, and the call itself is fine', async () => {
+  it('ends with a SESSION_EXPIRED frame, not a gRPC error, for an unknown session ID', async () => {
     const { session } = await opened(99n);
     await session.until(({ isEnded }) => isEnded);
     expect(session.heard.goodbye?.failure && told(session.heard.goodbye.failure)).toBe('SESSION_EXPIRED NOT_APPLIED');
     expect(session.error).toBeUndefined();
   });
 
-  it('writes many requests in the order in which they were sent', async () => {
+  it('applies 3,000 pipelined writes in order', async () => {
     const { session } = await opened();
     const count = 3_000;
     for (let from = 1; from <= count; from += 100) {
@@ -134,7 +134,7 @@ describe('a session over gRPC', () => {
     expect([kv?.version, Buffer.from(kv?.value ?? []).toString()]).toEqual([BigInt(count), `${count}`]);
   });
 
-  it('that does not read its replies is not read either, and gets all of them later', async () => {
+  it('stops reading requests while the client reads no replies, and delivers all replies later', async () => {
     const value = 'x'.repeat(20_000);
     const flow = observeNextSession();
     const { session } = await opened();
@@ -153,7 +153,7 @@ describe('a session over gRPC', () => {
     expect(flow.writesWhileBlocked).toBe(0);
   });
 
-  it('is told when the member stops, after what is in flight, which is not held up by it', async () => {
+  it('ends with a retryable STOPPED at shutdown, without delaying the shutdown', async () => {
     const { session } = await opened();
     session.send([request(1, putting('k'), 1)]);
     await session.until(({ replies }) => replies.length === 1);

@@ -8,7 +8,7 @@ const STEP_MS = 10_000;
 /** Every five minutes the API server compacts what was there five minutes ago. */
 const COMPACTION_MS = 300_000;
 
-it('can go on at another member, however much the API server of Kubernetes has compacted', async () => {
+it("progress notifications keep an idle watch ahead of Kubernetes' five-minute compactions", async () => {
   const clock = new TestClock();
   const server = await startServer({ dataDir: ':memory:' }, { clock });
   const client = await connect(server, { clock });

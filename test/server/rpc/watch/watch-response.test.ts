@@ -25,8 +25,8 @@ const headerAt = (revision: number) => ({ clusterId: (1n << 64n) - 1n, memberId:
 const encoder = (fragmentBytes = 1_000_000) => new WatchEncoder({ headerAt, fragmentBytes });
 const decoded = (messages: readonly Message[]) => messages.map((parts) => WatchResponse.decode(Buffer.concat(parts)));
 
-describe('a batch', () => {
-  it('says whom it is for, whatever the id, and when', () => {
+describe('WatchEncoder', () => {
+  it('encodes events with any 64-bit watch ID and the current response header', () => {
     const shared = encoder();
     for (const watchId of [0n, 1n, 127n, 128n, 1_023n, 1_024n, -2n, (1n << 63n) - 1n, 0n, -2n]) {
       const [message, ...others] = decoded(shared.encode(batch(watchId)));
@@ -43,7 +43,7 @@ describe('a batch', () => {
     expect(decoded(shared.encode(batch(0n)))[0]?.header?.raftTerm).toBe(8n);
   });
 
-  it('is encoded once for all watchers who want it in the same form', () => {
+  it('encodes events once for all watchers with the same options', () => {
     const shared = encoder();
     expect(shared.knows(batch(0n))).toBe(false);
     const bodies = [0n, 1n, 2n].map((watchId) => shared.encode(batch(watchId))[0]?.at(-1));
@@ -53,7 +53,7 @@ describe('a batch', () => {
     expect(withPrevKv?.events.map(({ prevKv }) => prevKv?.value.toString())).toEqual([undefined, 'old', 'old']);
   });
 
-  it('comes in fragments where the watcher allows them', () => {
+  it('splits a large response only for a watcher that enabled fragments', () => {
     const shared = encoder(130);
     expect(shared.encode(batch(1n)).length).toBe(1);
     const messages = decoded(shared.encode(batch(1n, { fragment: true })));
@@ -65,7 +65,7 @@ describe('a batch', () => {
   });
 });
 
-it('whatever else is said is said as etcd says it', () => {
+it('WatchEncoder encodes created, rejected, progress and canceled responses as etcd does', () => {
   const said: readonly WatchOutput[] = [
     { kind: 'created', watchId: 3n, revision: 2 },
     { kind: 'refused', reason: 'emptyRange', revision: 2 },

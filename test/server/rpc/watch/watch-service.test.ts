@@ -18,7 +18,7 @@ async function start(options: ServedOptions = {}): Promise<Pick<ServedMember, 'k
 }
 
 describe('a watch stream', () => {
-  it('answers a creation with the revision it begins after, then tells what happens', async () => {
+  it('confirms a new watcher with the current revision, and then sends its events', async () => {
     const { kv, client } = await start();
     await kv.put(put('a', '1'));
     const watch = new WatchClient(client);
@@ -33,7 +33,7 @@ describe('a watch stream', () => {
     expect(events?.[0]?.kv).toMatchObject({ createRevision: 0n, version: 0n, lease: 0n });
   });
 
-  it('answers requests in their order, and refuses a creation without ending', async () => {
+  it('responds to requests in order, and stays open after an invalid create request', async () => {
     const { client } = await start();
     const watch = new WatchClient(client);
     watch.create('a', { watchId: 7n });
@@ -58,7 +58,7 @@ describe('a watch stream', () => {
     ]);
   });
 
-  it('tells history, a transaction at a time, filtered as asked', async () => {
+  it('replays history from the start revision, and applies the NOPUT and NODELETE filters', async () => {
     const { kv, client } = await start();
     await kv.put(put('a', '1'));
     await kv.txn(txn({ success: [put('c', '1'), put('b', '1'), del('a')] }));
@@ -86,7 +86,7 @@ describe('a watch stream', () => {
     ]);
   });
 
-  it('tells why a key was deleted, live and from history, in every form of the event', async () => {
+  it('reports why a key was deleted, in live and historical events, with any watch options', async () => {
     const { kv, leases, client } = await start();
     const forms = [{}, { prevKv: true }, { fragment: true }, { prevKv: true, fragment: true }];
     const open = async (startRevision: bigint): Promise<WatchClient> => {
@@ -121,7 +121,7 @@ describe('a watch stream', () => {
     }
   });
 
-  it('ends a watcher whose start is compacted, and begins at the compacted revision', async () => {
+  it('cancels a watcher that starts before the compact revision, and serves one that starts at it', async () => {
     const { kv, client } = await start();
     for (const command of [put('a', '1'), put('a', '2')]) await kv.put(command);
     await kv.deleteRange(del('a'));
@@ -135,7 +135,7 @@ describe('a watch stream', () => {
     expect(told.some((line) => line.startsWith('1 @4 delete a@4 by delete'))).toBe(true);
   });
 
-  it('splits a large batch where that is allowed, and only there', async () => {
+  it('splits a large response only for a watcher that enabled fragments', async () => {
     const { kv, client } = await start();
     const value = 'x'.repeat(280_000);
     for (let round = 0; round < 4; round += 1) {
@@ -158,7 +158,7 @@ describe('a watch stream', () => {
     expect(shape(1n)).toEqual([[false, 20]]);
   });
 
-  it('encodes a very large revision without holding up the loop', async () => {
+  it('sends a revision with 4,800 events in one response, before later events', async () => {
     const { kv, client } = await start();
     for (let round = 0; round < 40; round += 1) {
       await kv.txn(txn({ success: Array.from({ length: 120 }, (_, at) => put(`k${round}/${at}`, 'v')) }));
@@ -173,8 +173,8 @@ describe('a watch stream', () => {
   });
 });
 
-describe('a client that says no more', () => {
-  it('is still told what happens', async () => {
+describe('the end of a watch stream', () => {
+  it('events continue after the client half-closes', async () => {
     const { kv, client } = await start();
     const watch = new WatchClient(client);
     watch.create('a');
@@ -185,7 +185,7 @@ describe('a client that says no more', () => {
     watch.call.cancel();
   });
 
-  it('leaves nothing behind when it hangs up', async () => {
+  it('a cancellation removes all watchers of the stream', async () => {
     const { kv, client } = await start();
     for (let round = 0; round < 20; round += 1) {
       const watch = new WatchClient(client);
@@ -197,7 +197,7 @@ describe('a client that says no more', () => {
     await expect.poll(() => kv.watchers).toBe(0);
   });
 
-  it('loses its stream by a message that is none', async () => {
+  it('a malformed message ends the stream with INTERNAL', async () => {
     const { client } = await start();
     const watch = new WatchClient(client);
     watch.call.write(Buffer.from([10, 200]));
@@ -205,8 +205,8 @@ describe('a client that says no more', () => {
   });
 });
 
-describe('progress', () => {
-  it('is told now and then to those who asked for it', async () => {
+describe('watch progress notifications', () => {
+  it('are sent periodically, only to watchers with progress_notify', async () => {
     const { kv, client } = await start({ watchProgressIntervalMs: 100 });
     const watch = new WatchClient(client);
     watch.create('a', { progressNotify: true });
@@ -223,7 +223,7 @@ describe('progress', () => {
     expect(told.indexOf('progress 0 @2')).toBeGreaterThan(told.indexOf('0 @2 put a=1@2'));
   });
 
-  it('that is asked for comes behind the events, and not while a watcher has not begun', async () => {
+  it('follow pending events when requested, and are withheld while a watcher starts in the future', async () => {
     const { kv, client } = await start();
     const watch = new WatchClient(client);
     watch.progress();
@@ -243,8 +243,8 @@ describe('progress', () => {
   });
 });
 
-describe('a stream that requires a leader', () => {
-  it('is refused where there is none, while others are served', async () => {
+describe('a watch stream with hasleader=true', () => {
+  it('is rejected without a leader, while other watch streams are served', async () => {
     const { client } = await start({ voters: 3 });
     const demanding = new WatchClient(client, { hasleader: 'true' });
     expect(await demanding.failure()).toEqual({ code: 14, text: 'etcdserver: no leader' });
@@ -253,7 +253,7 @@ describe('a stream that requires a leader', () => {
     expect(await content.told(1)).toEqual(['created 0 @1']);
   });
 
-  it('ends three election timeouts after the leader is gone, not at once', async () => {
+  it('ends only three election timeouts after the leader is lost', async () => {
     const listeners: ((isReady: boolean) => void)[] = [];
     const tell = (isReady: boolean): void => listeners.forEach((listener) => listener(isReady));
     const member = await serveMember();
@@ -281,8 +281,8 @@ describe('a stream that requires a leader', () => {
   });
 });
 
-describe('a member that stops', () => {
-  it('ends its streams at once, so that clients go elsewhere', async () => {
+describe('member shutdown', () => {
+  it('ends watch streams with UNAVAILABLE, so that clients fail over', async () => {
     const { client } = await start();
     const watch = new WatchClient(client);
     watch.create('a');
@@ -293,8 +293,8 @@ describe('a member that stops', () => {
   });
 });
 
-describe('a reader that stops reading', () => {
-  it('is fed no more, holds up nobody, and then gets every event', async () => {
+describe('a paused watch client', () => {
+  it('does not delay other clients, and receives every event when it resumes', async () => {
     const { kv, client } = await start();
     const [slow, quick] = [new WatchClient(client), new WatchClient(served?.connect() ?? client)];
     for (const watch of [slow, quick]) watch.create('a');
