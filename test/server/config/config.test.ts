@@ -243,7 +243,7 @@ describe('valid server options', () => {
   });
 });
 
-const badValues: readonly (readonly [flag: string, value: string, complaint: string])[] = [
+const badValues: readonly (readonly [flag: string, value: string, message: string])[] = [
   ['name', 'a,b', 'must be 1 to 64 characters'],
   ['name', 'a b', 'must be 1 to 64 characters'],
   ['name', 'x'.repeat(65), 'must be 1 to 64 characters'],
@@ -354,8 +354,8 @@ describe('invalid server options', () => {
     expect(new Set([...badValues.map(([flag]) => flag), ...withTlsOnly])).toEqual(new Set(optionNames));
   });
 
-  it.each(badValues)('--%s %j is rejected with an explanation', (flag, value, complaint) => {
-    expect(problemsOf([`--${flag}=${value}`]).join('\n')).toContain(complaint);
+  it.each(badValues)('--%s %j is rejected with an explanation', (flag, value, message) => {
+    expect(problemsOf([`--${flag}=${value}`]).join('\n')).toContain(message);
   });
 
   it('all errors are reported together, each with its source, its value and the violated rule', () => {

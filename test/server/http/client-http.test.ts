@@ -41,7 +41,7 @@ describe('HTTP on the client port', () => {
   it('parses an HTTP/1.1 request that arrives byte by byte', async () => {
     const request = 'GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n';
     expect(await port.raw(...request.split(''))).toMatch(/^HTTP\/1\.1 200 [^]*livez check passed\n$/);
-    // The first letters are those of HTTP/2.
+    // The request starts like the HTTP/2 preface.
     expect(await port.raw('P', 'R', 'OPFIND / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')).toMatch(
       /^HTTP\/1\.1 405 /,
     );
@@ -63,16 +63,16 @@ describe('HTTP on the client port', () => {
 
   it('serves HTTP/2 requests, with the same Origin and Host checks', async () => {
     const session = connectHttp2(port.url);
-    const ask = async (headers: Record<string, string>): Promise<readonly [unknown, string]> => {
+    const send = async (headers: Record<string, string>): Promise<readonly [unknown, string]> => {
       const stream = session.request(headers);
       stream.end();
-      const [answer] = (await once(stream, 'response')) as [Record<string, unknown>];
-      return [answer[':status'], await text(stream)];
+      const [response] = (await once(stream, 'response')) as [Record<string, unknown>];
+      return [response[':status'], await text(stream)];
     };
-    expect(await ask({ ':path': '/livez' })).toEqual([200, expect.stringContaining('passed')]);
-    expect(await ask({ ':path': '/livez', ':method': 'HEAD' })).toEqual([200, '']);
-    expect(await ask({ ':path': '/', origin: 'http://elsewhere.example' })).toEqual([403, expect.anything()]);
-    expect(await ask({ ':path': '/', ':authority': 'elsewhere.example' })).toEqual([421, expect.anything()]);
+    expect(await send({ ':path': '/livez' })).toEqual([200, expect.stringContaining('passed')]);
+    expect(await send({ ':path': '/livez', ':method': 'HEAD' })).toEqual([200, '']);
+    expect(await send({ ':path': '/', origin: 'http://elsewhere.example' })).toEqual([403, expect.anything()]);
+    expect(await send({ ':path': '/', ':authority': 'elsewhere.example' })).toEqual([421, expect.anything()]);
     session.close();
   });
 
@@ -84,17 +84,17 @@ describe('HTTP on the client port', () => {
   it('closes idle keep-alive connections at shutdown', async () => {
     const agent = new Agent({ keepAlive: true });
     const idle = await new Promise<{ readonly destroyed: boolean }>((resolve, reject) => {
-      get(`${port.url}/livez`, { agent }, (answer) => {
-        const { socket } = answer;
-        answer.resume();
-        answer.on('end', () => resolve(socket));
+      get(`${port.url}/livez`, { agent }, (response) => {
+        const { socket } = response;
+        response.resume();
+        response.on('end', () => resolve(socket));
       }).on('error', reject);
     });
     expect(idle.destroyed).toBe(false);
-    const begun = performance.now();
+    const startedAt = performance.now();
     await port.server.stop(60_000);
     await expect.poll(() => idle.destroyed).toBe(true);
-    expect(performance.now() - begun).toBeLessThan(30_000);
+    expect(performance.now() - startedAt).toBeLessThan(30_000);
     agent.destroy();
   });
 });
@@ -117,7 +117,7 @@ describe('the Origin and Host check', () => {
       421,
       expect.stringContaining('--host-whitelist=elsewhere.example'),
     ]);
-    // Nothing that is worth keeping to oneself.
+    // Health probes expose no data, so they accept any Host.
     expect((await port.ask('/livez', { headers: { host } })).status).toBe(200);
   });
 
@@ -162,12 +162,12 @@ describe('the Origin and Host check', () => {
   });
 
   it('logs a rejected origin once, with the --cors flag that would allow it', async () => {
-    const said: unknown[] = [];
+    const logged: unknown[] = [];
     const ignore = (): void => undefined;
-    const warn = (message: string, fields?: object): void => void said.push({ message, ...fields });
+    const warn = (message: string, fields?: object): void => void logged.push({ message, ...fields });
     const open = await openPort({ logger: { debug: ignore, info: ignore, error: ignore, warn } });
     for (let time = 0; time < 3; time += 1) await open.ask('/', { headers: { origin } });
-    expect(said).toEqual([
+    expect(logged).toEqual([
       { message: 'caller refused', caller: '127.0.0.1', reason: expect.stringContaining(`--cors=${origin}`) },
     ]);
     await open.close();
@@ -194,21 +194,21 @@ describe('HTTPS on the client port', () => {
     };
   }
 
-  /** What a client hears that speaks the one version or the other. */
-  async function heard(port: number, version: 'h2' | 'http/1.1'): Promise<readonly [unknown, string]> {
+  /** Returns the status and body of GET /livez over the given HTTP version. */
+  async function getLivez(port: number, version: 'h2' | 'http/1.1'): Promise<readonly [unknown, string]> {
     const url = `https://127.0.0.1:${port}`;
     if (version === 'http/1.1') {
-      const answer = await new Promise<IncomingMessage>((resolve, reject) => {
+      const response = await new Promise<IncomingMessage>((resolve, reject) => {
         getSecurely(`${url}/livez`, { ca: authority.cert, agent: false }, resolve).on('error', reject);
       });
-      return [answer.statusCode, await text(answer)];
+      return [response.statusCode, await text(response)];
     }
     const session = connectHttp2(url, { ca: authority.cert });
     const stream = session.request({ ':path': '/livez' });
-    const [answer] = (await once(stream, 'response')) as [Record<string, unknown>];
+    const [response] = (await once(stream, 'response')) as [Record<string, unknown>];
     const body = await text(stream);
     session.destroy();
-    return [answer[':status'], body];
+    return [response[':status'], body];
   }
 
   const authority = new Authority();
@@ -216,35 +216,35 @@ describe('HTTPS on the client port', () => {
   it('serves HTTP/1.1 and HTTP/2', async () => {
     const secure = await open({});
     for (const version of ['http/1.1', 'h2'] as const)
-      expect(await heard(secure.port, version)).toEqual([200, expect.stringContaining('passed')]);
+      expect(await getLivez(secure.port, version)).toEqual([200, expect.stringContaining('passed')]);
     await secure.close();
   });
 
   it('explains in the response that a required client certificate is missing', async () => {
     const secure = await open({ 'trusted-ca-file': authority.certFile });
     const refusal = expect.stringContaining('the client certificate is missing');
-    expect(await heard(secure.port, 'http/1.1')).toEqual([400, refusal]);
-    expect(await heard(secure.port, 'h2')).toEqual([403, refusal]);
+    expect(await getLivez(secure.port, 'http/1.1')).toEqual([400, refusal]);
+    expect(await getLivez(secure.port, 'h2')).toEqual([403, refusal]);
     await secure.close();
   });
 
   it('authenticates the user by the common name of the client certificate', async () => {
     const secure = await open({ 'trusted-ca-file': authority.certFile }, true);
-    const ask = async (name: string, path: string, body: object): Promise<readonly [unknown, string]> => {
+    const send = async (name: string, path: string, body: object): Promise<readonly [unknown, string]> => {
       const { cert, key } = authority.issue(name);
-      const asking = requestSecurely(`https://127.0.0.1:${secure.port}${path}`, {
+      const outgoing = requestSecurely(`https://127.0.0.1:${secure.port}${path}`, {
         ...{ method: 'POST', agent: false, ca: authority.cert, cert, key },
       });
-      asking.end(JSON.stringify(body));
-      const [answer] = (await once(asking, 'response')) as [IncomingMessage];
-      return [answer.statusCode, await text(answer)];
+      outgoing.end(JSON.stringify(body));
+      const [response] = (await once(outgoing, 'response')) as [IncomingMessage];
+      return [response.statusCode, await text(response)];
     };
-    await ask('root', '/v3/auth/user/add', { name: 'root', password: 'r' });
-    await ask('root', '/v3/auth/role/add', { name: 'root' });
-    await ask('root', '/v3/auth/user/grant', { user: 'root', role: 'root' });
-    expect(await ask('root', '/v3/auth/enable', {})).toEqual([200, expect.any(String)]);
-    expect((await ask('root', '/v3/auth/user/list', {}))[0]).toBe(200);
-    expect(await ask('alice', '/v3/auth/user/list', {})).toEqual([400, expect.stringContaining('user name is empty')]);
+    await send('root', '/v3/auth/user/add', { name: 'root', password: 'r' });
+    await send('root', '/v3/auth/role/add', { name: 'root' });
+    await send('root', '/v3/auth/user/grant', { user: 'root', role: 'root' });
+    expect(await send('root', '/v3/auth/enable', {})).toEqual([200, expect.any(String)]);
+    expect((await send('root', '/v3/auth/user/list', {}))[0]).toBe(200);
+    expect(await send('alice', '/v3/auth/user/list', {})).toEqual([400, expect.stringContaining('user name is empty')]);
     await secure.close();
   });
 });

@@ -33,8 +33,15 @@ it('the JSON gateway has a path for every etcd RPC except RangeStream', () => {
 
 describe('JSON gateway request parsing', () => {
   it('accepts snake_case and camelCase field names, and ignores unknown fields', () => {
-    const asked = { key: 'Zm9v', range_end: 'Zm9w', keysOnly: true, nonsense: { a: [1] }, sort_order: 1, limit: null };
-    expect(read('/v3/kv/range', asked)).toEqual({
+    const request = {
+      key: 'Zm9v',
+      range_end: 'Zm9w',
+      keysOnly: true,
+      nonsense: { a: [1] },
+      sort_order: 1,
+      limit: null,
+    };
+    expect(read('/v3/kv/range', request)).toEqual({
       key: 'Zm9v',
       range_end: 'Zm9w',
       keys_only: true,
@@ -72,7 +79,7 @@ describe('JSON gateway request parsing', () => {
       TTL: '-5',
       ID: '-9223372036854775808',
     });
-    // Not in texts.
+    // Digits inside strings stay unchanged.
     const name = `a \\": ${id}, b \\\\`;
     expect(read('/v3/auth/user/add', `{"name": "${name}", "password": "${id}"}`)).toEqual({
       name: `a ": ${id}, b \\`,

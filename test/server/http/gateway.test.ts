@@ -64,37 +64,37 @@ it('the JSON gateway can encode every response message type', () => {
   expect(seen.size).toBeGreaterThan(40);
 });
 
-/** A request whose answer goes on: its chunks as they come. */
-class Streamed {
+/** A streaming gateway call that records each response chunk. */
+class StreamingCall {
   readonly chunks: string[] = [];
-  readonly #asking: ClientRequest;
+  readonly #outgoing: ClientRequest;
   readonly answer: Promise<IncomingMessage>;
 
   constructor(path: string, headers = {}) {
-    this.#asking = request(port.url + path, { method: 'POST', agent: false, headers });
-    this.#asking.on('error', () => undefined);
-    this.answer = once(this.#asking, 'response').then(([answer]: unknown[]) => {
+    this.#outgoing = request(port.url + path, { method: 'POST', agent: false, headers });
+    this.#outgoing.on('error', () => undefined);
+    this.answer = once(this.#outgoing, 'response').then(([answer]: unknown[]) => {
       const incoming = answer as IncomingMessage;
       incoming.on('data', (chunk: Buffer) => this.chunks.push(chunk.toString()));
       incoming.on('error', () => undefined);
       return incoming;
     });
-    // Some hang up before there is one.
+    // Some tests disconnect before the response arrives.
     this.answer.catch(() => undefined);
   }
 
-  say(body: unknown): this {
-    this.#asking.write(typeof body === 'string' ? body : JSON.stringify(body));
+  send(body: unknown): this {
+    this.#outgoing.write(typeof body === 'string' ? body : JSON.stringify(body));
     return this;
   }
 
   end(): this {
-    this.#asking.end();
+    this.#outgoing.end();
     return this;
   }
 
-  hangUp(): void {
-    this.#asking.destroy();
+  disconnect(): void {
+    this.#outgoing.destroy();
   }
 
   get results(): readonly unknown[] {
@@ -211,7 +211,7 @@ describe('a unary call through the JSON gateway', () => {
 
 describe('a streaming call through the JSON gateway', () => {
   it('sends one HTTP chunk per message, and continues after the request body ends', async () => {
-    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } }).end();
+    const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } }).end();
     await watch.answer;
     await put('a', '1');
     await put('a', '2');
@@ -222,13 +222,13 @@ describe('a streaming call through the JSON gateway', () => {
       { result: { events: [{ kv: { value: base64('1') } }] } },
       { result: { events: [{ kv: { value: base64('2') } }] } },
     ]);
-    watch.hangUp();
+    watch.disconnect();
   });
 
   it('accepts further request messages while it streams responses', async () => {
-    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } });
+    const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } });
     await watch.answer;
-    watch.say('{"create_request":{"key":"').say('Yg=="}} {"cancel_request":{"watch_id":0}}');
+    watch.send('{"create_request":{"key":"').send('Yg=="}} {"cancel_request":{"watch_id":0}}');
     await expect
       .poll(() => watch.results)
       .toMatchObject([
@@ -236,7 +236,7 @@ describe('a streaming call through the JSON gateway', () => {
         { result: { created: true, watch_id: '1' } },
         { result: { canceled: true } },
       ]);
-    watch.hangUp();
+    watch.disconnect();
   });
 
   it('ends a lease keepalive stream after the response to the last request', async () => {
@@ -259,44 +259,44 @@ describe('a streaming call through the JSON gateway', () => {
       .split('\n')
       .map((line) => (JSON.parse(line) as { result: { blob: string } }).result.blob);
     expect(Buffer.concat(blobs.map((blob) => Buffer.from(blob, 'base64'))).length).toBeGreaterThan(4_096);
-    const observer = new Streamed('/v3/election/observe').say({ name: base64('e') }).end();
+    const observer = new StreamingCall('/v3/election/observe').send({ name: base64('e') }).end();
     await call('/v3/election/campaign', { name: base64('e'), value: base64('me') });
     await observer.answer;
     await expect.poll(() => observer.results).toMatchObject([{ result: { kv: { value: base64('me') } } }]);
-    observer.hangUp();
+    observer.disconnect();
   });
 
   it('reports malformed JSON and a missing leader as errors', async () => {
     expect((await port.ask('/v3/watch', { method: 'POST', body: 'x' })).status).toBe(400);
     expect((await port.ask('/v3/watch', { method: 'POST', body: '{"create_request":' })).status).toBe(400);
-    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } });
+    const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } });
     await watch.answer;
-    watch.say('nonsense');
+    watch.send('nonsense');
     await expect
       .poll(() => watch.results.at(-1))
       .toEqual({
         error: { grpc_code: 3, code: 3, http_code: 400, http_status: 'Bad Request', message: expect.any(String) },
       });
-    const alone = await openPort({ voters: 3 });
+    const leaderless = await openPort({ voters: 3 });
     const headers = { 'grpc-metadata-hasleader': 'true' };
-    const { status, body } = await alone.ask('/v3/watch', { method: 'POST', body: '{}', headers });
+    const { status, body } = await leaderless.ask('/v3/watch', { method: 'POST', body: '{}', headers });
     expect([status, JSON.parse(body)]).toMatchObject([503, { error: { code: 14, message: 'etcdserver: no leader' } }]);
-    await alone.close();
+    await leaderless.close();
   });
 
   it('removes a lock waiter when its client disconnects', async () => {
     const lock = { name: base64('l') };
     await call('/v3/lock/lock', lock);
-    const waiting = new Streamed('/v3/lock/lock').say(lock).end();
+    const waiting = new StreamingCall('/v3/lock/lock').send(lock).end();
     const keys = async (): Promise<unknown> =>
       ((await call('/v3/kv/range', { key: base64('l/'), range_end: base64('l0') })).json as { count: string }).count;
     await expect.poll(keys).toBe('2');
-    waiting.hangUp();
+    waiting.disconnect();
     await expect.poll(keys).toBe('1');
   });
 
   it('ends with UNAVAILABLE when the member shuts down', async () => {
-    const watch = new Streamed('/v3/watch').say({ create_request: { key: base64('a') } }).end();
+    const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } }).end();
     await watch.answer;
     await port.server.stop(5_000);
     expect(watch.results.at(-1)).toMatchObject({ error: { code: 14, http_code: 503 } });
@@ -309,26 +309,26 @@ describe('a WebSocket to the JSON gateway', () => {
     for (const socket of opened.splice(0)) socket.terminate();
   });
 
-  function open(path: string, protocols: string[] = [], options = {}): { socket: WebSocket; heard: unknown[] } {
+  function open(path: string, protocols: string[] = [], options = {}): { socket: WebSocket; received: unknown[] } {
     const socket = new WebSocket(`ws://127.0.0.1:${port.port}${path}`, protocols, options);
     opened.push(socket);
-    const heard: unknown[] = [];
-    socket.on('message', (data: Buffer) => heard.push(JSON.parse(data.toString())));
-    socket.on('error', (error) => heard.push(error.message));
-    return { socket, heard };
+    const received: unknown[] = [];
+    socket.on('message', (data: Buffer) => received.push(JSON.parse(data.toString())));
+    socket.on('error', (error) => received.push(error.message));
+    return { socket, received };
   }
 
   it('carries one JSON message per frame, and closes with 1007 on malformed JSON', async () => {
-    const { socket, heard } = open('/v3/watch');
+    const { socket, received } = open('/v3/watch');
     await once(socket, 'open');
     socket.send(JSON.stringify({ create_request: { key: base64('a') } }));
-    await expect.poll(() => heard.length).toBe(1);
+    await expect.poll(() => received.length).toBe(1);
     await put('a', '1');
-    await expect.poll(() => heard[1]).toMatchObject({ result: { events: [{ kv: { value: base64('1') } }] } });
+    await expect.poll(() => received[1]).toMatchObject({ result: { events: [{ kv: { value: base64('1') } }] } });
     socket.send('nonsense');
     const [code] = (await once(socket, 'close')) as [number];
     expect(code).toBe(1_007);
-    expect(heard.at(-1)).toMatchObject({ error: { code: 3 } });
+    expect(received.at(-1)).toMatchObject({ error: { code: 3 } });
   });
 
   it('accepts the Bearer subprotocol, which carries the auth token', async () => {
@@ -344,8 +344,8 @@ describe('a WebSocket to the JSON gateway', () => {
       ['/v3/watch', { origin: 'https://elsewhere.example' }, 403],
       ['/v3/watch', { headers: { host: 'elsewhere.example' } }, 421],
     ] as const) {
-      const { heard } = open(path, [], options);
-      await expect.poll(() => heard).toEqual([`Unexpected server response: ${status}`]);
+      const { received } = open(path, [], options);
+      await expect.poll(() => received).toEqual([`Unexpected server response: ${status}`]);
     }
   });
 });

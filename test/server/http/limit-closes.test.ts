@@ -49,10 +49,10 @@ it('the client port logs oversized HTTP/1.1 headers, and still responds with 431
 });
 
 it('the metrics port logs oversized headers, and responds with 431', async () => {
-  const door = new ProbeServer(() => 0, undefined, new CloseLog(systemClock, logger));
-  cleanups.push(() => door.close());
-  await door.listen([endpointUrl('127.0.0.1', 0)]);
-  expect((await fetch(`${door.urls[0]}/livez`, { headers: { x: 'x'.repeat(9_000) } })).status).toBe(431);
+  const probes = new ProbeServer(() => 0, undefined, new CloseLog(systemClock, logger));
+  cleanups.push(() => probes.close());
+  await probes.listen([endpointUrl('127.0.0.1', 0)]);
+  expect((await fetch(`${probes.urls[0]}/livez`, { headers: { x: 'x'.repeat(9_000) } })).status).toBe(431);
   await expectOneWarning('the request headers exceed 8192 bytes');
 });
 

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { exchangeOf, replyAndDiscardRequest } from '../../../server/http/reply.js';
 
 let server: Server;
-let caller: Socket;
+let client: Socket;
 
 beforeEach(async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
@@ -14,32 +14,32 @@ beforeEach(async () => {
     replyAndDiscardRequest(exchangeOf(request, response), { status: 413, type: 'text/plain', body: 'no\n' }),
   );
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  caller = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  client = connect((server.address() as AddressInfo).port, '127.0.0.1');
 });
 afterEach(async () => {
   vi.useRealTimers();
-  caller.destroy();
+  client.destroy();
   await new Promise((done) => server.close(done));
 });
 
-async function answered(): Promise<string> {
-  const [answer] = await once(caller, 'data');
-  return String(answer);
+async function nextResponse(): Promise<string> {
+  const [reply] = await once(client, 'data');
+  return String(reply);
 }
 
 it('the server closes the connection at once after it rejects an HTTP request without a body', async () => {
-  caller.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
-  expect(await answered()).toMatch(/^HTTP\/1.1 413 [^]*\r\nconnection: close\r\n/i);
-  await once(caller, 'end');
+  client.write('GET / HTTP/1.1\r\nhost: a\r\n\r\n');
+  expect(await nextResponse()).toMatch(/^HTTP\/1.1 413 [^]*\r\nconnection: close\r\n/i);
+  await once(client, 'end');
 });
 
 it.each(['content-length: 1000', 'transfer-encoding: chunked'])(
   'the server disconnects after 5 s if the body of a rejected request with %s does not end',
   async (header) => {
-    caller.write(`PUT / HTTP/1.1\r\nhost: a\r\n${header}\r\n\r\n`);
-    expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
-    caller.write('1\r\na\r\n');
-    const closed = new Promise((done) => caller.on('error', () => {}).on('close', done));
+    client.write(`PUT / HTTP/1.1\r\nhost: a\r\n${header}\r\n\r\n`);
+    expect(await nextResponse()).toMatch(/^HTTP\/1.1 413 /);
+    client.write('1\r\na\r\n');
+    const closed = new Promise((done) => client.on('error', () => {}).on('close', done));
     vi.advanceTimersByTime(5_000);
     await closed;
   },
@@ -47,12 +47,12 @@ it.each(['content-length: 1000', 'transfer-encoding: chunked'])(
 
 it('the server keeps the connection if the client finishes the body of a rejected request in time', async () => {
   const put = 'PUT / HTTP/1.1\r\nhost: a\r\ncontent-length: 4\r\n\r\n';
-  caller.write(put);
-  expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
-  // Each has 5 s for its own rest, and the next answer says that this was read.
+  client.write(put);
+  expect(await nextResponse()).toMatch(/^HTTP\/1.1 413 /);
+  // Each request has its own 5 s timeout. The next response proves that the server has read the body.
   for (let times = 0; times < 3; times += 1) {
     vi.advanceTimersByTime(3_000);
-    caller.write(`rest${put}`);
-    expect(await answered()).toMatch(/^HTTP\/1.1 413 /);
+    client.write(`rest${put}`);
+    expect(await nextResponse()).toMatch(/^HTTP\/1.1 413 /);
   }
 });

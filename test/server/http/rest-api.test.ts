@@ -22,10 +22,10 @@ function put(path: string, body: string | Buffer, headers = {}): Promise<Answere
   return port.ask(path, { method: 'PUT', body, headers });
 }
 
-const JSON_WANTED = { accept: 'application/json' };
+const ACCEPT_JSON = { accept: 'application/json' };
 
 async function json(path: string, method = 'GET'): Promise<unknown> {
-  const { status, body } = await port.ask(path, { method, headers: JSON_WANTED });
+  const { status, body } = await port.ask(path, { method, headers: ACCEPT_JSON });
   expect([status, body]).toEqual([200, expect.any(String)]);
   return JSON.parse(body);
 }
@@ -97,8 +97,8 @@ describe('the REST API at /kv/{key}', () => {
     await write(half);
     await new Promise((done) => setTimeout(done, 200));
     await write(half);
-    const [answer] = await once(socket.resume(), 'data');
-    expect(String(answer)).toMatch(/^HTTP\/1.1 413 /);
+    const [response] = await once(socket.resume(), 'data');
+    expect(String(response)).toMatch(/^HTTP\/1.1 413 /);
     socket.destroy();
   });
 
@@ -147,9 +147,9 @@ describe('the REST API at /kv/{key}', () => {
   it('executes pipelined requests in order', async () => {
     const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n`;
     const puts = Array.from({ length: 300 }, (_, at) => `PUT /kv/a?ttl=60 ${head}content-length: 3\r\n\r\n${100 + at}`);
-    const answers = await port.raw(`${puts.join('')}GET /kv/a ${head}connection: close\r\n\r\n`);
-    expect(answers.match(/^HTTP\/1.1 204/gm)).toHaveLength(300);
-    expect(answers).toMatch(/\r\n\r\n399$/);
+    const responses = await port.raw(`${puts.join('')}GET /kv/a ${head}connection: close\r\n\r\n`);
+    expect(responses.match(/^HTTP\/1.1 204/gm)).toHaveLength(300);
+    expect(responses).toMatch(/\r\n\r\n399$/);
   });
 
   it('revokes the lease of a PUT with ?ttl that fails', async () => {
@@ -222,7 +222,7 @@ describe('GET /kv/{prefix}?list', () => {
     expect(await json('/kv/?list&delimiter=/')).toMatchObject({
       entries: [{ key: 'a', value: 'of a' }, { folder: 'b/', count: 3 }, { folder: 'c/', count: 1 }, { key: 'd' }],
     });
-    // More than is read at once.
+    // The folder gets more keys than one internal range read returns.
     for (let first = 0; first < 1_200; first += 100) {
       const success = Array.from({ length: 100 }, (_, at) => ({
         request_put: { key: Buffer.from(`b/3/${first + at}`).toString('base64') },
@@ -235,17 +235,17 @@ describe('GET /kv/{prefix}?list', () => {
   });
 });
 
-/** Server-sent events as they come. */
+/** A client that records server-sent events. */
 class Events {
-  readonly answer: Promise<IncomingMessage>;
-  readonly #asking: ClientRequest;
+  readonly response: Promise<IncomingMessage>;
+  readonly #outgoing: ClientRequest;
   #text = '';
 
   constructor(path: string, headers = {}) {
-    this.#asking = get(port.url + path, { headers, agent: false });
-    this.#asking.on('error', () => undefined);
-    this.answer = once(this.#asking, 'response').then(([answer]: unknown[]) => {
-      const incoming = answer as IncomingMessage;
+    this.#outgoing = get(port.url + path, { headers, agent: false });
+    this.#outgoing.on('error', () => undefined);
+    this.response = once(this.#outgoing, 'response').then(([response]: unknown[]) => {
+      const incoming = response as IncomingMessage;
       incoming.on('data', (chunk: Buffer) => {
         this.#text += chunk.toString();
       });
@@ -254,8 +254,8 @@ class Events {
     });
   }
 
-  /** What stands before the data, and of the data the key and the value. */
-  get told(): readonly string[] {
+  /** Each event as one line: its SSE fields, key, value and compact revision. */
+  get summaries(): readonly string[] {
     return this.#text
       .split('\n\n')
       .slice(0, -1)
@@ -277,7 +277,7 @@ class Events {
   }
 
   end(): void {
-    this.#asking.destroy();
+    this.#outgoing.destroy();
   }
 }
 
@@ -285,16 +285,16 @@ describe('GET /watch/{key}', () => {
   it('streams changes as server-sent events, and resumes from Last-Event-ID', async () => {
     await put('/kv/a', '1');
     const events = new Events('/watch/a?prefix');
-    expect((await events.answer).headers['content-type']).toBe('text/event-stream');
+    expect((await events.response).headers['content-type']).toBe('text/event-stream');
     await put('/kv/a', '2');
     await put('/kv/ab', '3');
     await port.ask('/kv/a', { method: 'DELETE' });
     await expect
-      .poll(() => events.told)
+      .poll(() => events.summaries)
       .toEqual(['id: 2', 'event: put id: 3 a 2', 'event: put id: 4 ab 3', 'event: delete id: 5 a']);
     events.end();
     const again = new Events('/watch/a', { 'last-event-id': '2' });
-    await expect.poll(() => again.told).toEqual(['id: 2', 'event: put id: 3 a 2', 'event: delete id: 5 a']);
+    await expect.poll(() => again.summaries).toEqual(['id: 2', 'event: put id: 3 a 2', 'event: delete id: 5 a']);
     again.end();
   });
 
@@ -302,7 +302,7 @@ describe('GET /watch/{key}', () => {
     const puts = ['x', 'y'].map((key) => ({ request_put: { key: Buffer.from(key).toString('base64') } }));
     await port.ask('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success: puts }) });
     const events = new Events('/watch/?prefix&rev=1');
-    await expect.poll(() => events.told).toEqual(['id: 0', 'event: put x ', 'event: put id: 2 y ']);
+    await expect.poll(() => events.summaries).toEqual(['id: 0', 'event: put x ', 'event: put id: 2 y ']);
     events.end();
   });
 
@@ -310,13 +310,13 @@ describe('GET /watch/{key}', () => {
     for (const value of ['1', '2', '3']) await put('/kv/a', value);
     await port.ask('/v3/kv/compaction', { method: 'POST', body: '{"revision":4}' });
     const events = new Events('/watch/a', { 'last-event-id': '1' });
-    await expect.poll(() => events.told.slice(-2)).toEqual(['event: compacted id: 3 4', 'event: put id: 4 a 3']);
+    await expect.poll(() => events.summaries.slice(-2)).toEqual(['event: compacted id: 3 4', 'event: put id: 4 a 3']);
     events.end();
   });
 
   it('reports a start beyond the next revision as compacted, unless ?future is set', async () => {
     const watches = ['rev=3', 'rev=3&future', 'rev=2'].map((query) => new Events(`/watch/a?${query}`));
-    for (const { answer } of watches) await answer;
+    for (const { response } of watches) await response;
     for (const value of ['1', '2']) await put('/kv/a', value);
     const [first, second] = ['event: put id: 2 a 1', 'event: put id: 3 a 2'];
     const expected = [
@@ -324,7 +324,7 @@ describe('GET /watch/{key}', () => {
       ['id: 2', second],
       ['id: 1', first, second],
     ];
-    await expect.poll(() => watches.map(({ told }) => told)).toEqual(expected);
+    await expect.poll(() => watches.map(({ summaries }) => summaries)).toEqual(expected);
     for (const watch of watches) watch.end();
   });
 });
@@ -334,38 +334,38 @@ describe('the REST API at /locks/{name}', () => {
     readonly token: number;
     readonly lease: string;
   }
-  const take = async (path: string): Promise<Lock> => (await json(path, 'POST')) as Lock;
-  const ask = (path: string, method: string): Promise<Answered> => port.ask(path, { method });
+  const acquireLock = async (path: string): Promise<Lock> => (await json(path, 'POST')) as Lock;
+  const send = (path: string, method: string): Promise<Answered> => port.ask(path, { method });
 
   it('grants a lock to one client at a time, with increasing fencing tokens', async () => {
-    const first = await take('/locks/a%2Fjob?ttl=60');
+    const first = await acquireLock('/locks/a%2Fjob?ttl=60');
     expect(first).toMatchObject({ name: 'a/job', ttl: 60 });
-    expect((await ask('/locks/a/job', 'POST')).status).toBe(409);
+    expect((await send('/locks/a/job', 'POST')).status).toBe(409);
     expect(await json('/locks/a/job')).toMatchObject({
       holders: [{ token: first.token, lease: first.lease }],
       waiting: 0,
     });
     expect(await json(`/locks/a/job/renew?lease=${first.lease}`, 'PUT')).toEqual(first);
-    const waiting = take('/locks/a/job?wait=60&ttl=5');
+    const waiting = acquireLock('/locks/a/job?wait=60&ttl=5');
     await expect.poll(() => json('/locks/a/job')).toMatchObject({ waiting: 1 });
-    expect((await ask(`/locks/a/job?lease=${first.lease}`, 'DELETE')).status).toBe(204);
+    expect((await send(`/locks/a/job?lease=${first.lease}`, 'DELETE')).status).toBe(204);
     expect((await waiting).token).toBeGreaterThan(first.token);
     for (const [method, path] of [
       ['DELETE', '/locks/a/job'],
       ['PUT', '/locks/a/job/renew'],
     ] as const)
-      expect((await ask(`${path}?lease=${first.lease}`, method)).status).toBe(404);
+      expect((await send(`${path}?lease=${first.lease}`, method)).status).toBe(404);
   });
 
   it('excludes an SDK mutex of the same name, and vice versa', async () => {
     const client = await connectClient(port.url);
     const mutex = client.mutex('a/job');
-    const { token, lease } = await take('/locks/a/job');
+    const { token, lease } = await acquireLock('/locks/a/job');
     expect(await mutex.tryAcquire()).toBeNull();
-    await ask(`/locks/a/job?lease=${lease}`, 'DELETE');
+    await send(`/locks/a/job?lease=${lease}`, 'DELETE');
     const grant = await mutex.acquire();
     expect(grant.token).toBeGreaterThan(token);
-    expect((await ask('/locks/a/job', 'POST')).status).toBe(409);
+    expect((await send('/locks/a/job', 'POST')).status).toBe(409);
     expect(await json('/locks/a/job')).toMatchObject({ holders: [{ token: grant.token }] });
     await client.close();
   });
@@ -375,11 +375,11 @@ describe('the REST API at /locks/{name}', () => {
     const grants = new NodeGrantMember({ node: port.node, clock: systemClock, clusterId: 0xc1n });
     await grants.acquire(acquire('former', id, { names: ['a'] }));
     const lease = id.toString(16);
-    expect((await ask('/locks/a', 'POST')).status).toBe(409);
+    expect((await send('/locks/a', 'POST')).status).toBe(409);
     expect(await json('/locks/a')).toMatchObject({ holders: [{ lease }] });
     expect(await json(`/locks/a/renew?lease=${lease}`, 'PUT')).toMatchObject({ lease });
-    expect((await ask(`/locks/a?lease=${lease}`, 'DELETE')).status).toBe(204);
-    expect((await ask('/locks/a', 'POST')).status).toBe(200);
+    expect((await send(`/locks/a?lease=${lease}`, 'DELETE')).status).toBe(204);
+    expect((await send('/locks/a', 'POST')).status).toBe(200);
   });
 
   it('returns 405 for a PUT without /renew', async () => {
@@ -396,30 +396,30 @@ describe('the REST API at /locks/{name}', () => {
   });
 
   it('queues 1,024 pipelined requests behind a lock wait, and returns 503 for the next one', async () => {
-    await take('/locks/a');
+    await acquireLock('/locks/a');
     const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n\r\n`;
-    const answers = await port.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);
-    const statuses = Array.from(answers.matchAll(/^HTTP\/1.1 (\d+)/gm), ([, status]) => status);
+    const responses = await port.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);
+    const statuses = Array.from(responses.matchAll(/^HTTP\/1.1 (\d+)/gm), ([, status]) => status);
     expect(statuses).toEqual(['409', ...Array<string>(1_024).fill('200'), '503']);
-    expect(answers).toMatch(/too many pipelined requests on this connection: the limit is 1024\n$/);
+    expect(responses).toMatch(/too many pipelined requests on this connection: the limit is 1024\n$/);
   });
 
   it('leaves no lease or waiter behind after a failed or abandoned acquisition', async () => {
-    const { lease } = await take('/locks/a');
-    expect((await ask('/locks/a', 'POST')).status).toBe(409);
-    expect((await ask('/locks/a?wait=1', 'POST')).status).toBe(409);
-    const gone = request(`${port.url}/locks/a?wait=60`, { method: 'POST', agent: false });
-    gone.on('error', () => undefined);
-    gone.end();
+    const { lease } = await acquireLock('/locks/a');
+    expect((await send('/locks/a', 'POST')).status).toBe(409);
+    expect((await send('/locks/a?wait=1', 'POST')).status).toBe(409);
+    const abandoned = request(`${port.url}/locks/a?wait=60`, { method: 'POST', agent: false });
+    abandoned.on('error', () => undefined);
+    abandoned.end();
     await expect.poll(() => json('/locks/a')).toMatchObject({ waiting: 1 });
-    gone.destroy();
+    abandoned.destroy();
     await expect.poll(() => json('/locks/a')).toMatchObject({ waiting: 0 });
     await expect.poll(async () => (await port.leases.leases()).ids.map((id) => id.toString(16))).toEqual([lease]);
   });
 
-  /** Somebody holds it, and somebody else waits for it. */
+  /** Acquires the lock, and returns a second request that waits for it. */
   async function waitFor(name: string): Promise<ClientRequest> {
-    await take(`/locks/${name}`);
+    await acquireLock(`/locks/${name}`);
     const waiting = request(`${port.url}/locks/${name}?wait=60&ttl=3600`, { method: 'POST', agent: false });
     waiting.on('error', () => undefined);
     waiting.end();
@@ -438,9 +438,9 @@ describe('the REST API at /locks/{name}', () => {
     const waiting = await waitFor('a');
     const revoke = port.leases.revoke.bind(port.leases);
     let refusals = 2;
-    port.leases.revoke = (...asked) => {
+    port.leases.revoke = (...args) => {
       refusals -= 1;
-      return refusals < 0 ? revoke(...asked) : Promise.reject(new QuorateError('DEADLINE_EXCEEDED'));
+      return refusals < 0 ? revoke(...args) : Promise.reject(new QuorateError('DEADLINE_EXCEEDED'));
     };
     waiting.destroy();
     await expect.poll(() => waitingFor('a'), { timeout: 10_000 }).toBe(0);
@@ -466,10 +466,10 @@ describe('the REST API with authentication enabled', () => {
     return { authorization: (JSON.parse(body) as { readonly token: string }).token };
   }
 
-  /** In the cluster's time: as long as a token lives that nobody uses, and a little more. */
+  /** Advances the replicated clock just past the TTL of an idle token. */
   async function passTokenTtl(): Promise<void> {
     const { node } = port;
-    for (let told = 0; told <= 300_000; told += CLUSTER_TIME_PERIOD_MS) {
+    for (let elapsedMs = 0; elapsedMs <= 300_000; elapsedMs += CLUSTER_TIME_PERIOD_MS) {
       const ms = node.machine.sessions.timeMs + CLUSTER_TIME_PERIOD_MS;
       await new Promise((applied, failed) => {
         node.propose({ kind: 'clusterTime', term: node.core.term, ms }, Infinity, { applied, failed });
@@ -509,8 +509,8 @@ describe('the REST API with authentication enabled', () => {
       expect((await port.ask(`/v3/auth/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })).status).toBe(
         200,
       );
-    const asked = await port.ask('/v3/auth/authenticate', { method: 'POST', body: '{"name":"eve","password":"e"}' });
-    const authorization = JSON.parse(asked.body).token;
+    const loggedIn = await port.ask('/v3/auth/authenticate', { method: 'POST', body: '{"name":"eve","password":"e"}' });
+    const authorization = JSON.parse(loggedIn.body).token;
     const taken = await port.ask('/locks/a', { method: 'POST', headers: { authorization } });
     expect(taken.status).toBe(200);
     const { lease } = JSON.parse(taken.body) as { readonly lease: string };
@@ -524,14 +524,14 @@ describe('the REST API with authentication enabled', () => {
     const { lease } = JSON.parse(taken.body) as { readonly lease: string };
     const path = '/locks/a?ttl=3600&wait=3600';
     const waiting = port.ask(path, { method: 'POST', headers: await login() });
-    const gone = request(port.url + path, { method: 'POST', agent: false, headers: await login() });
-    gone.on('error', () => undefined);
-    gone.end();
+    const abandoned = request(port.url + path, { method: 'POST', agent: false, headers: await login() });
+    abandoned.on('error', () => undefined);
+    abandoned.end();
     const queue = async (): Promise<unknown> =>
       JSON.parse((await port.ask('/locks/a', { headers: await login() })).body);
     await expect.poll(queue).toMatchObject({ waiting: 2 });
     await passTokenTtl();
-    gone.destroy();
+    abandoned.destroy();
     await expect.poll(queue).toMatchObject({ waiting: 1 });
     await port.ask(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: await login() });
     expect((await waiting).status).toBe(200);

@@ -12,14 +12,14 @@ import { Authority, type Issued } from '../../harness/certificates.js';
 
 let authority: Authority;
 let own: Issued;
-const ends: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 
 beforeAll(() => {
   authority = new Authority();
   own = authority.issue('own');
 });
 afterEach(async () => {
-  for (const end of ends.splice(0)) await end();
+  for (const end of cleanups.splice(0)) await end();
 });
 
 async function open(options: object): Promise<string> {
@@ -30,20 +30,20 @@ async function open(options: object): Promise<string> {
     ...options,
   });
   const certificates = new Certificates({ settings, clock: systemClock, logger: silentLogger });
-  const door = new ProbeServer(() => 0, certificates);
-  ends.push(
-    () => door.close(),
+  const server = new ProbeServer(() => 0, certificates);
+  cleanups.push(
+    () => server.close(),
     () => certificates.close(),
   );
-  await door.listen([endpointUrl('127.0.0.1', 0, 'https')]);
-  return door.urls[0] ?? '';
+  await server.listen([endpointUrl('127.0.0.1', 0, 'https')]);
+  return server.urls[0] ?? '';
 }
 
-function ask(url: string, shown: RequestOptions = {}): Promise<readonly [status: number | undefined, body: string]> {
+function getLivez(url: string, tls: RequestOptions = {}): Promise<readonly [status: number | undefined, body: string]> {
   return new Promise((resolve, reject) => {
-    const options = { ca: authority.cert, agent: false, ...shown };
-    get(`${url}/livez`, options, (answer) => {
-      text(answer).then((body) => resolve([answer.statusCode, body]), reject);
+    const options = { ca: authority.cert, agent: false, ...tls };
+    get(`${url}/livez`, options, (response) => {
+      text(response).then((body) => resolve([response.statusCode, body]), reject);
     }).on('error', reject);
   });
 }
@@ -51,12 +51,12 @@ function ask(url: string, shown: RequestOptions = {}): Promise<readonly [status:
 it('HTTPS health probes need no client certificate by default', async () => {
   const url = await open({});
   expect(url).toMatch(/^https:/);
-  expect((await ask(url))[0]).toBe(200);
+  expect((await getLivez(url))[0]).toBe(200);
 });
 
 it('HTTPS health probes require a client certificate with --trusted-ca-file', async () => {
   const url = await open({ 'trusted-ca-file': authority.certFile });
   const { cert, key } = authority.issue('alice');
-  expect((await ask(url, { cert, key }))[0]).toBe(200);
-  expect(await ask(url)).toEqual([403, 'the client certificate is missing: this port requires mutual TLS\n']);
+  expect((await getLivez(url, { cert, key }))[0]).toBe(200);
+  expect(await getLivez(url)).toEqual([403, 'the client certificate is missing: this port requires mutual TLS\n']);
 });

@@ -20,7 +20,7 @@ async function start(members: number, options: ClusterOptions = {}): Promise<Run
   return leader;
 }
 
-const look = ({ diagnosis }: RunningMember): Promise<MemberReport> => cluster.run(diagnosis.report(NOBODY));
+const reportOf = ({ diagnosis }: RunningMember): Promise<MemberReport> => cluster.run(diagnosis.report(NOBODY));
 const events = ({ diagnosis }: RunningMember): readonly ClusterEvent[] => diagnosis.events(0, EVENTS_MAX, NOBODY);
 const eventTexts = (member: RunningMember, kind: string): readonly string[] =>
   events(member).flatMap((event) => (event.kind === kind ? event.text : []));
@@ -36,7 +36,7 @@ describe('the diagnostic report in a healthy cluster', () => {
     const leader = await start(3);
     await cluster.run(leader.kv.put(put('k', 'v')));
     await cluster.quiet();
-    const [ofLeader, ofFollower] = [await look(leader), await look(follower())];
+    const [ofLeader, ofFollower] = [await reportOf(leader), await reportOf(follower())];
     expect(ofLeader).toMatchObject({
       ...{ name: 'm', version: '1.2.3', role: 'leader', leader: leader.node.id, vote: leader.node.id },
       ...{ leaderSilenceMs: 0, warnings: [], compactRevision: -1, slowRequests: [], sessions: 0, watchersBehind: 0 },
@@ -54,7 +54,7 @@ describe('the diagnostic report in a healthy cluster', () => {
     await start(3);
     await cluster.clock.advance(30_000);
     const one = follower();
-    expect((await look(one)).peers.every(({ silenceMs }) => silenceMs <= 110)).toBe(true);
+    expect((await reportOf(one)).peers.every(({ silenceMs }) => silenceMs <= 110)).toBe(true);
     expect(cluster.running.flatMap((member) => eventTexts(member, 'peer-lost'))).toEqual([]);
   });
 });
@@ -69,7 +69,7 @@ describe('the diagnostic report about a frozen leader', () => {
     await cluster.clock.advance(10_000);
     const next = await cluster.untilLeader();
     const silence = async (member: RunningMember): Promise<number> =>
-      (await look(member)).peers.find(({ id }) => id === leader.node.id)?.silenceMs ?? 0;
+      (await reportOf(member)).peers.find(({ id }) => id === leader.node.id)?.silenceMs ?? 0;
     expect(await silence(next)).toBeGreaterThan(11_000);
     expect(eventTexts(next, 'peer-lost')).toEqual([expect.stringMatching(`^${name} has not responded for \\d+ m?s$`)]);
     expect(eventTexts(next, 'peer-found')).toEqual([]);
@@ -88,7 +88,7 @@ describe('the diagnostic report without a quorum', () => {
     cluster.problemOf = (_, to) => `nobody listens at ${to}`;
     for (const id of others) cluster.crash(id);
     await cluster.clock.advance(60_500);
-    const { warnings, leaderSilenceMs, role, leader: known, peers } = await look(last);
+    const { warnings, leaderSilenceMs, role, leader: known, peers } = await reportOf(last);
     expect({ role, known }).toEqual({ role: 'preCandidate', known: 0n });
     expect(Math.floor(leaderSilenceMs / 1000)).toBe(60);
     expect(peers.map(({ isConnected, problem }) => ({ isConnected, problem }))).toEqual(
@@ -122,11 +122,11 @@ describe('the diagnostic report during a snapshot transfer', () => {
     const back = await cluster.start(behind);
     const progress = (): string | undefined => leader.node.status().peers.find(({ id }) => id === behind)?.mode;
     await cluster.until(() => progress() === 'snapshot');
-    const seen = (await look(leader)).peers.find(({ id }) => id === behind);
+    const seen = (await reportOf(leader)).peers.find(({ id }) => id === behind);
     expect(seen).toMatchObject({ isConnected: true, takesSnapshot: true });
     received.resolve();
     await cluster.until(() => !back.node.isServing);
-    expect(await look(back)).toMatchObject({ role: 'follower', leader: leader.node.id, warnings: [] });
+    expect(await reportOf(back)).toMatchObject({ role: 'follower', leader: leader.node.id, warnings: [] });
   });
 });
 
@@ -213,7 +213,7 @@ describe('the cluster event log', () => {
     await cluster.until(() => others.every(({ node }) => node.machine.removedMembers.has(leader.node.id)));
     // Drop the peer's stats, as the peer links do when a member is removed.
     for (const { stats } of others) stats.peers.forget(leader.node.id);
-    for (const member of others) expect((await look(member)).leaderSilenceMs).toBeLessThan(5_000);
+    for (const member of others) expect((await reportOf(member)).leaderSilenceMs).toBeLessThan(5_000);
     await cluster.until(() => others.some(({ node }) => node.core.role === 'leader'));
     await cluster.clock.advance(1_000);
     for (const member of others) {
@@ -304,7 +304,7 @@ describe('the report of slow requests', () => {
   const ended = ({ stats }: RunningMember, method: string, ms: number, bytes = 0, port = 1): void =>
     stats.calls.method(method, 'unary').end(0, ms, false, bytes, from(port));
   const reasons = async (member: RunningMember): Promise<readonly string[]> =>
-    (await look(member)).slowRequests.map(({ reason }) => reason);
+    (await reportOf(member)).slowRequests.map(({ reason }) => reason);
 
   it('blames an event loop stall, not the disk sync that overlapped with it', async () => {
     const leader = await start(1);
@@ -339,7 +339,7 @@ describe('the report of slow requests', () => {
       "waited for this member's disk",
       'waited because the process was busy',
     ]);
-    expect((await look(leader)).slowRequests[0]).toMatchObject({ method: PUT, ms: 1_000, caller: '10.0.0.1:1' });
+    expect((await reportOf(leader)).slowRequests[0]).toMatchObject({ method: PUT, ms: 1_000, caller: '10.0.0.1:1' });
   });
 
   it('attributes a delay during an election to the missing leader', async () => {
@@ -355,13 +355,13 @@ describe('the report of slow requests', () => {
   it('keeps the 20 slowest requests of the last hour', async () => {
     const alone = await start(1);
     for (let ms = 1_000; ms < 1_100; ms += 1) ended(alone, PUT, ms);
-    const slowest = (await look(alone)).slowRequests.map(({ ms }) => ms);
+    const slowest = (await reportOf(alone)).slowRequests.map(({ ms }) => ms);
     expect(slowest).toEqual(Array.from({ length: 20 }, (_, place) => 1_099 - place));
     cluster.clock.skip(1_800_000);
     ended(alone, PUT, 500);
-    expect((await look(alone)).slowRequests.some(({ ms }) => ms === 500)).toBe(false);
+    expect((await reportOf(alone)).slowRequests.some(({ ms }) => ms === 500)).toBe(false);
     cluster.clock.skip(1_800_000);
-    expect((await look(alone)).slowRequests.map(({ ms }) => ms)).toEqual([500]);
+    expect((await reportOf(alone)).slowRequests.map(({ ms }) => ms)).toEqual([500]);
   });
 
   it('shows client addresses only to root, like key prefixes and user names in other diagnostics', async () => {

@@ -15,7 +15,10 @@ afterEach(async () => {
   await cluster.stopAll();
 });
 
-async function started(size = 3, options: ConstructorParameters<typeof NodeCluster>[1] = {}): Promise<RunningMember> {
+async function startCluster(
+  size = 3,
+  options: ConstructorParameters<typeof NodeCluster>[1] = {},
+): Promise<RunningMember> {
   cluster = new NodeCluster(size, options);
   await cluster.startAll();
   return cluster.untilLeader();
@@ -34,7 +37,7 @@ const codeOf = (work: Promise<unknown>): Promise<string> =>
 
 describe('a server-side lock (grant)', () => {
   it('passes to the next waiter on release, with the same fencing token on every member', async () => {
-    await started();
+    await startCluster();
     const [one, two, three] = [1n, 2n, 3n].map((id) => cluster.member(id)) as [
       RunningMember,
       RunningMember,
@@ -48,13 +51,13 @@ describe('a server-side lock (grant)', () => {
     const place = { attempt: 'b', name: 'n', change: second.change, until: 'granted' } as const;
     const waits = [one, two, three].map((member) => member.grants.granted(place));
     expect(await cluster.run(three.grants.release(release('a')))).toMatchObject({ released: true });
-    const told = await cluster.run(Promise.all(waits));
-    expect(told.map(({ token }) => token)).toEqual([2, 2, 2]);
+    const result = await cluster.run(Promise.all(waits));
+    expect(result.map(({ token }) => token)).toEqual([2, 2, 2]);
     expect(await cluster.run(one.grants.release(release('a')))).toMatchObject({ released: false });
   });
 
   it('returns no token when a wait reaches its deadline, and can be awaited again', async () => {
-    const leader = await started(1);
+    const leader = await startCluster(1);
     for (const id of [1n, 2n]) await lease(leader, id);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
     const { change } = await cluster.run(leader.grants.acquire(acquire('b', 2n)));
@@ -69,7 +72,7 @@ describe('a server-side lock (grant)', () => {
   });
 
   it('fails and skips a waiter whose lease is revoked', async () => {
-    const leader = await started(1);
+    const leader = await startCluster(1);
     for (const id of [1n, 2n, 3n]) await lease(leader, id);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
     const { change } = await cluster.run(leader.grants.acquire(acquire('b', 2n)));
@@ -83,7 +86,7 @@ describe('a server-side lock (grant)', () => {
   });
 
   it("passes to the next waiter when the holder's lease expires, even across a leader change", async () => {
-    const leader = await started();
+    const leader = await startCluster();
     const other = cluster.followers()[0] as RunningMember;
     await lease(leader, 1n, 2);
     await lease(leader, 2n, 600);
@@ -93,22 +96,22 @@ describe('a server-side lock (grant)', () => {
     cluster.crash(leader.node.id);
     await cluster.untilLeader();
     const granted = await cluster.run(
-      next.then(async (told) =>
-        told.token > 0 ? told : other.grants.granted({ attempt: 'b', name: 'n', change, until: 'granted' }),
+      next.then(async (result) =>
+        result.token > 0 ? result : other.grants.granted({ attempt: 'b', name: 'n', change, until: 'granted' }),
       ),
     );
     expect(granted.token).toBe(2);
   });
 
   it('notifies its holder, through any member, that another client is waiting', async () => {
-    const leader = await started(3);
+    const leader = await startCluster(3);
     for (const id of [1n, 2n, 3n]) await lease(leader, id);
     const { change } = await cluster.run(leader.grants.acquire(acquire('a', 1n)));
     await cluster.run(leader.grants.acquire(acquire('b', 2n)));
     const wanted = { name: 'n', change, until: 'wanted' } as const;
     const first = { ...wanted, attempt: 'a' };
-    const told = await cluster.run(Promise.all(cluster.running.map(({ grants }) => grants.granted(first))));
-    expect(told).toMatchObject(told.map(() => ({ token: 1, isWanted: true })));
+    const result = await cluster.run(Promise.all(cluster.running.map(({ grants }) => grants.granted(first))));
+    expect(result).toMatchObject(result.map(() => ({ token: 1, isWanted: true })));
     const deadline = leader.process.now() + 300;
     const waits = await cluster.run(leader.grants.granted({ ...wanted, attempt: 'b' }, { deadline }));
     expect(waits).toMatchObject({ token: 0, isWanted: false });
@@ -119,7 +122,7 @@ describe('a server-side lock (grant)', () => {
   });
 
   it('can reserve a range of fencing tokens, and the next holder gets a higher token', async () => {
-    const leader = await started(1);
+    const leader = await startCluster(1);
     for (const id of [1n, 2n]) await lease(leader, id);
     expect(await cluster.run(leader.grants.acquire(acquire('a', 1n, { tokens: 256 })))).toMatchObject({ token: 1 });
     const isCurrent = (token: number): boolean => leader.node.machine.grants.isCurrent('n', token);
@@ -130,7 +133,7 @@ describe('a server-side lock (grant)', () => {
   });
 
   it('survives a restart of all members, and its fencing tokens keep increasing', async () => {
-    const leader = await started();
+    const leader = await startCluster();
     for (const id of [1n, 2n]) await lease(leader, id, 600);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
     await cluster.run(leader.grants.acquire(acquire('b', 2n)));
@@ -145,13 +148,13 @@ describe('a server-side lock (grant)', () => {
   });
 
   it('notifies a waiter on a partitioned member once that member catches up', async () => {
-    const leader = await started(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
+    const leader = await startCluster(3, { snapshotCount: 20, snapshotCatchUpEntries: 5 });
     const cutOff = cluster.followers()[0] as RunningMember;
     for (const id of [1n, 2n]) await lease(leader, id, 600);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
     const { change } = await cluster.run(leader.grants.acquire(acquire('b', 2n)));
     await cluster.quiet();
-    const told = cutOff.grants.granted({ attempt: 'b', name: 'n', change, until: 'granted' }, { deadline: Infinity });
+    const result = cutOff.grants.granted({ attempt: 'b', name: 'n', change, until: 'granted' }, { deadline: Infinity });
     cluster.isolate(cutOff.node.id);
     await cluster.run(leader.grants.release(release('a')));
     for (let round = 0; round < 60; round += 1) {
@@ -168,7 +171,7 @@ describe('a server-side lock (grant)', () => {
       );
     }
     cluster.heal();
-    expect(await cluster.run(told)).toMatchObject({ token: 2 });
+    expect(await cluster.run(result)).toMatchObject({ token: 2 });
   });
 });
 
@@ -177,7 +180,7 @@ describe('the lock-delay', () => {
   it.each([100, 9_900])(
     'blocks the next holder for 3 s after a forced release, %i ms after a cluster clock update',
     async (idleMs) => {
-      const leader = await started(1);
+      const leader = await startCluster(1);
       await lease(leader, 1n, 600);
       await lease(leader, 2n, 600);
       await cluster.run(leader.grants.acquire(acquire('a', 1n, { lockDelayMs: 3_000 })));
@@ -194,7 +197,7 @@ describe('the lock-delay', () => {
   );
 
   it('does not apply after a normal release', async () => {
-    const leader = await started(1);
+    const leader = await startCluster(1);
     await lease(leader, 1n, 600);
     await cluster.run(leader.grants.acquire(acquire('a', 1n, { lockDelayMs: 3_000 })));
     await cluster.run(leader.grants.release(release('a')));
@@ -204,7 +207,7 @@ describe('the lock-delay', () => {
 
 describe('listing locks', () => {
   it('returns pages in name order, and reports whether more follow', async () => {
-    const leader = await started(1);
+    const leader = await startCluster(1);
     await lease(leader, 1n, 600);
     const names = ['b', 'a', 'c/2', 'c/1', 'd', 'c'];
     for (const name of names) await cluster.run(leader.grants.acquire(acquire(`of ${name}`, 1n, { names: [name] })));
@@ -225,23 +228,23 @@ describe('listing locks', () => {
   });
 
   it('works without a leader if the read is serializable', async () => {
-    const leader = await started();
+    const leader = await startCluster();
     await lease(leader, 1n, 600);
     await cluster.run(leader.grants.acquire(acquire('a', 1n)));
     const [follower] = cluster.followers() as [RunningMember];
     await cluster.until(() => follower.node.machine.grants.find('a') !== undefined);
     for (const id of [1n, 2n, 3n]) if (cluster.member(id) !== follower) await cluster.stop(id);
-    const ask = (consistency: Consistency): Promise<QueuesReply> =>
+    const list = (consistency: Consistency): Promise<QueuesReply> =>
       follower.grants.describe(undefined, 10, {}, consistency);
-    expect(await cluster.run(codeOf(ask(LINEARIZABLE)))).not.toBe('ok');
-    const { queues } = await cluster.run(ask(SERIALIZABLE));
+    expect(await cluster.run(codeOf(list(LINEARIZABLE)))).not.toBe('ok');
+    const { queues } = await cluster.run(list(SERIALIZABLE));
     expect(queues.map(({ granted }) => granted.map(({ attempt }) => attempt))).toEqual([['a']]);
   });
 });
 
 describe('observing a lock', () => {
   it('reports each change of the holder in order, on a follower', async () => {
-    const leader = await started();
+    const leader = await startCluster();
     const follower = cluster.followers()[0] as RunningMember;
     for (const id of [1n, 2n]) await lease(leader, id);
     const aborter = new AbortController();
@@ -269,7 +272,7 @@ describe('observing a lock', () => {
 
 describe('listing locks by age', () => {
   it('returns the longest-held locks first, in pages', async () => {
-    const leader = await started(1);
+    const leader = await startCluster(1);
     await lease(leader, 1n, 600);
     for (const name of ['c', 'b', 'a']) {
       await cluster.run(leader.grants.acquire({ ...acquire(name, 1n), names: [name] }));

@@ -27,7 +27,7 @@ function codeOf(work: Promise<unknown>): Promise<string | undefined> {
 }
 
 /** Stalls the member's disk until the returned function is called. */
-function stick(member: RunningMember): () => void {
+function stallDisk(member: RunningMember): () => void {
   const held = createDeferred<void>();
   const probe = cluster.probe(member.node.id);
   probe.beforeWrite = () => held.promise;
@@ -134,7 +134,7 @@ describe('KvMember', () => {
     cluster = new NodeCluster(1, { raft: { uncommittedBytesMax: 40_000 } });
     await cluster.startAll();
     const leader = await cluster.untilLeader();
-    const release = stick(leader);
+    const release = stallDisk(leader);
     // Each put is too large to share a log entry with another.
     const codes = Array.from({ length: 5 }, () => codeOf(leader.kv.put(put('k', 'v'.repeat(15_000)))));
     await cluster.clock.advance(50);
@@ -162,7 +162,7 @@ describe('a canceled write', () => {
 
   it('fails with OUTCOME_UNKNOWN and is still applied if it is already in the Raft log', async () => {
     const leader = await single();
-    const release = stick(leader);
+    const release = stallDisk(leader);
     const gone = new AbortController();
     const code = codeOf(leader.kv.put(put('k', 'v'), { signal: gone.signal }));
     await cluster.clock.advance(20);
@@ -185,7 +185,7 @@ describe('a request deadline', () => {
   it('ends a historical read that waits for a stalled disk', async () => {
     const leader = await single();
     await writeSome(leader, 12);
-    const release = stick(leader);
+    const release = stallDisk(leader);
     const { kv, node } = leader;
     // A write is pending on the disk, and the read has to wait for it.
     const write = codeOf(kv.put(put('x', 'y')));
@@ -353,8 +353,8 @@ describe('while a follower installs a snapshot', () => {
 
   it('the member is not ready, and notifies listeners when it is ready again', async () => {
     const { leader, reloaded, finish } = await reloading();
-    const told: boolean[] = [];
-    reloaded.kv.onReadyChange((isReady) => told.push(isReady));
+    const notifications: boolean[] = [];
+    reloaded.kv.onReadyChange((isReady) => notifications.push(isReady));
     expect(reloaded.kv.isReady).toBe(false);
     // The leader changes meanwhile, and the last notification must still be correct.
     await cluster.stop(leader.node.id);
@@ -362,7 +362,7 @@ describe('while a follower installs a snapshot', () => {
     await cluster.clock.advance(200);
     finish();
     await cluster.until(() => reloaded.kv.isReady);
-    expect(told.at(-1)).toBe(true);
+    expect(notifications.at(-1)).toBe(true);
     await cluster.quiet();
   });
 });
@@ -389,7 +389,7 @@ describe('member shutdown', () => {
   it('fails in-flight requests, and rejects new ones with STOPPED', async () => {
     const leader = await single();
     await writeSome(leader, 12);
-    const release = stick(leader);
+    const release = stallDisk(leader);
     const write = codeOf(leader.kv.put(put('x', 'y')));
     await cluster.clock.settle();
     const read = codeOf(leader.kv.range(get('k1', { revision: 4, serializable: true })));

@@ -9,15 +9,15 @@ function setup() {
   const clock = new VirtualClock();
   const lines: (LogFields | undefined)[] = [];
   const log = new SlowLog({ clock, logger: { warn: (_message, fields) => void lines.push(fields) } });
-  const asked: number[] = [];
+  const explained: number[] = [];
   const add = (name: string, ms: number, span?: string): void => {
     const origin = { address: () => `h:${ms}`, traceparent: () => span };
     log.add({ name, status: 0, ms, responseBytes: 0, origin }, (call) => {
-      asked.push(call.ms);
+      explained.push(call.ms);
       return `because of ${call.ms}`;
     });
   };
-  return { clock, lines, log, asked, add };
+  return { clock, lines, log, explained, add };
 }
 
 it('SlowLog logs the first slow call of each method at once, with its cause and trace ID', () => {
@@ -34,12 +34,12 @@ it('SlowLog logs the first slow call of each method at once, with its cause and 
 });
 
 it('SlowLog summarizes further slow calls in one line every 10 s', async () => {
-  const { clock, lines, asked, add } = setup();
+  const { clock, lines, explained, add } = setup();
   for (const ms of [100, 300, 200, 500, 400, 400]) add('put', ms);
   expect(lines).toHaveLength(1);
   await clock.advance(SLOW_LOG_INTERVAL_MS);
   expect(lines.slice(1)).toMatchObject([{ ms: 500, reason: 'because of 500', count: 5 }]);
-  expect(asked).toEqual([100, 300, 500]);
+  expect(explained).toEqual([100, 300, 500]);
   add('put', 150);
   expect(lines).toHaveLength(2);
   await clock.advance(SLOW_LOG_INTERVAL_MS);

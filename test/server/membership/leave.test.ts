@@ -29,7 +29,7 @@ it.each([
 });
 
 describe('a member whose pod stops', () => {
-  const run = async (answers: readonly (Scale | Error)[], refusals: readonly (Error | undefined)[]) => {
+  const run = async (scales: readonly (Scale | Error)[], refusals: readonly (Error | undefined)[]) => {
     const clock = new VirtualClock();
     const changes: MemberChange[] = [];
     const lines: string[] = [];
@@ -46,9 +46,9 @@ describe('a member whose pod stops', () => {
         },
       },
       readScale: () => {
-        const answer = answers[Math.min(reads, answers.length - 1)] as Scale | Error;
+        const current = scales[Math.min(reads, scales.length - 1)] as Scale | Error;
         reads += 1;
-        return answer instanceof Error ? Promise.reject(answer) : Promise.resolve(answer);
+        return current instanceof Error ? Promise.reject(current) : Promise.resolve(current);
       },
       clock,
       logger: { ...silentLogger, warn: log, error: log },

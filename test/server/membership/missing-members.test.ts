@@ -37,10 +37,10 @@ function setUp(scales: readonly (Scale | Error)[], others = [pod(3), pod(4)]) {
       },
     },
     readScale: async () => {
-      const answer = scales[Math.min(state.reads, scales.length - 1)] as Scale | Error;
+      const response = scales[Math.min(state.reads, scales.length - 1)] as Scale | Error;
       state.reads += 1;
-      if (answer instanceof Error) throw answer;
-      return answer;
+      if (response instanceof Error) throw response;
+      return response;
     },
     clock,
     logger: silentLogger,
@@ -69,8 +69,8 @@ it.each<[string, Scale | Error, MemberInfo]>([
   ['the API cannot be read', new Error('403'), pod(3)],
   ['it belongs to another Service', scale(3), pod(3, { peerUrls: ['http://q-3.peers.other:2380'] })],
   ['it belongs to another StatefulSet', scale(3), pod(3, { name: 'r-3', peerUrls: ['http://r-3.peers:2380'] })],
-])('an unreachable voter is not removed and does not block readiness if %s', async (_, answer, other) => {
-  const { clock, state, missing, removed } = setUp([answer], [other]);
+])('an unreachable voter is not removed and does not block readiness if %s', async (_, response, other) => {
+  const { clock, state, missing, removed } = setUp([response], [other]);
   await clock.advance(1_000);
   expect(missing.readiness(true)).toEqual({ name: 'members', note: `unreachable voters: ${other.name}` });
   await clock.advance(59_000);

@@ -12,13 +12,13 @@ const read = (file: string): string => readFileSync(join(testdata, file), 'utf8'
 
 let server: Server;
 let access: ApiAccess;
-let answer: { readonly status: number; readonly body: string };
+let reply: { readonly status: number; readonly body: string };
 let requests: { readonly url: string | undefined; readonly authorization: string | undefined }[] = [];
 
 beforeAll(async () => {
   server = createServer({ key: read('api-server.key'), cert: read('ca.crt') }, (request, response) => {
     requests.push({ url: request.url, authorization: request.headers.authorization });
-    response.writeHead(answer.status).end(answer.body);
+    response.writeHead(reply.status).end(reply.body);
   });
   await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
   const folder = mkdtempSync(join(tmpdir(), 'quorate-account-'));
@@ -34,7 +34,7 @@ afterAll(() => {
 });
 
 const scaleOf = (status: number, body: unknown) => {
-  answer = { status, body: typeof body === 'string' ? body : JSON.stringify(body) };
+  reply = { status, body: typeof body === 'string' ? body : JSON.stringify(body) };
   requests = [];
   return scaleReader('my-quorate-12', access)();
 };

@@ -14,7 +14,7 @@ it.each([
   ['whose password change is denied', false, 'etcdserver: permission denied'],
 ])('the audit log names a user %s', async (_name, isAllowed, outcome) => {
   const audited: (LogFields | undefined)[] = [];
-  const info = (message: string, said?: LogFields): void => void (message === 'audit' && audited.push(said));
+  const info = (message: string, fields?: LogFields): void => void (message === 'audit' && audited.push(fields));
   let login = LOGIN;
   const auth = {
     ...openAuth,

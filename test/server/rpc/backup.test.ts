@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.close());
 
-/** The messages; rejects with the status when there is another one than OK. */
+/** Resolves with the messages of a Snapshot call, or rejects with its error status. */
 function backUp(): Promise<readonly SnapshotResponse[]> {
   const path = '/etcdserverpb.Maintenance/Snapshot';
   const call = fixture.client.makeServerStreamRequest(path, passBytes, passBytes, Buffer.alloc(0), new Metadata());

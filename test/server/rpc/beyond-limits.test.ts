@@ -32,7 +32,7 @@ interface Status {
 }
 
 /** The status of a call, or how its stream was reset. */
-async function ask(path: string, message: Uint8Array, headers: OutgoingHttpHeaders = {}): Promise<Status> {
+async function call(path: string, message: Uint8Array, headers: OutgoingHttpHeaders = {}): Promise<Status> {
   const stream = session.request({
     ':method': 'POST',
     ':path': path,
@@ -40,10 +40,10 @@ async function ask(path: string, message: Uint8Array, headers: OutgoingHttpHeade
     te: 'trailers',
     ...headers,
   });
-  let said: Status | undefined;
+  let result: Status | undefined;
   const read = (received: IncomingHttpHeaders): void => {
     if (received['grpc-status'] === undefined) return;
-    said = {
+    result = {
       code: Number(received['grpc-status']),
       detail: [received['quorate-detail'] ?? ''].join(),
     };
@@ -55,7 +55,7 @@ async function ask(path: string, message: Uint8Array, headers: OutgoingHttpHeade
   writeFramed(stream, Buffer.from(message));
   stream.end();
   await once(stream, 'close');
-  return said ?? { code: -1, detail: `reset: ${stream.rstCode}` };
+  return result ?? { code: -1, detail: `reset: ${stream.rstCode}` };
 }
 
 const keepAlive = encodeMessage(LeaseKeepAliveRequest, { ID: 1n });
@@ -64,7 +64,7 @@ const range = encodeMessage(RangeRequest, RangeRequest.fromPartial({ key: Buffer
 
 afterEach(async () => {
   expect(session.closed || session.destroyed).toBe(false);
-  expect(await ask(rangePath, range)).toMatchObject({ code: 0 });
+  expect(await call(rangePath, range)).toMatchObject({ code: 0 });
 });
 
 describe('extreme gRPC headers', () => {
@@ -72,17 +72,17 @@ describe('extreme gRPC headers', () => {
     'a grpc-timeout of %s does not overflow and expire the call',
     async (timeout) => {
       const headers = { 'grpc-timeout': timeout };
-      expect(await ask(rangePath, range, headers)).toMatchObject({ code: 0 });
-      // grpc-js carries this one.
-      expect(await ask('/etcdserverpb.Lease/LeaseKeepAlive', keepAlive, headers)).toMatchObject({ code: 0 });
+      expect(await call(rangePath, range, headers)).toMatchObject({ code: 0 });
+      // Streams handle deadlines separately from unary calls.
+      expect(await call('/etcdserverpb.Lease/LeaseKeepAlive', keepAlive, headers)).toMatchObject({ code: 0 });
     },
   );
 
   it.each([10_000, 60_000])(
     '%i bytes of metadata are accepted, and a method name of that length gets UNIMPLEMENTED',
     async (length) => {
-      expect(await ask(rangePath, range, { 'x-note': 'n'.repeat(length) })).toMatchObject({ code: 0 });
-      expect(await ask(`/a${'%'.repeat(length)}/c`, range)).toMatchObject({ code: status.UNIMPLEMENTED });
+      expect(await call(rangePath, range, { 'x-note': 'n'.repeat(length) })).toMatchObject({ code: 0 });
+      expect(await call(`/a${'%'.repeat(length)}/c`, range)).toMatchObject({ code: status.UNIMPLEMENTED });
     },
   );
 });
@@ -118,7 +118,7 @@ describe('oversized fields in lock requests', () => {
       'a reason of 150000 characters, at most 4096',
     ],
   ])('Coordination.%s fails with INVALID_ARGUMENT and states the limit (%#)', async (method, message, detail) => {
-    const refused = await ask(`/quorate.v1.Coordination/${method}`, message);
+    const refused = await call(`/quorate.v1.Coordination/${method}`, message);
     expect(refused).toMatchObject({ code: status.INVALID_ARGUMENT, detail: encodeURIComponent(detail) });
   });
 });

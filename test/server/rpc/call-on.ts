@@ -16,8 +16,8 @@ export function callOn<Request, Response>(
   const path = `/${service.fullName}/${method.name}`;
   const options = { deadline: Date.now() + timeoutMs };
   return new Promise((resolve, reject) => {
-    client.makeUnaryRequest(path, passBytes, passBytes, bytes, new Metadata(), options, (error, answer) =>
-      error === null && answer !== undefined ? resolve(decodeMessage(method.responseType, answer)) : reject(error),
+    client.makeUnaryRequest(path, passBytes, passBytes, bytes, new Metadata(), options, (error, response) =>
+      error === null && response !== undefined ? resolve(decodeMessage(method.responseType, response)) : reject(error),
     );
   });
 }

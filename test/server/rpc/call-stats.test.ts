@@ -23,9 +23,9 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.close());
 
-function counted({ started: begun, ended, durations }: MethodStats): Record<string, number> {
+function counted({ started: startedCount, ended, durations }: MethodStats): Record<string, number> {
   const codes = ended.flatMap((count, code) => (count > 0 ? [[`code ${code}`, count] as const] : []));
-  return { begun, ...Object.fromEntries(codes), timed: durations.count };
+  return { startedCount, ...Object.fromEntries(codes), timed: durations.count };
 }
 
 async function until(holds: () => boolean): Promise<void> {
@@ -33,27 +33,27 @@ async function until(holds: () => boolean): Promise<void> {
 }
 
 /** Resolves once the calls that were begun have ended on the member's side too. */
-function over(measure: MethodStats): Promise<void> {
-  return until(() => measure.ended.reduce((sum, count) => sum + count, 0) === measure.started);
+function untilEnded(methodStats: MethodStats): Promise<void> {
+  return until(() => methodStats.ended.reduce((sum, count) => sum + count, 0) === methodStats.started);
 }
 
 it('call metrics count unary calls by status code, on every transport', async () => {
   const range = stats.method('/etcdserverpb.KV/Range', 'unary');
-  const ask = (key: string, metadata = {}): Promise<unknown> =>
+  const read = (key: string, metadata = {}): Promise<unknown> =>
     fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from(key) }), {
       metadata,
     });
-  await ask('k');
+  await read('k');
   // With this header, grpc-js serves the call.
-  await ask('k', { hasleader: 'false' });
-  expect((await refusalOf(ask(''))).quorateCode).toBe('EMPTY_KEY');
-  expect(counted(range)).toEqual({ begun: 3, 'code 0': 2, 'code 3': 1, timed: 3 });
+  await read('k', { hasleader: 'false' });
+  expect((await refusalOf(read(''))).quorateCode).toBe('EMPTY_KEY');
+  expect(counted(range)).toEqual({ startedCount: 3, 'code 0': 2, 'code 3': 1, timed: 3 });
   expect(stats.refusals.get('EMPTY_KEY')).toBe(1);
   await new Promise<void>((resolve) => {
     const bytes = Buffer.from(RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
     fixture.server.inProcess.unary('/etcdserverpb.KV/Range', bytes, { timeoutMs: 5_000 }, () => resolve());
   });
-  expect(counted(range)).toMatchObject({ begun: 4, 'code 0': 3 });
+  expect(counted(range)).toMatchObject({ startedCount: 4, 'code 0': 3 });
 });
 
 it('call metrics exclude Lock calls from the latency histogram', async () => {
@@ -76,15 +76,15 @@ it('call metrics count a lock wait that reaches its deadline as CANCELLED', asyn
     },
   };
   const busy = await TestServer.open({ stats: counts, grants });
-  const wish = { attempt: 'one', names: [Buffer.from('a')], lease: 1n };
-  const bytes = GrantAcquireRequest.encode(GrantAcquireRequest.fromPartial(wish)).finish();
-  const told = await new Promise<string>((resolve) => {
+  const acquireRequest = { attempt: 'one', names: [Buffer.from('a')], lease: 1n };
+  const bytes = GrantAcquireRequest.encode(GrantAcquireRequest.fromPartial(acquireRequest)).finish();
+  const finalStatus = await new Promise<string>((resolve) => {
     const { inProcess: local } = busy.server;
     local.unary('/quorate.v1.Coordination/Acquire', bytes, { timeoutMs: 20 }, ({ name }) => resolve(name));
   });
-  expect(told).toBe('DEADLINE_EXCEEDED');
+  expect(finalStatus).toBe('DEADLINE_EXCEEDED');
   const acquire = counts.method('/quorate.v1.Coordination/Acquire', 'unary');
-  expect(counted(acquire)).toEqual({ begun: 1, 'code 1': 1, timed: 0 });
+  expect(counted(acquire)).toEqual({ startedCount: 1, 'code 1': 1, timed: 0 });
   await busy.close();
 });
 
@@ -93,10 +93,10 @@ it('call metrics count a watch stream that the client cancels as CANCELLED', asy
   const client = new WatchClient(fixture.client);
   client.create('k');
   await until(() => watch.received === 1);
-  expect(counted(watch)).toEqual({ begun: 1, timed: 0 });
+  expect(counted(watch)).toEqual({ startedCount: 1, timed: 0 });
   client.call.cancel();
-  await over(watch);
-  expect(counted(watch)).toEqual({ begun: 1, 'code 1': 1, timed: 0 });
+  await untilEnded(watch);
+  expect(counted(watch)).toEqual({ startedCount: 1, 'code 1': 1, timed: 0 });
 });
 
 it('call metrics count rejected streams and rejected watch creations by error code', async () => {
@@ -132,12 +132,12 @@ it('call metrics count a session stream, its messages and each request in it', a
   const exchange = stats.method('/quorate.v1.Session/Exchange', 'bidi_stream');
   const client = new GrpcClient(fixture.client);
   client.open();
-  await client.until(() => client.heard.welcome !== undefined);
+  await client.until(() => client.received.welcome !== undefined);
   client.send([request(1, putting(''))]);
-  await client.until(() => client.heard.replies.length === 1);
+  await client.until(() => client.received.replies.length === 1);
   expect(counted(stats.request('put'))).toMatchObject({ 'code 3': 1, timed: 1 });
   client.call.end();
-  await over(exchange);
+  await untilEnded(exchange);
   expect([exchange.received, exchange.sent]).toEqual([2, 2]);
-  expect(counted(exchange)).toEqual({ begun: 1, 'code 0': 1, timed: 0 });
+  expect(counted(exchange)).toEqual({ startedCount: 1, 'code 0': 1, timed: 0 });
 });

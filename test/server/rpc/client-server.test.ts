@@ -38,13 +38,13 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.close());
 beforeEach(() => {
-  fixture.member.asked.length = 0;
+  fixture.member.calls.length = 0;
   fixture.member.isReady = true;
 });
 
-/** A door of its own, for tests that hurt it. */
+/** Separate servers for tests that stop or reconfigure a server. */
 const others: TestServer[] = [];
-async function anotherDoor(...options: Parameters<typeof TestServer.open>): Promise<TestServer> {
+async function openServer(...options: Parameters<typeof TestServer.open>): Promise<TestServer> {
   const other = await TestServer.open(...options);
   others.push(other);
   return other;
@@ -78,7 +78,7 @@ describe('the Cluster and Maintenance services', () => {
         { ID: 2n ** 63n + 1n, name: 'b', peerURLs: ['http://b:2380'], clientURLs: ['http://b:2379'], isLearner: false },
       ],
     });
-    expect(fixture.member.asked[0]).toMatchObject({ method: 'members', request: true });
+    expect(fixture.member.calls[0]).toMatchObject({ method: 'members', request: true });
   });
 
   it('Status returns the version, database size, leader and Raft indexes', async () => {
@@ -117,13 +117,13 @@ describe('the Cluster and Maintenance services', () => {
       compactRevision: -1n,
       hashRevision: 7n,
     });
-    expect(fixture.member.asked.at(-1)).toMatchObject({ method: 'hashKv', request: 7 });
+    expect(fixture.member.calls.at(-1)).toMatchObject({ method: 'hashKv', request: 7 });
   });
 
   it('HashKV rejects a negative revision', async () => {
     const refused = await refusalOf(fixture.call(MaintenanceDefinition, hashKV, { revision: -1n }));
     expect(refused).toMatchObject({ code: 3, quorateCode: 'INVALID_REVISION' });
-    expect(fixture.member.asked).toEqual([]);
+    expect(fixture.member.calls).toEqual([]);
   });
 
   it("Status lists every alarm in etcd's format", async () => {
@@ -153,15 +153,15 @@ describe('the Cluster and Maintenance services', () => {
       header: wireHeader,
       alarms: [{ memberID: 7n, alarm: AlarmType.NOSPACE }],
     });
-    const told = { change, alarm: { member: 7n, type: 'noSpace', isOwn: false } };
-    expect(fixture.member.asked.at(-1)).toMatchObject({ method: 'changeAlarm', request: told });
+    const result = { change, alarm: { member: 7n, type: 'noSpace', isOwn: false } };
+    expect(fixture.member.calls.at(-1)).toMatchObject({ method: 'changeAlarm', request: result });
   });
 
   it('Alarm DEACTIVATE with type NONE clears nothing', async () => {
     fixture.member.onAlarms = ALARMS;
     const request = { action: AlarmAction.DEACTIVATE, memberID: 7n, alarm: AlarmType.NONE } as const;
     expect(await fixture.call(MaintenanceDefinition, alarm, request)).toEqual({ header: wireHeader, alarms: [] });
-    expect(fixture.member.asked.map(({ method }) => method)).not.toContain('changeAlarm');
+    expect(fixture.member.calls.map(({ method }) => method)).not.toContain('changeAlarm');
   });
 
   it.each([
@@ -190,18 +190,18 @@ describe('a gRPC request', () => {
     const noLeader = { code: 14, text: 'etcdserver: no leader', quorateCode: 'NO_LEADER' };
     expect(await refusalOf(fixture.call(KVDefinition, range, rangeOfK, options))).toMatchObject(noLeader);
     expect(await refusalOf(fixture.call(MaintenanceDefinition, status, {}, options))).toMatchObject(noLeader);
-    expect(fixture.member.asked).toEqual([]);
+    expect(fixture.member.calls).toEqual([]);
     await fixture.call(KVDefinition, range, rangeOfK, { metadata: { hasleader: 'false' } });
     fixture.member.isReady = true;
     await fixture.call(KVDefinition, range, rangeOfK, options);
-    expect(fixture.member.asked).toHaveLength(2);
+    expect(fixture.member.calls).toHaveLength(2);
   });
 
   it('passes its deadline to the handler, in monotonic time', async () => {
     const sentAt = performance.now();
     await fixture.call(KVDefinition, put, putOfK, { timeoutMs: 60_000 });
     await fixture.call(KVDefinition, put, putOfK, { timeoutMs: Infinity });
-    const [limited, unlimited] = fixture.member.asked;
+    const [limited, unlimited] = fixture.member.calls;
     const deadline = limited?.options?.deadline ?? 0;
     // The client rounds the timeout to whole milliseconds.
     expect(deadline).toBeGreaterThan(sentAt + 60_000 - 2);
@@ -210,15 +210,15 @@ describe('a gRPC request', () => {
   });
 
   it('aborts its handler when the client cancels', async () => {
-    const other = await anotherDoor();
+    const other = await openServer();
     other.member.hold = createDeferred<void>().promise;
     const caller = new AbortController();
     const request = { revision: 5n, physical: true };
     const call = refusalOf(other.call(KVDefinition, compact, request, { signal: caller.signal }));
-    await expect.poll(() => other.member.asked.length).toBe(1);
+    await expect.poll(() => other.member.calls.length).toBe(1);
     caller.abort();
     expect((await call).code).toBe(1);
-    await expect.poll(() => other.member.asked[0]?.options?.signal?.aborted).toBe(true);
+    await expect.poll(() => other.member.calls[0]?.options?.signal?.aborted).toBe(true);
   });
 });
 
@@ -232,7 +232,7 @@ describe('the gRPC health service', () => {
   it.each(['', 'etcdserverpb.KV', 'etcdserverpb.Lease', 'etcdserverpb.Cluster', 'etcdserverpb.Maintenance'])(
     'Check of "%s" reflects the member\'s readiness',
     async (service) => {
-      const other = await anotherDoor();
+      const other = await openServer();
       expect(await check(other, service)).toEqual(serving);
       other.member.setReady(false);
       expect(await check(other, service)).toEqual(notServing);
@@ -246,7 +246,7 @@ describe('the gRPC health service', () => {
   });
 
   it('Watch streams each readiness change, and NOT_SERVING at shutdown', async () => {
-    const other = await anotherDoor();
+    const other = await openServer();
     const path = '/grpc.health.v1.Health/Watch';
     const watch = other.client.makeServerStreamRequest(path, passBytes, passBytes, named(''), new Metadata());
     const seen: Buffer[] = [];
@@ -268,8 +268,8 @@ describe('the gRPC health service', () => {
 describe('gRPC server reflection', () => {
   const path = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
   const request = { fileByFilename: 3, fileContainingSymbol: 4, listServices: 7 } as const;
-  const answer = { files: 4, services: 6 } as const;
-  const ask = (of: TestServer, field: number, text: string): Promise<Buffer> =>
+  const responseField = { files: 4, services: 6 } as const;
+  const reflect = (of: TestServer, field: number, text: string): Promise<Buffer> =>
     new Promise((resolve, reject) => {
       const stream = of.client.makeBidiStreamRequest(path, passBytes, passBytes, new Metadata());
       stream.on('data', (bytes: Buffer) => {
@@ -292,12 +292,12 @@ describe('gRPC server reflection', () => {
   };
 
   it('is disabled by default', async () => {
-    expect(await refusalOf(ask(fixture, request.listServices, '*'))).toMatchObject({ code: 12 });
+    expect(await refusalOf(reflect(fixture, request.listServices, '*'))).toMatchObject({ code: 12 });
   });
 
   it('lists every service, with descriptors whose imports all resolve', async () => {
-    const other = await anotherDoor({ enableReflection: true });
-    const listed = valuesOf(await ask(other, request.listServices, '*'), answer.services)
+    const other = await openServer({ enableReflection: true });
+    const listed = valuesOf(await reflect(other, request.listServices, '*'), responseField.services)
       .flatMap((list) => valuesOf(list, 1))
       .flatMap((service) => valuesOf(service, 1).map((name) => Buffer.from(name).toString()));
     const served = [...servedServices.map(({ fullName }) => fullName), 'grpc.health.v1.Health'];
@@ -305,8 +305,10 @@ describe('gRPC server reflection', () => {
 
     const files = new Map<string, FileDescriptorProto>();
     const learn = async (field: number, name: string): Promise<FileDescriptorProto | undefined> => {
-      const told = valuesOf(await ask(other, field, name), answer.files).flatMap((list) => valuesOf(list, 1));
-      const [first, ...others] = told.map((bytes) => fromBinary(FileDescriptorProtoSchema, bytes));
+      const result = valuesOf(await reflect(other, field, name), responseField.files).flatMap((list) =>
+        valuesOf(list, 1),
+      );
+      const [first, ...others] = result.map((bytes) => fromBinary(FileDescriptorProtoSchema, bytes));
       for (const file of [first, ...others]) if (file !== undefined) files.set(file.name, file);
       for (const needed of first?.dependency ?? []) {
         if (!files.has(needed)) await learn(request.fileByFilename, needed);
@@ -326,7 +328,7 @@ describe('gRPC server reflection', () => {
 describe('opening the client port', () => {
   it('listens on every URL, and reports the assigned ports', async () => {
     const listen = [0, 0].map((port) => endpointUrl('127.0.0.1', port));
-    const other = await anotherDoor({ listen });
+    const other = await openServer({ listen });
     const ports = other.server.addresses.map(({ port }) => port);
     expect(new Set(ports).size).toBe(2);
     for (const port of ports) {
@@ -359,21 +361,21 @@ describe('opening the client port', () => {
 
 describe('graceful shutdown of the client port', () => {
   it('completes in-flight calls and rejects new ones', async () => {
-    const other = await anotherDoor();
+    const other = await openServer();
     const release = createDeferred<void>();
     other.member.hold = release.promise;
     const inFlight = other.call(KVDefinition, put, putOfK);
-    await expect.poll(() => other.member.asked.length).toBe(1);
+    await expect.poll(() => other.member.calls.length).toBe(1);
     const stopped = other.server.stop(10_000);
     expect((await refusalOf(other.call(KVDefinition, put, putOfK))).code).toBe(14);
     release.resolve();
     expect((await inFlight).header).toEqual(wireHeader);
     await stopped;
-    expect(other.member.asked).toHaveLength(1);
+    expect(other.member.calls).toHaveLength(1);
   });
 
   it('rejects a request with STOPPED if its body arrives after the shutdown began', async () => {
-    const other = await anotherDoor();
+    const other = await openServer();
     const release = createDeferred<void>();
     other.member.hold = release.promise;
     const session = connectHttp2(`http://127.0.0.1:${other.server.addresses[0]?.port}`);
@@ -386,7 +388,7 @@ describe('graceful shutdown of the client port', () => {
     const late = stream();
     late.on('error', () => undefined);
     late.write(Buffer.from([0, 0, 0, 0, 3]));
-    await expect.poll(() => other.member.asked.length).toBe(1);
+    await expect.poll(() => other.member.calls.length).toBe(1);
     const stopped = other.server.stop(2000);
     late.end(Buffer.from([0x0a, 0x01, 0x6b]));
     const [headers] = (await once(late, 'response')) as [Record<string, string>];
@@ -398,10 +400,10 @@ describe('graceful shutdown of the client port', () => {
   });
 
   it('aborts the remaining calls after the grace period', async () => {
-    const other = await anotherDoor();
+    const other = await openServer();
     other.member.hold = createDeferred<void>().promise;
     const cut = refusalOf(other.call(KVDefinition, put, putOfK));
-    await expect.poll(() => other.member.asked.length).toBe(1);
+    await expect.poll(() => other.member.calls.length).toBe(1);
     await other.server.stop(50);
     expect((await cut).code).toBe(14);
   });
@@ -449,17 +451,17 @@ describe('the gRPC server with a misbehaving client', () => {
     await once(stream, 'close');
     session.destroy();
     await fixture.call(KVDefinition, put, putOfK);
-    expect(fixture.member.asked).toHaveLength(1);
+    expect(fixture.member.calls).toHaveLength(1);
   });
 });
 
 it('the server responds to 600 concurrent requests while its TestClock is frozen', async () => {
-  const busy = await anotherDoor({ clock: new TestClock(), backlog: () => 1_000 });
+  const busy = await openServer({ clock: new TestClock(), backlog: () => 1_000 });
   const session = connectHttp2(`http://127.0.0.1:${busy.server.addresses[0]?.port}`);
   await once(session, 'connect');
   const headers = { ':method': 'POST', ':path': '/etcdserverpb.KV/Put', 'content-type': 'application/grpc' };
-  const answers = Array.from({ length: 600 }, () => once(session.request(headers, { endStream: true }), 'response'));
-  expect(await Promise.all(answers)).toHaveLength(600);
+  const responses = Array.from({ length: 600 }, () => once(session.request(headers, { endStream: true }), 'response'));
+  expect(await Promise.all(responses)).toHaveLength(600);
   session.destroy();
 });
 

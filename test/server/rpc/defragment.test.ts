@@ -1,4 +1,4 @@
-/** Maintenance.Defragment as an operator sees it. */
+/** The response and the log output of Maintenance.Defragment. */
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { callOn } from './call-on.js';

@@ -59,13 +59,13 @@ it.each(methods)(
   'the RPC $name does not fail with INTERNAL for extreme integer values',
   async ({ service, method }) => {
     const request = plain(method);
-    const asked = Object.entries(request).flatMap(([name, value]) => {
+    const requests = Object.entries(request).flatMap(([name, value]) => {
       const values = typeof value === 'bigint' ? BIGINTS : typeof value === 'number' ? NUMBERS : [];
       return values.map((extreme) => ({ ...request, [name]: extreme }));
     });
     const codes = await Promise.all(
-      asked
-        .filter((fields) => isSayable(method, fields))
+      requests
+        .filter((fields) => isEncodable(method, fields))
         .map((fields) => callOn(client, service, method, fields, 1_000).then(() => status.OK, codeOf)),
     );
     expect(codes).not.toContain(status.INTERNAL);
@@ -76,7 +76,7 @@ it.each(methods)(
 );
 
 /** A field of 32 bits, or without a sign, cannot hold every one of the numbers. */
-function isSayable({ requestType }: Method, fields: Fields): boolean {
+function isEncodable({ requestType }: Method, fields: Fields): boolean {
   try {
     requestType.encode(fields);
     return true;

@@ -10,7 +10,7 @@ import type { BoundLeases } from '../../../server/member/bound-leases.js';
 import { header } from './fake-member.js';
 
 export class FakeLeases implements LeaseMember {
-  readonly asked: (readonly [method: string, request: unknown])[] = [];
+  readonly calls: (readonly [method: string, request: unknown])[] = [];
   failure: Error | undefined;
   /** Supplies the TTL for each renewal. */
   onKeepAlive: (id: bigint) => Promise<bigint> = async () => 60n;
@@ -50,7 +50,7 @@ export class FakeLeases implements LeaseMember {
   }
 
   #take(method: string, request: unknown): void {
-    this.asked.push([method, request]);
+    this.calls.push([method, request]);
     if (this.failure !== undefined) throw this.failure;
   }
 }

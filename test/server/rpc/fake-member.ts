@@ -17,7 +17,7 @@ import type {
 import type { Alarm } from '../../../server/state/model/command.js';
 import type { MemberInfo } from '../../../server/state/model/result.js';
 
-export interface Asked {
+export interface RecordedCall {
   readonly method: string;
   readonly request: unknown;
   readonly options: RequestOptions | undefined;
@@ -33,7 +33,7 @@ export const header: Header = {
 
 export class FakeMember implements Member, Admin {
   readonly admin: Admin = this;
-  readonly asked: Asked[] = [];
+  readonly calls: RecordedCall[] = [];
   isReady = true;
   isLearner = false;
   /** Awaited before every result, so that a test can keep calls pending. */
@@ -59,22 +59,22 @@ export class FakeMember implements Member, Admin {
   };
   #listeners: ((isReady: boolean) => void)[] = [];
 
-  readonly range = this.#answering('range', () => this.onRange);
-  readonly rangeChunk = this.#answering('rangeChunk', () => ({ ...this.onRange, nextKey: undefined }));
-  readonly put = this.#answering('put', () => this.onPut);
-  readonly deleteRange = this.#answering('deleteRange', () => this.onDeleteRange);
-  readonly txn = this.#answering('txn', () => this.onTxn);
-  readonly members = this.#answering('members', () => this.onMembers);
-  readonly changeMember = this.#answering('changeMember', () => this.onMembers);
+  readonly range = this.#stub('range', () => this.onRange);
+  readonly rangeChunk = this.#stub('rangeChunk', () => ({ ...this.onRange, nextKey: undefined }));
+  readonly put = this.#stub('put', () => this.onPut);
+  readonly deleteRange = this.#stub('deleteRange', () => this.onDeleteRange);
+  readonly txn = this.#stub('txn', () => this.onTxn);
+  readonly members = this.#stub('members', () => this.onMembers);
+  readonly changeMember = this.#stub('changeMember', () => this.onMembers);
   readonly alarms = (options?: RequestOptions) =>
-    this.#answer('alarms', undefined, options, () => ({ header, alarms: this.onAlarms }));
-  readonly changeAlarm = this.#answering('changeAlarm', () => ({ header, alarms: this.onAlarms }));
-  readonly moveLeader = this.#answering('moveLeader', () => undefined);
-  readonly hashKv = this.#answering('hashKv', () => this.onHash);
-  readonly hash = (options?: RequestOptions) => this.#answer('hash', undefined, options, () => this.onHash);
-  readonly status = () => this.#answer('status', undefined, undefined, () => this.onStatus);
+    this.#respond('alarms', undefined, options, () => ({ header, alarms: this.onAlarms }));
+  readonly changeAlarm = this.#stub('changeAlarm', () => ({ header, alarms: this.onAlarms }));
+  readonly moveLeader = this.#stub('moveLeader', () => undefined);
+  readonly hashKv = this.#stub('hashKv', () => this.onHash);
+  readonly hash = (options?: RequestOptions) => this.#respond('hash', undefined, options, () => this.onHash);
+  readonly status = () => this.#respond('status', undefined, undefined, () => this.onStatus);
   readonly compact = (command: unknown, physical: boolean, options?: RequestOptions) =>
-    this.#answer('compact', { command, physical }, options, () => ({ header }));
+    this.#respond('compact', { command, physical }, options, () => ({ header }));
 
   setReady(isReady: boolean): void {
     this.isReady = isReady;
@@ -95,15 +95,15 @@ export class FakeMember implements Member, Admin {
     return Promise.reject(new Error('it keeps nothing'));
   }
 
-  #answering<Answer>(method: string, answer: () => Answer) {
-    return (request: unknown, options?: RequestOptions) => this.#answer(method, request, options, answer);
+  #stub<Result>(method: string, result: () => Result) {
+    return (request: unknown, options?: RequestOptions) => this.#respond(method, request, options, result);
   }
 
-  async #answer<Answer>(method: string, request: unknown, options: RequestOptions | undefined, answer: () => Answer) {
-    this.asked.push({ method, request, options });
+  async #respond<Result>(method: string, request: unknown, options: RequestOptions | undefined, result: () => Result) {
+    this.calls.push({ method, request, options });
     await Promise.race([this.hold, aborted(options?.signal)]);
     if (this.failure !== undefined) throw this.failure;
-    return answer();
+    return result();
   }
 }
 

@@ -18,13 +18,13 @@ export const LEADERSHIP: Leadership = {
   members: [{ id: 2n, name: 'm2', peerUrls: [], clientUrls: ['http://two'] }],
 };
 
-interface AskedWrite extends SessionWriteRequest {
+interface RecordedWrite extends SessionWriteRequest {
   readonly options: RequestOptions | undefined;
   readonly answer: Deferred<WriteReply>;
   isAbandoned: boolean;
 }
 
-interface AskedRead {
+interface RecordedRead {
   readonly query: RangeQuery;
   readonly consistency: Consistency;
   readonly options: RequestOptions | undefined;
@@ -38,8 +38,8 @@ export class FakeSessions implements SessionMember {
   readonly window = { replies: 1024, bytes: 1_048_576 };
   leadership = LEADERSHIP;
   readonly registered: string[] = [];
-  readonly writes: AskedWrite[] = [];
-  readonly reads: AskedRead[] = [];
+  readonly writes: RecordedWrite[] = [];
+  readonly reads: RecordedRead[] = [];
   onRegister: () => Promise<SessionInfo> = async () => sessionInfo(7);
   onFind: (id: number) => Promise<SessionInfo | undefined> = async (id) => sessionInfo(id);
   readonly listeners = new Set<(leadership: Leadership) => void>();
@@ -54,13 +54,13 @@ export class FakeSessions implements SessionMember {
   }
 
   write(writing: SessionWriteRequest, options?: RequestOptions) {
-    const asked: AskedWrite = { ...writing, options, answer: createDeferred<WriteReply>(), isAbandoned: false };
-    this.writes.push(asked);
+    const recorded: RecordedWrite = { ...writing, options, answer: createDeferred<WriteReply>(), isAbandoned: false };
+    this.writes.push(recorded);
     return {
-      answer: asked.answer.promise,
+      answer: recorded.answer.promise,
       abandon: () => {
-        asked.isAbandoned = true;
-        asked.answer.reject(new QuorateError('CANCELED'));
+        recorded.isAbandoned = true;
+        recorded.answer.reject(new QuorateError('CANCELED'));
       },
     };
   }
@@ -71,9 +71,9 @@ export class FakeSessions implements SessionMember {
   }
 
   read(query: RangeQuery, consistency: Consistency, options?: RequestOptions): Promise<RangeReply> {
-    const asked = { query, consistency, options, answer: createDeferred<RangeReply>() };
-    this.reads.push(asked);
-    return asked.answer.promise;
+    const recorded = { query, consistency, options, answer: createDeferred<RangeReply>() };
+    this.reads.push(recorded);
+    return recorded.answer.promise;
   }
 
   onLeadershipChange(listener: (leadership: Leadership) => void): () => void {

@@ -21,7 +21,7 @@ beforeAll(async () => {
 });
 afterAll(() => member.close());
 
-const nothing = Buffer.alloc(0);
+const emptyMessage = Buffer.alloc(0);
 const refused = { code: 9, text: 'etcdserver: rpc not supported for learner', quorateCode: 'NOT_ON_LEARNER' };
 const services = [
   KVDefinition,
@@ -48,9 +48,9 @@ describe('a learner', () => {
     'refuses $path',
     async ({ path, requestStream, responseStream }) => {
       const metadata = new Metadata();
-      // It has no leader either: that is not what it says.
+      // The learner has no leader either, but the learner error takes precedence.
       metadata.set('hasleader', 'true');
-      const call = OpenStream.ofKind({ requestStream, responseStream }, client, path, nothing, metadata);
+      const call = OpenStream.ofKind({ requestStream, responseStream }, client, path, emptyMessage, metadata);
       expect(await call.ended).toEqual(refused);
     },
   );

@@ -12,9 +12,9 @@ import { TestServer } from './test-server.js';
 const HEADERS = { ':method': 'POST', ':path': '/etcdserverpb.KV/Range', 'content-type': 'application/grpc' };
 const rangeOfK = RangeRequest.fromPartial({ key: Buffer.from('k') });
 
-const ends: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 /** The callbacks of the pending timers that only `fireTimers` runs. */
@@ -38,7 +38,7 @@ async function open(...manualMs: readonly number[]): Promise<TestServer> {
     },
   };
   const fixture = await TestServer.open({ clock });
-  ends.push(() => fixture.close());
+  cleanups.push(() => fixture.close());
   return fixture;
 }
 
@@ -47,7 +47,7 @@ const portOf = ({ server }: TestServer): number => server.addresses[0]?.port ?? 
 function sessionTo(fixture: TestServer): ClientHttp2Session {
   const session = connectHttp2(`http://127.0.0.1:${portOf(fixture)}`);
   session.on('error', () => undefined);
-  ends.push(() => session.destroy());
+  cleanups.push(() => session.destroy());
   return session;
 }
 
@@ -76,7 +76,7 @@ it('a gRPC call with too many or oversized headers is rejected', async () => {
     const stream = sessionTo(fixture).request({ ...HEADERS, ...headers });
     await expect(once(stream, 'response')).rejects.toThrow('NGHTTP2');
   }
-  expect(fixture.member.asked).toEqual([]);
+  expect(fixture.member.calls).toEqual([]);
 });
 
 it('the client port closes a connection that sends nothing within the handshake timeout', async () => {

@@ -163,7 +163,7 @@ describe('the heap budget for session streams', () => {
   async function exchange(frame: Buffer, isDone: (client: MemoryClient) => boolean): Promise<MemoryClient> {
     const client = new MemoryClient(port.server.sessions);
     client.exchange.receive(openFrame());
-    await vi.waitFor(() => expect(client.heard.welcome).toBeDefined(), 10_000);
+    await vi.waitFor(() => expect(client.received.welcome).toBeDefined(), 10_000);
     client.exchange.receive(frame);
     await vi.waitFor(() => expect(isDone(client)).toBe(true), 10_000);
     client.exchange.close();
@@ -172,8 +172,8 @@ describe('the heap budget for session streams', () => {
 
   it('executes the requests of a batch that fit, and refuses the rest as not applied', async () => {
     const puts = [1, 2, 3].map((number) => request(number, putting(`k${number}`, 'v'.repeat(400_000)), number));
-    const { heard } = await exchange(requestsFrame(puts), (client) => client.heard.replies.length === 3);
-    expect([1, 2, 3].map((number) => heard.failureOf(number))).toEqual([
+    const { received } = await exchange(requestsFrame(puts), (client) => client.received.replies.length === 3);
+    expect([1, 2, 3].map((number) => received.failureOf(number))).toEqual([
       undefined,
       undefined,
       'TOO_MANY_REQUESTS NOT_APPLIED again',
@@ -182,8 +182,8 @@ describe('the heap budget for session streams', () => {
 
   it('ends the stream if even the error replies to a batch would exceed the budget', async () => {
     const reads = times(20_000, 0).map((_, place) => request(place + 1, reading('k')));
-    const { heard } = await exchange(requestsFrame(reads), (client) => client.heard.isEnded);
-    expect(heard.goodbye?.failure?.code).toBe('TOO_MANY_REQUESTS');
+    const { received } = await exchange(requestsFrame(reads), (client) => client.received.isEnded);
+    expect(received.goodbye?.failure?.code).toBe('TOO_MANY_REQUESTS');
   });
 
   it('releases the heap of a batch while one of its requests waits for a lock', async () => {
@@ -193,9 +193,10 @@ describe('the heap budget for session streams', () => {
     await call('/quorate.v1.Coordination/Acquire', GrantAcquireRequest.encode(acquire).finish());
     const value = GrantAwaitRequest.fromPartial({ attempt: 'a', name, untilLost: true });
     const batch = [request(1, { $case: 'grantAwait', value }), request(2, putting('k', 'v'.repeat(400_000)), 1)];
-    const isReleased = ({ heard }: MemoryClient): boolean => heard.replies.length === 1 && heap.reservedBytes < 10_000;
-    const { heard } = await exchange(requestsFrame(batch), isReleased);
-    expect([heard.replies[0]?.number, heard.failureOf(2)]).toEqual([2n, undefined]);
+    const isReleased = ({ received }: MemoryClient): boolean =>
+      received.replies.length === 1 && heap.reservedBytes < 10_000;
+    const { received } = await exchange(requestsFrame(batch), isReleased);
+    expect([received.replies[0]?.number, received.failureOf(2)]).toEqual([2n, undefined]);
   });
 
   it('applies the write that follows a transaction rejected with TOO_MANY_OPS', async () => {
@@ -207,17 +208,17 @@ describe('the heap budget for session streams', () => {
     client.exchange.receive(openFrame());
     for (const next of [request(1, { $case: 'txn', value }, 1), request(2, putting('k', 'v'), 2)]) {
       client.exchange.receive(requestsFrame([next]));
-      await vi.waitFor(() => expect(client.heard.replies).toHaveLength(Number(next.number)), 10_000);
+      await vi.waitFor(() => expect(client.received.replies).toHaveLength(Number(next.number)), 10_000);
     }
     client.exchange.close();
-    expect([1, 2].map((number) => client.heard.failureOf(number))).toEqual(['TOO_MANY_OPS NOT_APPLIED', undefined]);
+    expect([1, 2].map((number) => client.received.failureOf(number))).toEqual(['TOO_MANY_OPS NOT_APPLIED', undefined]);
   });
 
   it('counts replies that are buffered for a client that does not read', async () => {
     await fill(1_000, '');
     const read = reading('k', undefined, { rangeEnd: Buffer.from('l'), keysOnly: true });
     const client = new MemoryClient(port.server.sessions);
-    client.takesMore = false;
+    client.isWritable = false;
     client.exchange.receive(openFrame());
     client.exchange.receive(requestsFrame(times(100, 0).map((_, place) => request(place + 1, read))));
     await vi.waitFor(() => expect(heap.reservedBytes).toBeGreaterThan(1_500_000), 10_000);

@@ -20,17 +20,17 @@ const pass = (bytes: Buffer): Buffer => bytes;
 
 let authority: Authority;
 let issued: readonly Issued[];
-const ends: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 
 beforeAll(() => {
   authority = new Authority();
   issued = ['one', 'two', 'three'].map((name) => authority.issue(name));
 });
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
-/** Looks at the files a hundred times as often. */
+/** Polls the certificate files every 10 ms. */
 const clock: Clock = { ...systemClock, setTimer: (callback) => systemClock.setTimer(callback, 10) };
 
 const [certFile, keyFile] = ['own.pem', 'own.key'];
@@ -46,11 +46,11 @@ function certificates(): Certificates {
   const own = { 'peer-cert-file': inFolder(certFile), 'peer-key-file': inFolder(keyFile) };
   const settings: TlsSettings = createConfig({ ...own, 'peer-trusted-ca-file': authority.certFile }).peerTls;
   const watched = new Certificates({ settings, clock, logger: silentLogger });
-  ends.push(() => watched.close());
+  cleanups.push(() => watched.close());
   return watched;
 }
 
-/** Replaces the files, and waits until they were used. `work` goes on meanwhile; returns how often it was done. */
+/** Rotates the certificates while it calls `work` in a loop. Returns the number of calls. */
 async function rotate(watched: readonly Certificates[], work: () => Promise<unknown>): Promise<number> {
   let isOver = false;
   let count = 0;
@@ -74,7 +74,7 @@ it('certificate rotation fails no client call, on existing or new connections', 
   use(0);
   const own = certificates();
   const fixture = await TestServer.open({ listen: [endpointUrl('127.0.0.1', 0, 'https')], certificates: own });
-  ends.push(() => fixture.close());
+  cleanups.push(() => fixture.close());
   const connected = (): Client => {
     const options = { 'grpc.use_local_subchannel_pool': 1 };
     const client = new Client(
@@ -82,7 +82,7 @@ it('certificate rotation fails no client call, on existing or new connections', 
       new DialCredentials('localhost', own.dialOptions),
       options,
     );
-    ends.push(() => client.close());
+    cleanups.push(() => client.close());
     return client;
   };
   const call = (client: Client): Promise<void> =>
@@ -91,11 +91,11 @@ it('certificate rotation fails no client call, on existing or new connections', 
         error === null ? resolve() : reject(error),
       );
     });
-  const standing = connected();
-  await call(standing);
+  const existing = connected();
+  await call(existing);
   const calls = await rotate([own], async () => {
     const fresh = connected();
-    await Promise.all([call(standing), call(fresh)]);
+    await Promise.all([call(existing), call(fresh)]);
     fresh.close();
   });
   expect(calls).toBeGreaterThanOrEqual(ROTATIONS);
@@ -103,7 +103,7 @@ it('certificate rotation fails no client call, on existing or new connections', 
 
 it('certificate rotation loses no Raft message or snapshot between peers', async () => {
   use(0);
-  const heard: number[] = [];
+  const received: number[] = [];
   const sides: { readonly transport: GrpcPeerTransport; readonly own: Certificates }[] = [];
   for (const memberId of [1n, 2n]) {
     const own = certificates();
@@ -115,10 +115,10 @@ it('certificate rotation loses no Raft message or snapshot between peers', async
       clock: systemClock,
       logger: silentLogger,
     });
-    ends.push(() => transport.stop());
+    cleanups.push(() => transport.stop());
     await transport.listen();
     await transport.start({
-      receive: (_, message) => void (message.kind === 'raft' && heard.push(message.message.term)),
+      receive: (_, message) => void (message.kind === 'raft' && received.push(message.message.term)),
       receiveSnapshot: async ({ term }) => term,
       exited: () => undefined,
       unreachable: () => expect.unreachable('a stream broke'),
@@ -135,5 +135,5 @@ it('certificate rotation loses no Raft message or snapshot between peers', async
     expect(await two.transport.sendSnapshot(1n, { term, nextChunk: async () => undefined })).toBe(term);
   });
   expect(sent).toBeGreaterThanOrEqual(ROTATIONS);
-  await expect.poll(() => heard).toEqual(Array.from({ length: sent }, (_, place) => place + 1));
+  await expect.poll(() => received).toEqual(Array.from({ length: sent }, (_, place) => place + 1));
 });

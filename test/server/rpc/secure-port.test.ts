@@ -21,53 +21,54 @@ const pass = (bytes: Buffer): Buffer => bytes;
 
 let authority: Authority;
 let server: Issued;
-const ends: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 
 beforeAll(() => {
   authority = new Authority();
   server = authority.issue('server');
 });
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 interface Served {
   readonly fixture: TestServer;
   readonly port: number;
-  readonly said: string[];
+  readonly logged: string[];
 }
 
 type Options = Partial<Record<OptionName, unknown>>;
 
-function loggerTo(said: string[]): Logger {
-  const say = (text: string, facts?: object): void =>
-    void said.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
-  return { debug: () => undefined, info: say, warn: say, error: say };
+function loggerTo(logged: string[]): Logger {
+  const log = (text: string, facts?: object): void =>
+    void logged.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
+  return { debug: () => undefined, info: log, warn: log, error: log };
 }
 
 function certificatesFor(options: Options, logger: Logger): Certificates {
   const own = { 'cert-file': server.certFile, 'key-file': server.keyFile };
   const { clientTls } = createConfig({ 'listen-client-urls': 'https://127.0.0.1:0', ...own, ...options });
   const certificates = new Certificates({ settings: clientTls, clock: systemClock, logger });
-  ends.push(() => certificates.close());
+  cleanups.push(() => certificates.close());
   return certificates;
 }
 
 async function serve(options: Options = {}, scheme: Scheme = 'https'): Promise<Served> {
-  const said: string[] = [];
-  const logger = loggerTo(said);
+  const logged: string[] = [];
+  const logger = loggerTo(logged);
   const certificates = certificatesFor(options, logger);
   const fixture = await TestServer.open({ listen: [endpointUrl('127.0.0.1', 0, scheme)], certificates }, logger);
-  ends.push(() => fixture.close());
-  return { fixture, port: fixture.server.addresses[0]?.port ?? 0, said };
+  cleanups.push(() => fixture.close());
+  return { fixture, port: fixture.server.addresses[0]?.port ?? 0, logged };
 }
 
-/** One call with grpc-js: its answer, or what it failed with. */
-function ask(port: number, ca = authority.cert, shown?: Issued): Promise<string> {
-  const [key, cert] = shown === undefined ? [null, null] : [Buffer.from(shown.key), Buffer.from(shown.cert)];
-  const means = credentials.createSsl(Buffer.from(ca), key, cert);
-  const client = new Client(`localhost:${port}`, means, { 'grpc.use_local_subchannel_pool': 1 });
-  ends.push(() => client.close());
+/** Makes a Range call with grpc-js. Returns 'answered', or the error message. */
+function callRange(port: number, ca = authority.cert, clientCert?: Issued): Promise<string> {
+  const [key, cert] =
+    clientCert === undefined ? [null, null] : [Buffer.from(clientCert.key), Buffer.from(clientCert.cert)];
+  const channelCredentials = credentials.createSsl(Buffer.from(ca), key, cert);
+  const client = new Client(`localhost:${port}`, channelCredentials, { 'grpc.use_local_subchannel_pool': 1 });
+  cleanups.push(() => client.close());
   const options = { deadline: Date.now() + 60_000 };
   return new Promise((resolve) => {
     client.makeUnaryRequest(RANGE, pass, pass, rangeOfK, options, (error: ServiceError | null) => {
@@ -77,30 +78,30 @@ function ask(port: number, ca = authority.cert, shown?: Issued): Promise<string>
 }
 
 it('the client port accepts a certificate from the trusted CA, and logs nothing', async () => {
-  const { fixture, port, said } = await serve({ 'trusted-ca-file': authority.certFile });
+  const { fixture, port, logged } = await serve({ 'trusted-ca-file': authority.certFile });
   expect(fixture.server.addresses[0]?.url).toBe(`https://127.0.0.1:${port}`);
-  expect(await ask(port, authority.cert, authority.issue('alice'))).toBe('answered');
-  expect(said).toEqual([]);
+  expect(await callRange(port, authority.cert, authority.issue('alice'))).toBe('answered');
+  expect(logged).toEqual([]);
 });
 
 describe('TLS failures on the client port', () => {
-  it.each<[name: string, shown: () => Issued | undefined, reason: string]>([
+  it.each<[name: string, clientCert: () => Issued | undefined, reason: string]>([
     ['presents no certificate', () => undefined, 'the client certificate is missing'],
     ['certificate is from another CA', () => new Authority('x').issue('x'), 'is signed by an untrusted CA'],
     ['certificate has expired', () => authority.issue('old', { fromDays: -9, toDays: -1 }), 'has expired'],
     ['certificate is not yet valid', () => authority.issue('early', { fromDays: 1 }), 'is not valid yet'],
-  ])('the error and the log explain that the client %s', async (_, shown, reason) => {
-    const { port, said } = await serve({ 'trusted-ca-file': authority.certFile });
-    expect(await ask(port, authority.cert, shown())).toContain(reason);
-    expect(said.filter((line) => line.includes(reason))).toHaveLength(1);
-    expect(said.join()).toMatch(/caller refused: 127\.0\.0\.1:\d+ /);
+  ])('the error and the log explain that the client %s', async (_, clientCert, reason) => {
+    const { port, logged } = await serve({ 'trusted-ca-file': authority.certFile });
+    expect(await callRange(port, authority.cert, clientCert())).toContain(reason);
+    expect(logged.filter((line) => line.includes(reason))).toHaveLength(1);
+    expect(logged.join()).toMatch(/caller refused: 127\.0\.0\.1:\d+ /);
   });
 
   it('a plaintext HTTP/2 or HTTP/1.1 client is rejected, and logged with the advice to use https://', async () => {
-    const { port, said } = await serve();
+    const { port, logged } = await serve();
     const reason = 'this port requires TLS: use https://';
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
-    ends.push(() => client.close());
+    cleanups.push(() => client.close());
     const error = await new Promise((resolve) => {
       client.makeUnaryRequest(RANGE, pass, pass, rangeOfK, resolve);
     });
@@ -108,25 +109,25 @@ describe('TLS failures on the client port', () => {
     const socket = connectPlain(port, '127.0.0.1');
     socket.write('GET / HTTP/1.1\r\nhost: x\r\n\r\n');
     expect(await textFrom(socket)).toContain(`400 Bad Request\r\ncontent-type: text/plain\r\n`);
-    expect(said).toEqual([expect.stringContaining(reason)]);
+    expect(logged).toEqual([expect.stringContaining(reason)]);
   });
 
   it('a TLS client on a plaintext port is logged with the advice to use http://', async () => {
-    const { port, said } = await serve({}, 'http');
-    expect(await ask(port)).toMatch(/wrong version number|packet length/i);
-    expect(said).toEqual([expect.stringContaining('this port does not use TLS: use http://')]);
+    const { port, logged } = await serve({}, 'http');
+    expect(await callRange(port)).toMatch(/wrong version number|packet length/i);
+    expect(logged).toEqual([expect.stringContaining('this port does not use TLS: use http://')]);
   });
 
   it('a client that distrusts the server certificate is logged', async () => {
-    const { port, said } = await serve();
-    expect(await ask(port, new Authority().cert)).toContain('unable to verify');
-    await expect.poll(() => said.join()).toContain('it may not accept the certificate of this member');
+    const { port, logged } = await serve();
+    expect(await callRange(port, new Authority().cert)).toContain('unable to verify');
+    await expect.poll(() => logged.join()).toContain('it may not accept the certificate of this member');
   });
 
   it('a client below --tls-min-version is rejected and logged', async () => {
-    const { port, said } = await serve({ 'tls-min-version': 'TLS1.3' });
+    const { port, logged } = await serve({ 'tls-min-version': 'TLS1.3' });
     await expect(handshake(port, { maxVersion: 'TLSv1.2' })).rejects.toThrow('protocol version');
-    await expect.poll(() => said.join()).toContain('no TLS version in common');
+    await expect.poll(() => logged.join()).toContain('no TLS version in common');
   });
 });
 
@@ -134,9 +135,9 @@ it('a member serves http and https client URLs at the same time', async () => {
   const logger = loggerTo([]);
   const listen = (['http', 'https'] as const).map((scheme) => endpointUrl('127.0.0.1', 0, scheme));
   const fixture = await TestServer.open({ listen, certificates: certificatesFor({}, logger) }, logger);
-  ends.push(() => fixture.close());
+  cleanups.push(() => fixture.close());
   expect((await fixture.raw(RANGE, rangeOfK)).length).toBeGreaterThan(0);
-  expect(await ask(fixture.server.addresses[1]?.port ?? 0)).toBe('answered');
+  expect(await callRange(fixture.server.addresses[1]?.port ?? 0)).toBe('answered');
 });
 
 it('--cipher-suites restricts TLS 1.2 and leaves TLS 1.3 enabled, as in Go', async () => {
@@ -154,8 +155,8 @@ it('TLS session resumption cannot bypass the client certificate check', async ()
   for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
     let session: Buffer | undefined;
     const first = await handshake(port, { maxVersion });
-    // A newer version tells it later.
-    first.on('session', (told: Buffer) => (session = told));
+    // TLS 1.3 sends the session ticket after the handshake.
+    first.on('session', (ticket: Buffer) => (session = ticket));
     const refused = connectHttp2('https://localhost', { createConnection: () => first });
     expect(await messageOf(refused)).toContain('the client certificate is missing');
     const again = await handshake(port, { maxVersion, session: session ?? first.getSession() });
@@ -167,15 +168,15 @@ it('TLS session resumption cannot bypass the client certificate check', async ()
 
 it('a revoked client certificate is rejected on new connections, while existing ones keep working', async () => {
   const options = { 'trusted-ca-file': authority.certFile, 'client-crl-file': authority.crlFile };
-  const { port, said } = await serve(options);
+  const { port, logged } = await serve(options);
   const [alice, bob] = [authority.issue('alice'), authority.issue('bob')];
-  const standing = connectHttp2(`https://localhost:${port}`, { ca: authority.cert, cert: alice.cert, key: alice.key });
-  expect(await messageOf(standing)).toBe('');
+  const existing = connectHttp2(`https://localhost:${port}`, { ca: authority.cert, cert: alice.cert, key: alice.key });
+  expect(await messageOf(existing)).toBe('');
   authority.revoke(alice);
-  await expect.poll(() => said.join()).toContain('certificate files read again');
-  expect(await ask(port, authority.cert, alice)).toContain('the client certificate was revoked');
-  expect(await ask(port, authority.cert, bob)).toBe('answered');
-  expect(await messageOf(standing)).toBe('');
+  await expect.poll(() => logged.join()).toContain('certificate files read again');
+  expect(await callRange(port, authority.cert, alice)).toContain('the client certificate was revoked');
+  expect(await callRange(port, authority.cert, bob)).toBe('answered');
+  expect(await messageOf(existing)).toBe('');
 });
 
 it('the client port accepts only certificates with an allowed common name or host name', async () => {
@@ -190,9 +191,9 @@ it('the client port accepts only certificates with an allowed common name or hos
   ];
   for (const [options, isAllowed] of allowed) {
     const { port } = await serve({ ...trusted, ...options });
-    if (isAllowed) expect(await ask(port, authority.cert, alice)).toBe('answered');
-    else expect(await ask(port, authority.cert, alice)).toContain('allowed here');
-    expect(await ask(port, authority.cert, bob)).toContain('allowed here');
+    if (isAllowed) expect(await callRange(port, authority.cert, alice)).toBe('answered');
+    else expect(await callRange(port, authority.cert, alice)).toContain('allowed here');
+    expect(await callRange(port, authority.cert, bob)).toContain('allowed here');
   }
 });
 
@@ -208,7 +209,7 @@ it('a request handler can read the common name of the client certificate', async
   const certificates = certificatesFor({ 'trusted-ca-file': authority.certFile }, logger);
   const onConnection = (socket: Socket): void => void http2.emit('connection', socket);
   const listeners = new Listeners({ clock: systemClock, logger, certificates, onConnection });
-  ends.push(() => (listeners.stopListening(), listeners.destroyConnections()));
+  cleanups.push(() => (listeners.stopListening(), listeners.destroyConnections()));
   const [taken] = await listeners.listen([endpointUrl('localhost', 0, 'https')]);
   const { cert, key } = authority.issue('alice');
   const session = connectHttp2(taken?.url ?? '', { ca: authority.cert, cert, key });
@@ -217,8 +218,8 @@ it('a request handler can read the common name of the client certificate', async
 });
 
 it('a TLS handshake that a shutdown interrupts is not logged as a client error', async () => {
-  const said: string[] = [];
-  const logger = loggerTo(said);
+  const logged: string[] = [];
+  const logger = loggerTo(logged);
   const certificates = certificatesFor({}, logger);
   const listeners = new Listeners({ clock: systemClock, logger, certificates, onConnection: () => undefined });
   const [bound] = await listeners.listen([endpointUrl('127.0.0.1', 0, 'https')]);
@@ -226,13 +227,13 @@ it('a TLS handshake that a shutdown interrupts is not logged as a client error',
   listeners.stopListening();
   listeners.destroyConnections();
   await listeners.allClosed();
-  expect(said).toEqual([]);
+  expect(logged).toEqual([]);
 });
 
 /** Makes one call and returns its error message, which is empty if the call succeeds. */
 async function messageOf(session: ClientHttp2Session): Promise<string> {
   session.on('error', () => undefined);
-  ends.push(() => session.destroy());
+  cleanups.push(() => session.destroy());
   const stream = session.request({ ':method': 'POST', ':path': RANGE, 'content-type': 'application/grpc' });
   stream.end(Buffer.from([0, 0, 0, 0, 3, ...rangeOfK]));
   const [headers] = (await once(stream, 'response')) as [Record<string, string>];
@@ -242,7 +243,7 @@ async function messageOf(session: ClientHttp2Session): Promise<string> {
 
 async function handshake(port: number, options: ConnectionOptions): Promise<TLSSocket> {
   const socket = connectTls({ port, host: 'localhost', ca: authority.cert, ALPNProtocols: ['h2'], ...options });
-  ends.push(() => socket.destroy());
+  cleanups.push(() => socket.destroy());
   await once(socket, 'secureConnect');
   socket.on('error', () => undefined);
   return socket;

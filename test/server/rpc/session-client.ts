@@ -53,14 +53,14 @@ export class Heard {
   }
   failureOf(number: number): string | undefined {
     const reply = this.replyTo(number);
-    return reply?.$case === 'failure' ? describe(reply.value) : undefined;
+    return reply?.$case === 'failure' ? formatFailure(reply.value) : undefined;
   }
 }
 
 /** Formats a failure as its code, its outcome and whether it is retryable. */
-export function describe({ code, outcome, retryable }: Failure): string {
-  const said = Object.entries(Outcome).find(([, value]) => value === outcome)?.[0];
-  return `${code} ${said}${retryable ? ' again' : ''}`;
+export function formatFailure({ code, outcome, retryable }: Failure): string {
+  const outcomeName = Object.entries(Outcome).find(([, value]) => value === outcome)?.[0];
+  return `${code} ${outcomeName}${retryable ? ' again' : ''}`;
 }
 
 export function openFrame(open: Partial<Open> = {}): Buffer {
@@ -68,8 +68,8 @@ export function openFrame(open: Partial<Open> = {}): Buffer {
   return encodeMessage(ClientFrame, { frame: { $case: 'open', value } });
 }
 
-export function request(number: number, asked: Asked | undefined, sequence = 0, timeoutMs = 0): Request {
-  return { number: BigInt(number), sequence: BigInt(sequence), timeoutMs, request: asked, traceparent: '' };
+export function request(number: number, body: Asked | undefined, sequence = 0, timeoutMs = 0): Request {
+  return { number: BigInt(number), sequence: BigInt(sequence), timeoutMs, request: body, traceparent: '' };
 }
 
 export function requestsFrame(requests: readonly Request[], settled = 0n): Buffer {
@@ -92,17 +92,17 @@ export function reading(
 
 /** An in-memory session client. It accepts every frame at once unless the test turns on backpressure. */
 export class MemoryClient {
-  readonly heard = new Heard();
+  readonly received = new Heard();
   readonly exchange: SessionExchange;
   /** If false, every write reports backpressure until the test drains the client. */
-  takesMore = true;
+  isWritable = true;
   isPaused = false;
 
   constructor(source: SessionSource) {
     this.exchange = source.open({
       write: (frame) => {
-        this.heard.take(frame);
-        return this.takesMore;
+        this.received.take(frame);
+        return this.isWritable;
       },
       pause: () => {
         this.isPaused = true;
@@ -111,7 +111,7 @@ export class MemoryClient {
         this.isPaused = false;
       },
       end: () => {
-        this.heard.isEnded = true;
+        this.received.isEnded = true;
       },
     });
   }
@@ -126,7 +126,7 @@ export class MemoryClient {
 }
 
 export class GrpcClient {
-  readonly heard = new Heard();
+  readonly received = new Heard();
   readonly call: ClientDuplexStream<Buffer, Buffer>;
   error: ServiceError | undefined;
   #changed = (): void => undefined;
@@ -135,7 +135,7 @@ export class GrpcClient {
     const pass = (bytes: Buffer): Buffer => bytes;
     this.call = client.makeBidiStreamRequest('/quorate.v1.Session/Exchange', pass, pass, new Metadata());
     this.call.on('data', (bytes: Buffer) => {
-      this.heard.take(bytes);
+      this.received.take(bytes);
       this.#changed();
     });
     this.call.on('error', (error: ServiceError) => {
@@ -143,7 +143,7 @@ export class GrpcClient {
       this.#changed();
     });
     this.call.on('end', () => {
-      this.heard.isEnded = true;
+      this.received.isEnded = true;
       this.#changed();
     });
   }
@@ -156,12 +156,12 @@ export class GrpcClient {
     this.call.write(requestsFrame(requests, settled));
   }
 
-  async until(holds: (heard: Heard) => boolean): Promise<void> {
-    while (!holds(this.heard) && this.error === undefined) {
+  async until(holds: (received: Heard) => boolean): Promise<void> {
+    while (!holds(this.received) && this.error === undefined) {
       await new Promise<void>((resolve) => {
         this.#changed = resolve;
       });
     }
-    if (this.error !== undefined && !holds(this.heard)) throw this.error;
+    if (this.error !== undefined && !holds(this.received)) throw this.error;
   }
 }

@@ -101,7 +101,7 @@ describe('member shutdown', () => {
   it('ends an Observe stream that has not sent its request yet', async () => {
     const { observe } = CoordinationDefinition.methods;
     const stream = OpenStream.bidi(client, `/${CoordinationDefinition.fullName}/${observe.name}`, []);
-    // One call after it on the same connection: then the member has it.
+    // A later call on the same connection proves that the member has received the stream.
     await callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID: 3n, TTL: 60n });
     await member.server.stop(graceMs);
     expect(await stream.ended).toEqual(stopped);

@@ -106,7 +106,7 @@ export class TestServer {
         bytes,
         metadata,
         { deadline: Date.now() + (options.timeoutMs ?? 15_000) },
-        (error, answer) => (error === null ? resolve(answer ?? Buffer.alloc(0)) : reject(error)),
+        (error, response) => (error === null ? resolve(response ?? Buffer.alloc(0)) : reject(error)),
       );
       options.signal?.addEventListener('abort', () => call.cancel());
     });
@@ -119,8 +119,8 @@ export class TestServer {
     options: CallOptions = {},
   ): Promise<Response> {
     const bytes = encodeMessage(method.requestType, request);
-    const answer = await this.raw(`/${service.fullName}/${method.name}`, bytes, options);
-    return decodeMessage(method.responseType, answer);
+    const response = await this.raw(`/${service.fullName}/${method.name}`, bytes, options);
+    return decodeMessage(method.responseType, response);
   }
 }
 

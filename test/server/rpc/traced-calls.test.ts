@@ -19,7 +19,7 @@ const ended: string[] = [];
 let fixture: TestServer;
 
 beforeAll(async () => {
-  const info = (message: string, said?: LogFields): void => void (message === 'audit' && audited.push(said));
+  const info = (message: string, logged?: LogFields): void => void (message === 'audit' && audited.push(logged));
   stats.onSlow(0, ({ name, origin }) => ended.push(`${name} ${origin.traceparent?.()}`));
   fixture = await TestServer.open({ stats }, { ...silentLogger, info });
 });
@@ -51,11 +51,11 @@ it('slow-call listeners receive the traceparent of each unary call and each sess
   await fixture.call(KVDefinition, KVDefinition.methods.range, range, { metadata: { traceparent } });
   const client = new GrpcClient(fixture.client);
   client.open();
-  await client.until(() => client.heard.welcome !== undefined);
-  // Their sequence numbers are wrong, so the member answers by itself.
+  await client.until(() => client.received.welcome !== undefined);
+  // The sequence numbers are invalid, so the replies do not depend on the fake member.
   client.send([{ ...request(1, putting('k')), traceparent }]);
   client.send([{ ...request(2, reading('k'), 1), traceparent }, request(3, reading('k'), 1)]);
-  await client.until(() => client.heard.replies.length === 3);
+  await client.until(() => client.received.replies.length === 3);
   client.call.end();
   expect(ended).toEqual([
     `/etcdserverpb.KV/Range ${traceparent}`,

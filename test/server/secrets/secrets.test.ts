@@ -159,24 +159,24 @@ describe('JSON web tokens', () => {
         'auth-token': `jwt,sign-method=RS256,pub-key=${publicKey},priv-key=${privateKey}`,
       }),
     );
-    const ask = async (path: string, body: object, token = ''): Promise<unknown> => {
+    const post = async (path: string, body: object, token = ''): Promise<unknown> => {
       const headers = token === '' ? {} : { authorization: token };
-      const answer = await fetch(`${server.clientUrls[0]}/v3/${path}`, {
+      const response = await fetch(`${server.clientUrls[0]}/v3/${path}`, {
         method: 'POST',
         headers,
         body: JSON.stringify(body),
       });
-      return answer.json();
+      return response.json();
     };
     try {
-      await ask('auth/user/add', { name: 'root', password: 'p' });
-      await ask('auth/user/grant', { user: 'root', role: 'root' });
-      await ask('auth/enable', {});
-      const login = await ask('auth/authenticate', { name: 'root', password: 'p' });
+      await post('auth/user/add', { name: 'root', password: 'p' });
+      await post('auth/user/grant', { user: 'root', role: 'root' });
+      await post('auth/enable', {});
+      const login = await post('auth/authenticate', { name: 'root', password: 'p' });
       expect(login).toEqual({ header: expect.anything(), token: expect.stringMatching(/^[\w-]+\.[\w-]+\.[\w-]+$/) });
       const { token } = login as { readonly token: string };
-      expect(await ask('kv/put', { key: 'YQ==' }, token)).toEqual({ header: expect.anything() });
-      expect(await ask('kv/put', { key: 'YQ==' }, `${token}x`)).toMatchObject({ error: expect.any(String) });
+      expect(await post('kv/put', { key: 'YQ==' }, token)).toEqual({ header: expect.anything() });
+      expect(await post('kv/put', { key: 'YQ==' }, `${token}x`)).toMatchObject({ error: expect.any(String) });
     } finally {
       await server.stop();
     }

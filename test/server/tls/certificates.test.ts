@@ -23,13 +23,13 @@ import type { TlsSettings } from '../../../server/tls/tls-settings.js';
 import { Authority, type Issued } from '../../harness/certificates.js';
 
 const DAY_MS = 86_400_000;
-const LOOK_MS = 10;
+const POLL_MS = 10;
 
 let authority: Authority;
 let one: Issued;
 let two: Issued;
 let folder: string;
-let said: string[];
+let logged: string[];
 let laterMs: number;
 /** The number of polls scheduled. Each poll schedules the next one when it has finished. */
 let polls = 0;
@@ -41,7 +41,7 @@ beforeAll(() => {
 });
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'quorate-files-'));
-  said = [];
+  logged = [];
   laterMs = 0;
 });
 afterEach(() => {
@@ -56,7 +56,7 @@ const clock: Clock = {
   wallTime: () => systemClock.wallTime() + laterMs,
   setTimer(callback) {
     polls += 1;
-    return systemClock.setTimer(callback, LOOK_MS);
+    return systemClock.setTimer(callback, POLL_MS);
   },
 };
 
@@ -66,9 +66,9 @@ function settingsOf(certFile: string, keyFile: string): TlsSettings {
 }
 
 function watched(certFile: string, keyFile: string, more: Partial<TlsSettings> = {}): Certificates {
-  const say = (text: string, facts?: object): void =>
-    void said.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
-  const logger: Logger = { debug: say, info: say, warn: say, error: say };
+  const log = (text: string, facts?: object): void =>
+    void logged.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
+  const logger: Logger = { debug: log, info: log, warn: log, error: log };
   const certificates = new Certificates({ settings: { ...settingsOf(certFile, keyFile), ...more }, clock, logger });
   open.push(certificates);
   return certificates;
@@ -91,15 +91,15 @@ describe('certificate reloading', () => {
     let changes = 0;
     certificates.onChange(() => (changes += 1));
     copyFileSync(two.certFile, cert);
-    await expect.poll(() => said).toHaveLength(1);
+    await expect.poll(() => logged).toHaveLength(1);
     await severalPolls();
-    expect(said).toEqual([expect.stringContaining(`the previous ones stay in use: ${key}: is not the key of`)]);
+    expect(logged).toEqual([expect.stringContaining(`the previous ones stay in use: ${key}: is not the key of`)]);
     expect([nameIn(certificates), changes]).toEqual(['CN=one', 0]);
     copyFileSync(two.keyFile, key);
     await expect.poll(() => nameIn(certificates)).toBe('CN=two');
     await severalPolls();
     expect(changes).toBe(1);
-    expect(said).toHaveLength(2);
+    expect(logged).toHaveLength(2);
     for (const content of ['', readFileSync(one.certFile, 'utf8').slice(0, 200)]) {
       writeFileSync(cert, content);
       await severalPolls();
@@ -135,12 +135,12 @@ describe('certificate reloading', () => {
     await put(one);
     const certificates = watched(cert, key);
     await put(authority.issue('old', { fromDays: -9, toDays: -1 }));
-    expect(said).toEqual([
+    expect(logged).toEqual([
       expect.stringMatching(/the previous ones stay in use: .*cert: has expired: it was valid until /),
     ]);
     await put(authority.issue('early', { fromDays: 1, toDays: 300 }));
-    expect(said[1]).toMatch(/the previous ones stay in use: .*cert: is not valid yet: it is valid from /);
-    expect([nameIn(certificates), said.length]).toEqual(['CN=one', 2]);
+    expect(logged[1]).toMatch(/the previous ones stay in use: .*cert: is not valid yet: it is valid from /);
+    expect([nameIn(certificates), logged.length]).toEqual(['CN=one', 2]);
     laterMs = 2 * DAY_MS;
     await expect.poll(() => nameIn(certificates)).toBe('CN=early');
   });
@@ -174,7 +174,7 @@ describe('certificate reloading', () => {
     symlinkSync('v1', join(folder, '..data_tmp'));
     renameSync(join(folder, '..data_tmp'), join(folder, '..data'));
     await expect.poll(() => nameIn(certificates)).toBe('CN=two');
-    expect(said).toEqual([expect.stringContaining('certificate files read again')]);
+    expect(logged).toEqual([expect.stringContaining('certificate files read again')]);
   });
 });
 
@@ -182,16 +182,16 @@ it('certificate expiry is logged daily, starting a month before the certificate 
   const issued = authority.issue('short', { toDays: 40 });
   watched(issued.certFile, issued.keyFile);
   await severalPolls();
-  expect(said).toEqual([]);
-  const heard: number[] = [];
+  expect(logged).toEqual([]);
+  const logCounts: number[] = [];
   for (const days of [11, 11.5, 12.5, 40.1, 40.2]) {
     laterMs = days * DAY_MS;
     await severalPolls();
-    heard.push(said.length);
+    logCounts.push(logged.length);
   }
-  expect(heard).toEqual([1, 1, 2, 3, 3]);
-  expect(said[1]).toContain(`the certificate of this member expires soon: ${issued.certFile}`);
-  expect(said[2]).toContain('the certificate of this member has expired');
+  expect(logCounts).toEqual([1, 1, 2, 3, 3]);
+  expect(logged[1]).toContain(`the certificate of this member expires soon: ${issued.certFile}`);
+  expect(logged[2]).toContain('the certificate of this member has expired');
 });
 
 it('the reported expiry of a certificate is that of its CA if the CA expires first', async () => {
@@ -202,15 +202,15 @@ it('the reported expiry of a certificate is that of its CA if the CA expires fir
     writeFileSync(trustedCaFile, trusted.map(({ cert }) => cert).join(''));
     return Math.round((Number(watched(certFile, keyFile, { trustedCaFile }).endsAt) - Date.now()) / DAY_MS);
   };
-  expect([daysWith(other, longer), said]).toEqual([40, []]);
+  expect([daysWith(other, longer), logged]).toEqual([40, []]);
   expect(daysWith(other, short)).toBe(20);
-  expect(said).toEqual([expect.stringMatching(/^a CA of the certificate of this member expires soon.*CN=short/)]);
+  expect(logged).toEqual([expect.stringMatching(/^a CA of the certificate of this member expires soon.*CN=short/)]);
 });
 
 it('a certificate that is not yet valid is logged at startup', () => {
   const early = authority.issue('next', { fromDays: 1, toDays: 300 });
   watched(early.certFile, early.keyFile);
-  expect(said).toEqual([
+  expect(logged).toEqual([
     expect.stringContaining(`is not valid yet: TLS connections will be rejected: ${early.certFile}`),
   ]);
 });

@@ -3,7 +3,8 @@ import { expect, it } from 'vitest';
 import { identityProblem as inClient } from '../../../client/transport/server-identity.js';
 import { identityProblem as inServer } from '../../../server/tls/server-identity.js';
 
-const shown = (subjectaltname: string): PeerCertificate => ({ subject: {}, subjectaltname }) as PeerCertificate;
+const certificateFor = (subjectaltname: string): PeerCertificate =>
+  ({ subject: {}, subjectaltname }) as PeerCertificate;
 
 const cases = [
   { host: 'quorate-0.quorate-headless', names: 'DNS:*.quorate-headless', isFor: true },
@@ -18,6 +19,6 @@ const cases = [
 
 it.each(cases)('a certificate for $names matches the host $host: $isFor', ({ host, names, isFor }) => {
   for (const identityProblem of [inClient, inServer]) {
-    expect(identityProblem(host, shown(names)) === undefined).toBe(isFor);
+    expect(identityProblem(host, certificateFor(names)) === undefined).toBe(isFor);
   }
 });

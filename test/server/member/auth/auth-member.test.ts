@@ -28,7 +28,7 @@ async function login(member: RunningMember, name: string, password = `${name}'s`
 }
 
 /** Starts a cluster with the users root and alice. Alice may read and write keys with the prefix `a`. */
-async function started(size = 3): Promise<{ leader: RunningMember; follower: RunningMember; root: Caller }> {
+async function startCluster(size = 3): Promise<{ leader: RunningMember; follower: RunningMember; root: Caller }> {
   cluster = new NodeCluster(size);
   await cluster.startAll();
   const leader = await cluster.untilLeader();
@@ -49,7 +49,7 @@ async function started(size = 3): Promise<{ leader: RunningMember; follower: Run
 
 describe('an authenticated user', () => {
   it('can read and write only the keys that its roles allow, on every member', async () => {
-    const { leader, follower } = await started();
+    const { leader, follower } = await startCluster();
     for (const member of [leader, follower]) {
       const alice = { caller: await login(member, 'alice') };
       expect(await codeOf(member.kv.put(put('a1', 'v'), alice))).toBe('done');
@@ -62,7 +62,7 @@ describe('an authenticated user', () => {
   });
 
   it('can use a newly granted role on a follower immediately', async () => {
-    const { leader, follower, root } = await started();
+    const { leader, follower, root } = await startCluster();
     const bob = { caller: await login(follower, 'bob') };
     expect(await codeOf(follower.kv.put(put('a1', 'v'), bob))).toBe('PERMISSION_DENIED');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'as' }, { caller: root });
@@ -72,7 +72,7 @@ describe('an authenticated user', () => {
   });
 
   it('gets PERMISSION_DENIED for an in-flight write if its role is revoked first', async () => {
-    const { leader, root } = await started();
+    const { leader, root } = await startCluster();
     const alice = { caller: await login(leader, 'alice') };
     const revoked = leader.auth.change({ kind: 'revokeRole', user: 'alice', role: 'as' }, { caller: root });
     // The write is allowed when it arrives, but follows the permission change in the log.
@@ -84,7 +84,7 @@ describe('an authenticated user', () => {
   });
 
   it('loses its tokens and its old password when the password changes', async () => {
-    const { leader, follower, root } = await started();
+    const { leader, follower, root } = await startCluster();
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
     );
@@ -102,7 +102,7 @@ describe('an authenticated user', () => {
   });
 
   it('cannot bypass permissions through transactions, leases or locks', async () => {
-    const { leader, root } = await started();
+    const { leader, root } = await startCluster();
     const asRoot = { caller: root };
     const alice = { caller: await login(leader, 'alice') };
     const { id } = await cluster.run(leader.leases.grant({ id: 0n, ttl: 60n }, asRoot));
@@ -137,7 +137,7 @@ describe('an authenticated user', () => {
 
 describe('an auth token', () => {
   it('is valid on every member, even after all members restart', async () => {
-    const { leader } = await started();
+    const { leader } = await startCluster();
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
     );
@@ -154,7 +154,7 @@ describe('an auth token', () => {
   });
 
   it('stays valid while it is used, and expires when idle', async () => {
-    const { leader } = await started(1);
+    const { leader } = await startCluster(1);
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
     );
@@ -167,7 +167,7 @@ describe('an auth token', () => {
   });
 
   it('is rejected if it is malformed or forged', async () => {
-    const { leader } = await started(1);
+    const { leader } = await startCluster(1);
     const { token } = await cluster.run(
       leader.auth.authenticate({ name: 'alice', password: "alice's", address: 'h:1' }),
     );
@@ -180,7 +180,7 @@ describe('an auth token', () => {
 
 describe('the rate limit for failed logins', () => {
   it('blocks a user and host pair for a minute after 20 wrong passwords', async () => {
-    const { leader } = await started(1);
+    const { leader } = await startCluster(1);
     const wrong = { name: 'alice', password: 'guess', address: 'h:1' };
     for (let tries = 0; tries < 20; tries += 1) {
       const guess = { ...wrong, password: `guess ${tries}` };
@@ -194,7 +194,7 @@ describe('the rate limit for failed logins', () => {
   });
 
   it('does not lock out the new password while a client keeps retrying the old one', async () => {
-    const { leader, root } = await started(1);
+    const { leader, root } = await startCluster(1);
     const change = { kind: 'setPassword', name: 'alice', password: 'new' } as const;
     await cluster.run(leader.auth.changePassword(change, { caller: root }));
     const former = { name: 'alice', password: "alice's", address: 'h:1' };
@@ -205,18 +205,18 @@ describe('the rate limit for failed logins', () => {
   });
 
   it('also applies to concurrent attempts', async () => {
-    const { leader } = await started(1);
+    const { leader } = await startCluster(1);
     const guesses = Array.from({ length: 200 }, (_, number) =>
       leader.auth.authenticate({ name: 'alice', password: `guess ${number}`, address: 'h:1' }),
     );
     const codes = await Promise.all(guesses.map(codeOf));
-    const looks = codes.filter((code) => code === 'AUTHENTICATION_FAILED').length;
+    const verified = codes.filter((code) => code === 'AUTHENTICATION_FAILED').length;
     // Two passwords are checked concurrently, so one extra check can slip past the limit.
-    expect([looks === 20 || looks === 21, new Set(codes).size]).toEqual([true, 2]);
+    expect([verified === 20 || verified === 21, new Set(codes).size]).toEqual([true, 2]);
   });
 
   it('uses one shared counter for all overlong user names', async () => {
-    const { leader } = await started(1);
+    const { leader } = await startCluster(1);
     const nameOf = (number: number): string => `${number}`.padEnd(100_000, 'x');
     for (let tries = 0; tries < 20; tries += 1) {
       const guess = { name: nameOf(tries), password: 'guess', address: 'h:1' };
@@ -229,20 +229,20 @@ describe('the rate limit for failed logins', () => {
 });
 
 describe("authorization from a member's local state", () => {
-  const LOOK = { kind: 'anyUser' } as const;
+  const ANY_USER = { kind: 'anyUser' } as const;
   const ADMINISTER = { kind: 'administer' } as const;
 
   it('checks permissions and accepts valid logins without a leader', async () => {
-    const { follower, root } = await started();
+    const { follower, root } = await startCluster();
     const alice = await login(follower, 'alice');
     for (const id of cluster.ids) if (id !== follower.node.id) cluster.crash(id);
     await cluster.until(() => follower.node.leader === 0n);
     const from = cluster.clock.now();
-    const may = (caller: Caller, action: typeof LOOK | typeof ADMINISTER): Promise<string> =>
+    const may = (caller: Caller, action: typeof ANY_USER | typeof ADMINISTER): Promise<string> =>
       codeOf(follower.auth.allowLocally(action, { caller }));
-    expect([await may(root, LOOK), await may(root, ADMINISTER)]).toEqual(['done', 'done']);
-    expect([await may(alice, LOOK), await may(alice, ADMINISTER)]).toEqual(['done', 'PERMISSION_DENIED']);
-    expect(await may(NOBODY, LOOK)).toBe('USER_EMPTY');
+    expect([await may(root, ANY_USER), await may(root, ADMINISTER)]).toEqual(['done', 'done']);
+    expect([await may(alice, ANY_USER), await may(alice, ADMINISTER)]).toEqual(['done', 'PERMISSION_DENIED']);
+    expect(await may(NOBODY, ANY_USER)).toBe('USER_EMPTY');
     const later = await login(follower, 'root');
     expect(await may(later, ADMINISTER)).toBe('done');
     expect(cluster.clock.now() - from).toBeLessThan(50);
@@ -252,7 +252,7 @@ describe("authorization from a member's local state", () => {
   });
 
   it('honors a newly granted role on a follower while a leader exists', async () => {
-    const { leader, follower, root } = await started();
+    const { leader, follower, root } = await startCluster();
     const bob = await login(follower, 'bob');
     const granted = leader.auth.change({ kind: 'grantRole', user: 'bob', role: 'root' }, { caller: root });
     await cluster.run(granted);

@@ -63,7 +63,7 @@ it('a login as a user without a password is logged with that reason', async () =
 });
 
 describe('concurrent logins with the same password', () => {
-  const say = (password: string, addresses: readonly string[]): Promise<string[]> =>
+  const loginFrom = (password: string, addresses: readonly string[]): Promise<string[]> =>
     Promise.all(
       addresses.map((address) =>
         logins.check({ name: 'alice', password, address }, alice).then(
@@ -81,16 +81,16 @@ describe('concurrent logins with the same password', () => {
     };
     logins = new Logins({ secrets: { ...plainSecrets, matches }, clock: { now: () => now }, logger: silentLogger });
     const clients = Array.from({ length: 1_500 }, (_, client) => `h:${client}`);
-    expect(new Set(await say('right', clients))).toEqual(new Set(['let in']));
+    expect(new Set(await loginFrom('right', clients))).toEqual(new Set(['let in']));
     expect(checks).toBe(1);
     // Retries of an old password count as one guess. Otherwise they would lock out the valid password.
-    expect(new Set(await say('former', clients))).toEqual(new Set(['AUTHENTICATION_FAILED']));
+    expect(new Set(await loginFrom('former', clients))).toEqual(new Set(['AUTHENTICATION_FAILED']));
     expect(checks).toBe(2);
   });
 
   it('succeed even if the first one comes from a rate-limited host', async () => {
     for (let guess = 0; guess < 20; guess += 1) await tryLogin(`guess ${guess}`, 'alice', 'guesser:1');
-    expect(await say('right', ['guesser:1', 'h:1', 'h:2'])).toEqual(['TOO_MANY_REQUESTS', 'let in', 'let in']);
+    expect(await loginFrom('right', ['guesser:1', 'h:1', 'h:2'])).toEqual(['TOO_MANY_REQUESTS', 'let in', 'let in']);
   });
 });
 

@@ -18,29 +18,29 @@ async function start(members: number): Promise<RunningMember> {
   return leader;
 }
 
-const lineOf = ({ kv }: RunningMember): KeyQueue => new KeyQueue({ kv, watches: kv }, 'lock');
+const queueOn = ({ kv }: RunningMember): KeyQueue => new KeyQueue({ kv, watches: kv }, 'lock');
 
 /** The outcome of a call so far. */
-interface Watched {
+interface TrackedCall {
   outcome: Ownership | string | undefined;
 }
 
-function watched(call: Promise<Ownership>): Watched {
-  const result: Watched = { outcome: undefined };
+function track(call: Promise<Ownership>): TrackedCall {
+  const result: TrackedCall = { outcome: undefined };
   call.then(
-    (turn) => (result.outcome = turn),
+    (ownership) => (result.outcome = ownership),
     (error: unknown) => (result.outcome = error instanceof QuorateError ? error.code : String(error)),
   );
   return result;
 }
 
-async function enter(member: RunningMember, lease: bigint, signal?: AbortSignal): Promise<Watched> {
-  const result = watched(lineOf(member).enter(lease, undefined, signal && { signal }));
+async function enter(member: RunningMember, lease: bigint, signal?: AbortSignal): Promise<TrackedCall> {
+  const result = track(queueOn(member).enter(lease, undefined, signal && { signal }));
   await cluster.clock.advance(100);
   return result;
 }
 
-const turnOf = ({ outcome }: Watched): Ownership => {
+const ownershipOf = ({ outcome }: TrackedCall): Ownership => {
   if (typeof outcome !== 'object') throw new Error(`no turn: ${outcome}`);
   return outcome;
 };
@@ -62,7 +62,7 @@ describe("KeyQueue (etcd's lock recipe)", () => {
     const first = await enter(leader, 2n);
     const second = await enter(follower(), 1n);
     const third = await enter(leader, 3n);
-    expect(turnOf(first)).toMatchObject({
+    expect(ownershipOf(first)).toMatchObject({
       key: 'lock/2',
       lease: 2n,
       createRevision: 2,
@@ -72,19 +72,19 @@ describe("KeyQueue (etcd's lock recipe)", () => {
 
     await cluster.run(leader.kv.deleteRange({ kind: 'deleteRange', key: 'lock/2', rangeEnd: '', prevKv: false }));
     await cluster.clock.advance(100);
-    expect(turnOf(second)).toMatchObject({ key: 'lock/1', createRevision: 3, acquiredHeader: { revision: 5 } });
+    expect(ownershipOf(second)).toMatchObject({ key: 'lock/1', createRevision: 3, acquiredHeader: { revision: 5 } });
     expect(third.outcome).toBeUndefined();
 
     // Revoking the holder's lease also releases the lock.
     await cluster.run(leader.leases.revoke(1n));
     await cluster.clock.advance(100);
-    expect(turnOf(third)).toMatchObject({ createRevision: 4 });
+    expect(ownershipOf(third)).toMatchObject({ createRevision: 4 });
   });
 
   it('reuses the existing key for a second call with the same lease', async () => {
     const leader = await start(1);
-    const first = turnOf(await enter(leader, 1n));
-    const again = turnOf(await enter(leader, 1n));
+    const first = ownershipOf(await enter(leader, 1n));
+    const again = ownershipOf(await enter(leader, 1n));
     expect(again).toMatchObject({ key: first.key, createRevision: first.createRevision });
     const { kvs } = await cluster.run(leader.kv.range(get(first.key)));
     expect(kvs).toMatchObject([{ value: '', lease: 1n, version: 2 }]);
@@ -92,7 +92,7 @@ describe("KeyQueue (etcd's lock recipe)", () => {
     const waitingAgain = await enter(leader, 2n);
     await cluster.run(leader.leases.revoke(1n));
     await cluster.clock.advance(100);
-    expect(turnOf(waitingAgain).createRevision).toBe(turnOf(waiting).createRevision);
+    expect(ownershipOf(waitingAgain).createRevision).toBe(ownershipOf(waiting).createRevision);
   });
 
   it('names the key after the hexadecimal lease ID, as etcd does', async () => {
@@ -104,7 +104,7 @@ describe("KeyQueue (etcd's lock recipe)", () => {
       await cluster.run(leader.leases.grant({ id, ttl: 60n }));
       const place = await enter(leader, id);
       expect(await keysOf(leader)).toEqual([key]);
-      expect(turnOf(place).key).toBe(key);
+      expect(ownershipOf(place).key).toBe(key);
       await cluster.run(leader.leases.revoke(id));
     }
   });
@@ -138,10 +138,10 @@ describe("KeyQueue (etcd's lock recipe)", () => {
   it('deletes only the key that a canceled call has created', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
-    const [patient, impatient] = [new AbortController(), new AbortController()];
-    const second = await enter(follower(), 2n, impatient.signal);
-    const third = await enter(leader, 3n, patient.signal);
-    impatient.abort();
+    const [kept, canceled] = [new AbortController(), new AbortController()];
+    const second = await enter(follower(), 2n, canceled.signal);
+    const third = await enter(leader, 3n, kept.signal);
+    canceled.abort();
     await cluster.clock.advance(100);
     expect(second.outcome).toBe('CANCELED');
     expect(await keysOf(leader)).toEqual(['lock/1', 'lock/3']);
@@ -152,7 +152,7 @@ describe("KeyQueue (etcd's lock recipe)", () => {
     await cluster.clock.advance(100);
     await cluster.run(leader.leases.revoke(1n));
     await cluster.clock.advance(100);
-    expect(turnOf(third).key).toBe('lock/3');
+    expect(ownershipOf(third).key).toBe('lock/3');
   });
 
   // A client that cancels on one member and retries on another reuses its key. The first member's late cleanup must not
@@ -160,16 +160,16 @@ describe("KeyQueue (etcd's lock recipe)", () => {
   it('keeps the key of a canceled call if a retry with the same lease has acquired the lock', async () => {
     const leader = await start(3);
     await enter(leader, 1n);
-    const away = follower();
-    const impatient = new AbortController();
-    const given = await enter(away, 2n, impatient.signal);
-    cluster.isolate(away.node.id);
-    impatient.abort();
+    const partitioned = follower();
+    const canceled = new AbortController();
+    const given = await enter(partitioned, 2n, canceled.signal);
+    cluster.isolate(partitioned.node.id);
+    canceled.abort();
     await cluster.clock.advance(10);
     expect(given.outcome).toBe('CANCELED');
     await cluster.run(leader.leases.revoke(1n));
     const second = await enter(leader, 2n);
-    const { key, createRevision } = turnOf(second);
+    const { key, createRevision } = ownershipOf(second);
     cluster.heal();
     await cluster.clock.advance(5_000);
     const { kvs } = await cluster.run(leader.kv.range(get(key)));
@@ -192,7 +192,7 @@ describe("KeyQueue (etcd's lock recipe)", () => {
     await cluster.run(leader.kv.compact({ kind: 'compact', revision: leader.node.machine.revision }, false));
     await cluster.run(leader.leases.revoke(1n));
     await cluster.clock.advance(100);
-    expect(turnOf(waiter).key).toBe('lock/2');
+    expect(ownershipOf(waiter).key).toBe('lock/2');
   });
 
   it('keeps a waiter queued while its reads time out', async () => {
@@ -206,12 +206,12 @@ describe("KeyQueue (etcd's lock recipe)", () => {
         return Promise.reject(new QuorateError('TIMEOUT'));
       },
     };
-    const waiter = watched(new KeyQueue({ kv, watches: leader.kv }, 'lock').enter(2n, undefined, undefined));
+    const waiter = track(new KeyQueue({ kv, watches: leader.kv }, 'lock').enter(2n, undefined, undefined));
     await cluster.clock.advance(100);
     expect([unconfirmed, waiter.outcome]).toEqual([3, undefined]);
     await cluster.run(leader.leases.revoke(1n));
     await cluster.clock.advance(100);
-    expect(turnOf(waiter).key).toBe('lock/2');
+    expect(ownershipOf(waiter).key).toBe('lock/2');
   });
 
   it('grants the lock to a waiter after a Raft leader change', async () => {
@@ -224,6 +224,6 @@ describe("KeyQueue (etcd's lock recipe)", () => {
     await cluster.until(() => cluster.leader() !== undefined && cluster.leader()?.node.id !== leader.node.id, 20_000);
     await cluster.run(one.kv.deleteRange({ kind: 'deleteRange', key: 'lock/1', rangeEnd: '', prevKv: false }));
     await cluster.clock.advance(1000);
-    expect(turnOf(waiter).key).toBe('lock/2');
+    expect(ownershipOf(waiter).key).toBe('lock/2');
   });
 });

@@ -9,19 +9,19 @@ const MIB = 1024 * 1024;
 /** `freed` is the space that a defragmentation reclaims. */
 function setup(used: number, allocated: number, freed: number) {
   const clock = new VirtualClock();
-  const files = { used: used * MIB, allocated: allocated * MIB, asked: 0 };
+  const files = { used: used * MIB, allocated: allocated * MIB, defragCount: 0 };
   const machine = {
     hasCompactionWork: false,
     get bytes() {
       return files.used;
     },
   };
-  const tidying = new AutoDefrag({
+  const defrag = new AutoDefrag({
     node: { machine: machine as never, status: () => ({ logBytes: 0 }) as never },
     store: { allocatedBytes: async () => files.allocated },
     member: {
       async defragment() {
-        files.asked += 1;
+        files.defragCount += 1;
         files.allocated -= freed * MIB;
       },
     },
@@ -29,28 +29,28 @@ function setup(used: number, allocated: number, freed: number) {
     random: seededRandom(1),
     logger: silentLogger,
   });
-  tidying.start();
-  return { clock, files, tidying };
+  defrag.start();
+  return { clock, files, defrag };
 }
 
 it('AutoDefrag defragments before the files reach twice the size of the live data', async () => {
-  const { clock, files, tidying } = setup(100, 190, 70);
+  const { clock, files, defrag } = setup(100, 190, 70);
   await clock.advance(10 * 60_000);
-  expect(files).toMatchObject({ asked: 1, allocated: 120 * MIB });
+  expect(files).toMatchObject({ defragCount: 1, allocated: 120 * MIB });
   files.allocated = 300 * MIB;
   await clock.advance(10 * 60_000);
-  tidying.stop();
-  expect(files.asked).toBeGreaterThan(1);
-  const { asked } = files;
+  defrag.stop();
+  expect(files.defragCount).toBeGreaterThan(1);
+  const { defragCount } = files;
   files.allocated = 900 * MIB;
   await clock.advance(10 * 60_000);
-  expect(files.asked).toBe(asked);
+  expect(files.defragCount).toBe(defragCount);
 });
 
 it('AutoDefrag does not repeat a defragmentation that freed nothing', async () => {
   const { clock, files } = setup(100, 250, 0);
   await clock.advance(60 * 60_000);
-  expect(files.asked).toBe(1);
+  expect(files.defragCount).toBe(1);
 });
 
 it.each([
@@ -59,5 +59,5 @@ it.each([
 ])('AutoDefrag does not defragment %s', async (_, used, allocated) => {
   const { clock, files } = setup(used, allocated, 10);
   await clock.advance(60 * 60_000);
-  expect(files.asked).toBe(0);
+  expect(files.defragCount).toBe(0);
 });

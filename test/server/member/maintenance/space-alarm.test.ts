@@ -180,8 +180,8 @@ it('a session put that the NOSPACE alarm rejects does not consume its sequence n
 it('SpaceAlarm warns once that old revisions outweigh the live keys, until they are compacted', async () => {
   const leader = await start(1);
   const lines: string[] = [];
-  const say = (text: string): number => lines.push(text);
-  const space = watchSpace(leader, 0, { debug: say, info: say, warn: say, error: say });
+  const log = (text: string): number => lines.push(text);
+  const space = watchSpace(leader, 0, { debug: log, info: log, warn: log, error: log });
   for (let version = 0; version < 66; version += 1) {
     expect(await codeOf(leader.kv.put(put('k', `${version}`.padEnd(1024 * 1024))))).toBe('ok');
   }
@@ -197,12 +197,12 @@ it('SpaceAlarm warns once that old revisions outweigh the live keys, until they 
 
 it('SpaceAlarm logs warnings as usage nears the quota, and logs raising and clearing the alarm', async () => {
   const leader = await start(1);
-  const said: string[] = [];
-  const say = (message: string): void => void said.push(message);
-  const space = watchSpace(leader, QUOTA, { debug: say, info: say, warn: say, error: say });
+  const logged: string[] = [];
+  const log = (message: string): void => void logged.push(message);
+  const space = watchSpace(leader, QUOTA, { debug: log, info: log, warn: log, error: log });
   expect(space.warnings()).toEqual([]);
   await fill(leader, SECOND);
-  expect(said).toEqual([
+  expect(logged).toEqual([
     'running out of space: delete keys and compact',
     'running out of space: delete keys and compact',
     'out of space: NOSPACE alarm raised',
@@ -210,7 +210,7 @@ it('SpaceAlarm logs warnings as usage nears the quota, and logs raising and clea
   expect(space.warnings()).toEqual([expect.stringMatching(/^keys and history take 1\d\d % of 10000 bytes$/)]);
   await makeRoom(leader);
   await cluster.clock.advance(SECOND);
-  expect(said.slice(3)).toEqual(['NOSPACE alarm cleared']);
+  expect(logged.slice(3)).toEqual(['NOSPACE alarm cleared']);
   expect(space.warnings()).toEqual([]);
   expect((await cluster.run(leader.kv.range(getAll()))).kvs).toEqual([]);
 });
@@ -260,9 +260,9 @@ function onDisk(
   { free, reclaim }: { free: number; reclaim?: () => Promise<number> },
 ) {
   const disk = { free, size: 1_000_000 };
-  const said: string[] = [];
-  const say = (text: string): void => void said.push(text);
-  const logger = { debug: say, info: say, warn: say, error: say };
+  const logged: string[] = [];
+  const log = (text: string): void => void logged.push(text);
+  const logger = { debug: log, info: log, warn: log, error: log };
   const store = {
     async reclaim() {
       disk.free = (await reclaim?.()) ?? disk.free;
@@ -274,7 +274,7 @@ function onDisk(
     space.start();
     return space;
   };
-  return { said, begin };
+  return { logged, begin };
 }
 
 async function putMany({ kv }: RunningMember, count: number): Promise<void> {
@@ -289,16 +289,16 @@ async function deleteMany({ kv }: RunningMember, count: number): Promise<void> {
 
 it('the NOSPACE alarm stays raised when space monitoring restarts on a full disk', async () => {
   const leader = await start(1);
-  const { said, begin } = onDisk(leader, { free: 50_000 });
+  const { logged, begin } = onDisk(leader, { free: 50_000 });
   await putMany(leader, 100);
   const former = begin();
   await cluster.clock.advance(SECOND);
   former.stop();
   const raised = 'out of space: NOSPACE alarm raised';
-  expect(said.filter((text) => text === raised)).toHaveLength(1);
+  expect(logged.filter((text) => text === raised)).toHaveLength(1);
   begin();
   await cluster.clock.advance(SECOND);
-  expect(said).not.toContain('NOSPACE alarm cleared');
+  expect(logged).not.toContain('NOSPACE alarm cleared');
 });
 
 it('the NOSPACE alarm clears if keys are deleted while the storage engine is reclaiming space', async () => {

@@ -16,29 +16,29 @@ function spaceWith(bytes: number, quotaBytes = 0) {
     },
   };
   const space = new Space({ node: node as never, quotaBytes, disk: async () => ({ ...disk }), store });
-  const look = async (): Promise<void> => {
+  const runChecks = async (): Promise<void> => {
     for (let time = 0; time < 10; time += 1) await space.check();
   };
-  return { space, machine, look };
+  return { space, machine, runChecks };
 }
 
 it('the space check keeps reclaiming disk space after small deletes until enough is free', async () => {
-  const { space, machine, look } = spaceWith(9_000 * MIB);
-  await look();
+  const { space, machine, runChecks } = spaceWith(9_000 * MIB);
+  await runChecks();
   expect(space.hasEnough).toBe(false);
   while (!space.hasEnough && machine.bytes > 0) {
     machine.bytes -= 200 * MIB;
-    await look();
+    await runChecks();
   }
   expect(machine.bytes).toBe(7_800 * MIB);
 });
 
 it('the space check passes again below the quota if the disk itself was never full', async () => {
-  const { space, machine, look } = spaceWith(8_500 * MIB, 8_500 * MIB);
-  await look();
+  const { space, machine, runChecks } = spaceWith(8_500 * MIB, 8_500 * MIB);
+  await runChecks();
   expect(space.hasEnough).toBe(false);
   machine.bytes = 7_600 * MIB;
-  await look();
+  await runChecks();
   expect(space.hasEnough).toBe(true);
 });
 

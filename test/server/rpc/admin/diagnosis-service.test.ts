@@ -19,8 +19,8 @@ async function serve(options: ServedOptions): Promise<() => Promise<LookResponse
 }
 
 it('the Diagnosis service of a leader reports its role, request counts and lease renewals', async () => {
-  const ask = await serve({});
-  expect(await ask()).toMatchObject({
+  const report = await serve({});
+  expect(await report()).toMatchObject({
     ...{ name: 'm', version: '1.2.3', engine: 'memory', role: MemberRole.LEADER, leader: 1n, vote: 1n, warnings: [] },
     header: { memberId: 1n, clusterId: 0xc1n },
   });
@@ -28,23 +28,23 @@ it('the Diagnosis service of a leader reports its role, request counts and lease
   await member.leases.keepAlive(5n, { address: '10.0.0.1:1' });
   const client = member.connect();
   await callOn(client, KVDefinition, KVDefinition.methods.put, PutRequest.fromPartial({ key: Buffer.from('/jobs/k') }));
-  const { requests, folders } = await ask();
+  const { requests, folders } = await report();
   expect(folders).toEqual([{ folder: Buffer.from('/jobs/'), reads: 0n, writes: 1n }]);
   const { ms = 0, ...puts } = requests.find(({ name }) => name === '/etcdserverpb.KV/Put') ?? {};
   expect(puts).toEqual({ name: '/etcdserverpb.KV/Put', ended: 1n, failed: 0n, timed: 1n });
   expect(ms).toBeGreaterThan(0);
   expect(requests.map(({ name }) => name)).not.toContain('/etcdserverpb.KV/Range');
-  const told = await callOn(client, DiagnosisDefinition, renewals, { leases: [4n, 5n] });
-  expect(told).toMatchObject({ isLeader: true, renewals: [{ lease: 5n, caller: '10.0.0.1:1' }] });
+  const response = await callOn(client, DiagnosisDefinition, renewals, { leases: [4n, 5n] });
+  expect(response).toMatchObject({ isLeader: true, renewals: [{ lease: 5n, caller: '10.0.0.1:1' }] });
 });
 
 it('the Diagnosis service responds without a leader, and reports failed requests and elections', async () => {
-  const ask = await serve({ voters: 3 });
+  const report = await serve({ voters: 3 });
   const client = member.connect();
   const put = PutRequest.fromPartial({ key: Buffer.from('k') });
   expect(await refusalOf(callOn(client, KVDefinition, KVDefinition.methods.put, put, 300))).toBeDefined();
-  await expect.poll(async () => (await ask()).slowRequests).toHaveLength(1);
-  const { slowRequests, peers, requests } = await ask();
+  await expect.poll(async () => (await report()).slowRequests).toHaveLength(1);
+  const { slowRequests, peers, requests } = await report();
   expect(requests).toContainEqual(expect.objectContaining({ name: '/etcdserverpb.KV/Put', ended: 1n, failed: 1n }));
   expect(slowRequests).toMatchObject([
     {
@@ -54,18 +54,18 @@ it('the Diagnosis service responds without a leader, and reports failed requests
     },
   ]);
   expect(peers).toMatchObject([2n, 3n].map((id) => ({ id, name: `m${id}`, isConnected: false, silenceMs: 0n })));
-  await expect.poll(async () => (await ask()).warnings).toHaveLength(1);
+  await expect.poll(async () => (await report()).warnings).toHaveLength(1);
   const { warnings } = await callOn(client, MaintenanceDefinition, MaintenanceDefinition.methods.status, {});
   expect(warnings).toEqual([expect.stringMatching(/an election needs 2 of 3 votes, and m2 was not reached/)]);
-  const told = await callOn(client, DiagnosisDefinition, events, { after: 0n, limit: 0 });
-  expect(told.events.map(({ kind }) => kind)).toContain('election-begun');
+  const response = await callOn(client, DiagnosisDefinition, events, { after: 0n, limit: 0 });
+  expect(response.events.map(({ kind }) => kind)).toContain('election-begun');
   const last = await callOn(client, DiagnosisDefinition, events, { after: 0n, limit: 1 });
   expect(last.events).toHaveLength(1);
   // Elections go on meanwhile: the last event may be a newer one.
-  expect(last.events[0]?.number).toBeGreaterThanOrEqual(told.events.at(-1)?.number ?? 0n);
+  expect(last.events[0]?.number).toBeGreaterThanOrEqual(response.events.at(-1)?.number ?? 0n);
 });
 
 it('the Diagnosis service of a learner reports the learner role', async () => {
-  const ask = await serve({ voters: 3, isLearner: true });
-  expect(await ask()).toMatchObject({ role: MemberRole.LEARNER, leader: 0n });
+  const report = await serve({ voters: 3, isLearner: true });
+  expect(await report()).toMatchObject({ role: MemberRole.LEARNER, leader: 0n });
 });

@@ -11,9 +11,9 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.close());
 
-const ask = (version: string, action: Action = Action.VALIDATE): Promise<string> =>
+const downgrade = (version: string, action: Action = Action.VALIDATE): Promise<string> =>
   callOn(fixture.client, MaintenanceDefinition, MaintenanceDefinition.methods.downgrade, { action, version }).then(
-    (answer) => answer.version,
+    (response) => response.version,
     (error: { details: string }) => error.details,
   );
 
@@ -30,9 +30,9 @@ it.each([
   ['v0.2.0', 5],
 ])('Maintenance.Downgrade accepts the target %s only up to data format (feature) level %i', async (release, level) => {
   useLevel(level);
-  expect([await ask(release), await ask(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
+  expect([await downgrade(release), await downgrade(release, Action.ENABLE)]).toEqual(['3.6.0', '3.6.0']);
   useLevel(level + 1);
-  expect(await ask(release)).toBe('etcdserver: invalid downgrade target version');
+  expect(await downgrade(release)).toBe('etcdserver: invalid downgrade target version');
 });
 
 it('Maintenance.Downgrade lists the possible targets when it rejects an ambiguous version', () => {
@@ -51,6 +51,6 @@ it.each([
   "Maintenance.Downgrade rejects version %j with action %i, using etcd's error message",
   async (version, action, text) => {
     useLevel(0);
-    expect(await ask(version, action)).toBe(text);
+    expect(await downgrade(version, action)).toBe(text);
   },
 );

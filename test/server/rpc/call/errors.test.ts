@@ -12,8 +12,8 @@ import {
   wireStatusOf,
 } from '../../../../server/rpc/call/errors.js';
 
-/** Status and text of every code, as clients know them: changing one breaks somebody's program. */
-const promised: Readonly<Record<ErrorCode, readonly [code: number, text: string]>> = {
+/** The released status and message of every code. Clients depend on them, so they must not change. */
+const releasedStatuses: Readonly<Record<ErrorCode, readonly [code: number, text: string]>> = {
   USER_EMPTY: [3, 'etcdserver: user name is empty'],
   PERMISSION_DENIED: [7, 'etcdserver: permission denied'],
   INVALID_AUTH_TOKEN: [16, 'etcdserver: invalid auth token'],
@@ -109,19 +109,22 @@ const promised: Readonly<Record<ErrorCode, readonly [code: number, text: string]
   OUTCOME_UNKNOWN: [14, 'etcdserver: request timed out'],
 };
 
-const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(promised, code);
+const isErrorCode = (code: string): code is ErrorCode => Object.hasOwn(releasedStatuses, code);
 
 describe('the mapping of errors to gRPC statuses', () => {
   it('covers exactly the known error codes', () => {
-    expect(Object.keys(wireErrors).sort()).toEqual(Object.keys(promised).sort());
+    expect(Object.keys(wireErrors).sort()).toEqual(Object.keys(releasedStatuses).sort());
   });
 
-  it.each(Object.keys(promised).filter(isErrorCode))('keeps the released status code and message of %s', (code) => {
-    const [number, text] = promised[code];
-    const wire = wireStatusOf(new QuorateError(code));
-    expect(wire).toMatchObject({ code: number, details: text, isUnexpected: false });
-    expect(errorTrailers(wire)).toEqual({ [codeTrailer]: code });
-  });
+  it.each(Object.keys(releasedStatuses).filter(isErrorCode))(
+    'keeps the released status code and message of %s',
+    (code) => {
+      const [number, text] = releasedStatuses[code];
+      const wire = wireStatusOf(new QuorateError(code));
+      expect(wire).toMatchObject({ code: number, details: text, isUnexpected: false });
+      expect(errorTrailers(wire)).toEqual({ [codeTrailer]: code });
+    },
+  );
 
   it("appends details to Quorate's own messages, but leaves etcd's messages unchanged", () => {
     const ours = wireStatusOf(new QuorateError('RESPONSE_TOO_LARGE', '9 bytes, at most 8'));
@@ -136,10 +139,10 @@ describe('the mapping of errors to gRPC statuses', () => {
     ['LEASE_EXISTS', 'lease -1', 'lease ffffffffffffffff'],
     ['TOO_MANY_GRANTS', '1000 on lease 26 already', '1000 on lease 000000000000001a already'],
     ['INVALID_GRANT', 'a name "lease 26"', 'a name "lease 26"'],
-  ])('formats lease IDs in a %s detail in hex, like etcdctl, but not inside quoted names', (code, detail, told) => {
+  ])('formats lease IDs in a %s detail in hex, like etcdctl, but not inside quoted names', (code, detail, expected) => {
     const error = new QuorateError(code, detail);
-    expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(told);
-    expect(failureOf(error, true).detail).toBe(told);
+    expect(decodeURIComponent(String(errorTrailers(wireStatusOf(error))[detailTrailer]))).toBe(expected);
+    expect(failureOf(error, true).detail).toBe(expected);
   });
 
   it('percent-encodes the detail trailer', () => {

@@ -9,33 +9,33 @@ import { VirtualClock } from '../../node/virtual-clock.js';
 
 class Setup {
   readonly clock = new VirtualClock();
-  readonly door = new InProcessServer(this.clock);
+  readonly server = new InProcessServer(this.clock);
   readonly calls: UnaryCall[] = [];
   readonly streams: MessageStream[] = [];
   readonly ends: string[] = [];
-  readonly heard: string[] = [];
+  readonly received: string[] = [];
 
   constructor() {
-    this.door.methods.unary.set('/a/Unary', (call) => this.calls.push(call));
-    this.door.methods.streams.set('/a/Stream', (stream) => {
+    this.server.methods.unary.set('/a/Unary', (call) => this.calls.push(call));
+    this.server.methods.streams.set('/a/Stream', (stream) => {
       this.streams.push(stream);
-      const message = (bytes: Buffer): void => void this.heard.push(bytes.toString());
-      return { ...IGNORING_READER, message, closed: () => this.heard.push('closed') };
+      const message = (bytes: Buffer): void => void this.received.push(bytes.toString());
+      return { ...IGNORING_READER, message, closed: () => this.received.push('closed') };
     });
   }
 
-  readonly note = ({ name, text, quorateCode, quorateDetail }: LocalStatus, answer?: Uint8Array): void => {
-    this.ends.push([name, quorateCode ?? text, quorateDetail, answer?.toString()].filter(Boolean).join(' '));
+  readonly recordEnd = ({ name, text, quorateCode, quorateDetail }: LocalStatus, response?: Uint8Array): void => {
+    this.ends.push([name, quorateCode ?? text, quorateDetail, response?.toString()].filter(Boolean).join(' '));
   };
 
   unary(method = '/a/Unary', metadata = {}): () => void {
-    return this.door.unary(method, Buffer.from('ask'), { timeoutMs: 500, metadata }, this.note);
+    return this.server.unary(method, Buffer.from('ask'), { timeoutMs: 500, metadata }, this.recordEnd);
   }
 
   stream(method = '/a/Stream', metadata = {}): ReturnType<InProcessServer['stream']> {
-    return this.door.stream(method, metadata, {
+    return this.server.stream(method, metadata, {
       onMessage: (bytes) => this.ends.push(`message ${bytes.toString()}`),
-      onEnd: this.note,
+      onEnd: this.recordEnd,
     });
   }
 }
@@ -85,7 +85,7 @@ describe('an in-process unary call', () => {
 
   it('fails with UNAVAILABLE during shutdown, as does a new stream', async () => {
     const setup = new Setup();
-    setup.door.drain();
+    setup.server.drain();
     setup.unary();
     setup.stream();
     await setup.clock.settle();
@@ -102,7 +102,7 @@ describe('an in-process stream', () => {
       isTaken = true;
     });
     await setup.clock.settle();
-    expect(setup.heard).toEqual(['hello']);
+    expect(setup.received).toEqual(['hello']);
     expect(isTaken).toBe(true);
     const bundle = new MessageBundle();
     bundle.add([Buffer.from('o'), Buffer.from('ne')]);
@@ -123,7 +123,7 @@ describe('an in-process stream', () => {
     setup.streams[1]?.end(wireStatusOf(new QuorateError('NO_LEADER')));
     await setup.clock.settle();
     expect(setup.ends.toSorted()).toEqual(['OK', 'UNAVAILABLE NO_LEADER', 'UNIMPLEMENTED UNIMPLEMENTED /a/Nothing']);
-    expect(setup.heard).toEqual(['closed', 'closed']);
+    expect(setup.received).toEqual(['closed', 'closed']);
   });
 
   it('closes on the server when the client cancels', async () => {
@@ -134,7 +134,7 @@ describe('an in-process stream', () => {
     stream.cancel();
     setup.streams[0]?.write(Buffer.from('late'));
     await setup.clock.settle();
-    expect(setup.heard).toEqual(['closed']);
+    expect(setup.received).toEqual(['closed']);
     expect(setup.ends).toEqual(['CANCELLED the client canceled the call']);
   });
 
@@ -172,7 +172,7 @@ describe('an in-process stream', () => {
     const setup = new Setup();
     setup.stream();
     await setup.clock.settle();
-    setup.door.close();
+    setup.server.close();
     await setup.clock.settle();
     expect(setup.ends).toEqual(['UNAVAILABLE STOPPED']);
   });

@@ -10,9 +10,9 @@ import { MethodRegistry } from '../../../../server/rpc/call/registry.js';
 import { bytesHeldMax, RequestLimiter } from '../../../../server/rpc/call/request-limiter.js';
 
 const budget = new RequestLimiter();
-const nothing = (): void => undefined;
+const noop = (): void => undefined;
 const methods = new MethodRegistry();
-methods.unary.set('/a/Call', nothing);
+methods.unary.set('/a/Call', noop);
 methods.streams.set('/a/Stream', () => IGNORING_READER);
 
 it.each([
@@ -49,10 +49,10 @@ it.each([
   await expect.poll(() => budget.bytesHeld).toBe(0);
   budget.hold(bytesHeldMax);
   const refused = begin().resume();
-  const said: unknown[] = [];
-  for (const event of ['response', 'trailers']) refused.on(event, (headers) => said.push(headers['grpc-status']));
-  refused.on('error', nothing);
-  if (kind === 'builtin') await expect.poll(() => said).toContain('8');
+  const statuses: unknown[] = [];
+  for (const event of ['response', 'trailers']) refused.on(event, (headers) => statuses.push(headers['grpc-status']));
+  refused.on('error', noop);
+  if (kind === 'builtin') await expect.poll(() => statuses).toContain('8');
   else await expect.poll(() => refused.rstCode).toBe(constants.NGHTTP2_ENHANCE_YOUR_CALM);
   budget.release(bytesHeldMax);
   session.destroy();

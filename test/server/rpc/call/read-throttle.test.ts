@@ -4,7 +4,7 @@ import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 
 const MANY = 1_000;
 
-/** How many ms a caller waits, where each look takes one. */
+/** Returns how long the throttle pauses a connection, in ms. Each poll takes 1 ms. */
 async function waited(open: (ms: number) => number, backlog: (ms: number) => number, isIdle = false): Promise<number> {
   let ms = 0;
   const setTimer: Clock['setTimer'] = (callback) => {

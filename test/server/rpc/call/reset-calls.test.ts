@@ -40,15 +40,15 @@ function headers(path: string, contentType: string): Buffer {
   return frame('headers', 1, Buffer.concat(fields), END_HEADERS);
 }
 
-/** All in one write, so that the member reads the call and its end together. Resolves when it has. */
-async function takeBack(port: number, code: number, path: string, said = NOTHING, type = 'application/grpc') {
+/** Sends a call and its RST_STREAM in one write. Resolves when the server has processed both. */
+async function sendAndReset(port: number, code: number, path: string, body = NOTHING, type = 'application/grpc') {
   const socket: Socket = connect(port, '127.0.0.1');
   const reason = Buffer.alloc(4);
   reason.writeUInt32BE(code);
-  const call = [headers(path, type), frame('data', 1, said, END_STREAM), frame('reset', 1, reason)];
+  const call = [headers(path, type), frame('data', 1, body, END_STREAM), frame('reset', 1, reason)];
   socket.write(Buffer.concat([PREFACE, frame('settings', 0, NOTHING), ...call, frame('ping', 0, PING)]));
-  let heard = NOTHING;
-  while (!heard.includes(PING)) heard = Buffer.concat([heard, ...((await once(socket, 'data')) as Buffer[])]);
+  let received = NOTHING;
+  while (!received.includes(PING)) received = Buffer.concat([received, ...((await once(socket, 'data')) as Buffer[])]);
   socket.destroy();
 }
 
@@ -69,8 +69,8 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
       ['a session', '/quorate.v1.Session/Exchange', NOTHING],
       ['a watch', '/etcdserverpb.Watch/Watch', NOTHING],
       ['an unknown method', '/etcdserverpb.KV/Nonsense', NOTHING],
-    ])('on %s leaves the server working', async (_, path, said) => {
-      await takeBack(fixture.server.addresses[0]?.port ?? 0, code, path, said);
+    ])('on %s leaves the server working', async (_, path, body) => {
+      await sendAndReset(fixture.server.addresses[0]?.port ?? 0, code, path, body);
       await fixture.call(KVDefinition, KVDefinition.methods.range, RangeRequest.fromPartial({ key: Buffer.from('k') }));
     });
 
@@ -86,7 +86,7 @@ describe.each([NGHTTP2_NO_ERROR, NGHTTP2_INTERNAL_ERROR, NGHTTP2_CANCEL])(
         });
         await once(server.listen(0, '127.0.0.1'), 'listening');
         const address = server.address();
-        await takeBack(typeof address === 'object' ? (address?.port ?? 0) : 0, code, '/a/b', NOTHING, type);
+        await sendAndReset(typeof address === 'object' ? (address?.port ?? 0) : 0, code, '/a/b', NOTHING, type);
         server.close();
         expect(server.listening).toBe(false);
       },
@@ -101,8 +101,8 @@ it('a Lock call that is reset immediately does not block the next client', async
   for (const ID of [1n, 2n]) await callOn(client, LeaseDefinition, leaseGrant, { ID, TTL: 60n });
   const name = Buffer.from('n');
   const request = encodeMessage(LockRequest, { name, lease: 1n });
-  const said = Buffer.concat([Buffer.of(0, 0, 0, 0, request.length), request]);
-  await takeBack(member.port, NGHTTP2_CANCEL, '/v3lockpb.Lock/Lock', said);
+  const body = Buffer.concat([Buffer.of(0, 0, 0, 0, request.length), request]);
+  await sendAndReset(member.port, NGHTTP2_CANCEL, '/v3lockpb.Lock/Lock', body);
   const { key } = await callOn(client, LockDefinition, LockDefinition.methods.lock, { name, lease: 2n }, 5_000);
   expect(key.toString()).toBe('n/2');
   await member.close();

@@ -17,47 +17,47 @@ function start() {
     leaderLoss: new LeaderLoss(member, systemClock, 1),
     auth: openAuth,
   });
-  const told: string[] = [];
+  const endCodes: string[] = [];
   const subscribe = (requiresLeader = false) =>
-    guard.subscribe({ credentials: noCredentials, requiresLeader }, ({ code }) => told.push(code));
-  return { member, longCalls, told, subscribe };
+    guard.subscribe({ credentials: noCredentials, requiresLeader }, ({ code }) => endCodes.push(code));
+  return { member, longCalls, endCodes, subscribe };
 }
 
 describe('StreamGuard', () => {
   it('ends open and new streams with STOPPED at shutdown', () => {
-    const { longCalls, told, subscribe } = start();
+    const { longCalls, endCodes, subscribe } = start();
     subscribe();
     longCalls.stop();
-    expect(told).toEqual(['STOPPED']);
+    expect(endCodes).toEqual(['STOPPED']);
     subscribe(needsLeader);
-    expect(told).toEqual(['STOPPED', 'STOPPED']);
+    expect(endCodes).toEqual(['STOPPED', 'STOPPED']);
   });
 
   it('rejects a stream on a learner', () => {
-    const { member, longCalls, told, subscribe } = start();
+    const { member, longCalls, endCodes, subscribe } = start();
     member.isLearner = true;
     subscribe(needsLeader);
     longCalls.stop();
-    expect(told).toEqual(['NOT_ON_LEARNER']);
+    expect(endCodes).toEqual(['NOT_ON_LEARNER']);
   });
 
   it('does not notify a stream that has unsubscribed', async () => {
-    const { member, longCalls, told, subscribe } = start();
+    const { member, longCalls, endCodes, subscribe } = start();
     subscribe(needsLeader)();
     member.setReady(false);
     await new Promise((resolve) => setTimeout(resolve, 20));
     longCalls.stop();
-    expect(told).toEqual([]);
+    expect(endCodes).toEqual([]);
   });
 
   it('ends a stream only once if a leader loss is followed by a shutdown', async () => {
-    const { member, longCalls, told, subscribe } = start();
+    const { member, longCalls, endCodes, subscribe } = start();
     subscribe(needsLeader);
     member.setReady(false);
-    await expect.poll(() => told).toEqual(['NO_LEADER']);
+    await expect.poll(() => endCodes).toEqual(['NO_LEADER']);
     subscribe(needsLeader);
-    expect(told).toEqual(['NO_LEADER', 'NO_LEADER']);
+    expect(endCodes).toEqual(['NO_LEADER', 'NO_LEADER']);
     longCalls.stop();
-    expect(told).toHaveLength(2);
+    expect(endCodes).toHaveLength(2);
   });
 });

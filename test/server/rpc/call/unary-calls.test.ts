@@ -17,7 +17,7 @@ const server = new Server();
 const limiter = new RequestLimiter();
 const methods = new MethodRegistry();
 const serveRange: ServeUnary = (call) => methods.unary.get('/etcdserverpb.KV/Range')?.(call);
-let answer: (context: CallContext) => Promise<RangeResponse | Buffer>;
+let handler: (context: CallContext) => Promise<RangeResponse | Buffer>;
 let client: Client;
 
 beforeAll(async () => {
@@ -30,7 +30,7 @@ beforeAll(async () => {
     clock: systemClock,
     logger: silentLogger,
   });
-  calls.serve(KVDefinition, KVDefinition.methods.range, (_, context) => answer(context));
+  calls.serve(KVDefinition, KVDefinition.methods.range, (_, context) => handler(context));
   registerMethods(server, methods, systemClock);
   const port = await new Promise<number>((resolve, reject) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (error, bound) => {
@@ -58,7 +58,7 @@ function call(request: Buffer): Promise<Buffer> {
 describe('memory accounting of a unary call', () => {
   it('counts the request until the response is sent', async () => {
     const pending = createDeferred<Buffer>();
-    answer = () => pending.promise;
+    handler = () => pending.promise;
     const key = Buffer.concat([Buffer.from([0x0a, 0x64]), Buffer.alloc(100, 0x6b)]);
     const called = call(key);
     await expect.poll(() => limiter.bytesHeld).toBe(102);
@@ -75,7 +75,7 @@ describe('memory accounting of a unary call', () => {
       hold(bytes);
     };
     for (const bytes of [16 * 1024 - 1, 16 * 1024, 1024 * 1024]) {
-      answer = () => Promise.resolve(Buffer.alloc(bytes));
+      handler = () => Promise.resolve(Buffer.alloc(bytes));
       await call(Buffer.from([0x0a, 0x01, 0x6b]));
     }
     expect(held).toEqual([16 * 1024, 1024 * 1024]);
@@ -84,7 +84,7 @@ describe('memory accounting of a unary call', () => {
 
   it('reserves memory before building a response, or fails with RESOURCE_EXHAUSTED', async () => {
     const held: number[] = [];
-    answer = (context) => {
+    handler = (context) => {
       context.reserve(bytesHeldMax - 1_000);
       held.push(limiter.bytesHeld);
       return Promise.resolve(Buffer.alloc(100_000));
@@ -100,7 +100,7 @@ describe('memory accounting of a unary call', () => {
 
   it('keeps the reservation until the response is built, even if the client disconnects', async () => {
     const pending = createDeferred<Buffer>();
-    answer = (context) => {
+    handler = (context) => {
       context.reserve(1_000_000);
       return pending.promise;
     };
@@ -116,7 +116,7 @@ describe('memory accounting of a unary call', () => {
   });
 
   it('releases all memory when the call fails', async () => {
-    answer = () => Promise.reject(new Error('no'));
+    handler = () => Promise.reject(new Error('no'));
     await expect(call(Buffer.from([0x0a, 0x01, 0x6b]))).rejects.toThrow('quorate: internal error');
     await expect(call(Buffer.from([0x0a, 0x05]))).rejects.toThrow('unexpected EOF');
     expect(limiter.bytesHeld).toBe(0);
@@ -134,8 +134,8 @@ const abandonable = {
 
 it('shutdown waits until a large unary response has been sent', async () => {
   const closed: (() => void)[] = [];
-  const answered = createDeferred<Buffer>();
-  answer = () => Promise.resolve(Buffer.alloc(1024 * 1024));
+  const responded = createDeferred<Buffer>();
+  handler = () => Promise.resolve(Buffer.alloc(1024 * 1024));
   serveRange({
     request: Buffer.from([0x0a, 0x01, 0x6b]),
     credentials: noCredentials,
@@ -143,10 +143,10 @@ it('shutdown waits until a large unary response has been sent', async () => {
     deadline: undefined,
     isClosed: false,
     onClosed: (listener) => closed.push(listener),
-    respond: answered.resolve,
+    respond: responded.resolve,
     fail: () => expect.fail('it is answered'),
   });
-  await answered.promise;
+  await responded.promise;
   let isIdle = false;
   const idle = limiter.close().then(() => (isIdle = true));
   await new Promise(setImmediate);

@@ -11,12 +11,12 @@ import { GrpcPeerTransport } from '../../../../server/rpc/peer/peer-transport.js
 import { type ServedMember, serveMember } from '../served-member.js';
 
 const MEBIBYTE = 1024 * 1024;
-const ends: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
-  for (const end of ends.splice(0)) await end();
+  for (const end of cleanups.splice(0)) await end();
 });
 
-/** What the other end takes on the connection, and on each stream, once it has said so. */
+/** Waits until the remote side has announced this window for the connection and for each stream. */
 function expectWindows(session: Http2Session, bytes: number): Promise<void> {
   const windows = (): unknown => [session.state.remoteWindowSize, session.remoteSettings.initialWindowSize];
   return expect.poll(windows).toEqual([bytes, bytes]);
@@ -24,14 +24,14 @@ function expectWindows(session: Http2Session, bytes: number): Promise<void> {
 
 function dialled(port: number | undefined): ClientHttp2Session {
   const session = connect(`http://127.0.0.1:${port}`);
-  ends.push(() => session.destroy());
+  cleanups.push(() => session.destroy());
   return session;
 }
 
 describe('the HTTP/2 receive window', () => {
   it('is 2 MiB on the client port', async () => {
     const member: ServedMember = await serveMember();
-    ends.push(() => member.close());
+    cleanups.push(() => member.close());
     await expectWindows(dialled(member.port), 2 * MEBIBYTE);
   });
 
@@ -45,17 +45,17 @@ describe('the HTTP/2 receive window', () => {
       logger: silentLogger,
     };
     const transport = new GrpcPeerTransport(parts);
-    ends.push(() => transport.stop());
+    cleanups.push(() => transport.stop());
     await transport.listen();
     await expectWindows(dialled(transport.listening[0]?.port), 8 * MEBIBYTE);
   });
 
   it('is 2 MiB in the SDK', async () => {
     const server = createServer().listen(0, '127.0.0.1');
-    ends.push(() => server.close());
+    cleanups.push(() => server.close());
     await once(server, 'listening');
     const connection = new GrpcTransport().connect(`127.0.0.1:${(server.address() as AddressInfo).port}`);
-    ends.push(() => connection.close());
+    cleanups.push(() => connection.close());
     const connected = once(server, 'session');
     connection.stream('/a/B', {}, { onMessage: () => undefined, onEnd: () => undefined });
     const [session] = (await connected) as [Http2Session];

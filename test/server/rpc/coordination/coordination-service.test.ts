@@ -31,15 +31,15 @@ beforeEach(async () => {
 });
 afterEach(() => member.close());
 
-const call = <Request, Response>(method: UnaryMethod<Request, Response>, asked: Request, timeoutMs?: number) =>
-  callOn(client, CoordinationDefinition, method, asked, timeoutMs);
+const call = <Request, Response>(method: UnaryMethod<Request, Response>, message: Request, timeoutMs?: number) =>
+  callOn(client, CoordinationDefinition, method, message, timeoutMs);
 
-function wish(attempt: string, lease: bigint, rest: Partial<GrantAcquireRequest> = {}): GrantAcquireRequest {
+function acquireRequest(attempt: string, lease: bigint, rest: Partial<GrantAcquireRequest> = {}): GrantAcquireRequest {
   return { ...GrantAcquireRequest.fromPartial({ attempt, lease, names: [Buffer.from('n')] }), ...rest };
 }
 
-const gets = (attempt: string, lease: bigint, rest?: Partial<GrantAcquireRequest>) =>
-  call(acquire, wish(attempt, lease, rest));
+const acquireLock = (attempt: string, lease: bigint, rest?: Partial<GrantAcquireRequest>) =>
+  call(acquire, acquireRequest(attempt, lease, rest));
 
 const queueOf = async (name = 'n') => {
   const { queues } = await call(describeNames, GrantDescribeRequest.fromPartial({ name: Buffer.from(name) }));
@@ -53,31 +53,31 @@ async function untilWaiting(count: number): Promise<void> {
 
 describe('Coordination.Acquire', () => {
   it('returns a fencing token, and blocks while another client holds the lock', async () => {
-    expect(await gets('a', 1n)).toMatchObject({ place: 1n, token: 1n, slots: [] });
-    const second = gets('b', 2n);
+    expect(await acquireLock('a', 1n)).toMatchObject({ place: 1n, token: 1n, slots: [] });
+    const second = acquireLock('b', 2n);
     await untilWaiting(1);
     expect(await call(release, { attempt: 'a', to: '' })).toMatchObject({ released: true });
     expect(await second).toMatchObject({ place: 2n, token: 2n });
-    expect(await gets('b', 2n)).toMatchObject({ place: 2n, token: 2n });
+    expect(await acquireLock('b', 2n)).toMatchObject({ place: 2n, token: 2n });
   });
 
   it('does not join the queue with noWait', async () => {
-    await gets('a', 1n);
-    expect(await gets('b', 2n, { noWait: true })).toMatchObject({ place: 0n, token: 0n });
+    await acquireLock('a', 1n);
+    expect(await acquireLock('b', 2n, { noWait: true })).toMatchObject({ place: 0n, token: 0n });
     expect((await queueOf()).waiting).toEqual([]);
   });
 
   it('keeps a timed-out caller in the queue until it calls Release', async () => {
-    await gets('a', 1n);
-    expect(await refusalOf(call(acquire, wish('b', 2n), 300))).toMatchObject({ code: 4 });
+    await acquireLock('a', 1n);
+    expect(await refusalOf(call(acquire, acquireRequest('b', 2n), 300))).toMatchObject({ code: 4 });
     await untilWaiting(1);
     await call(release, { attempt: 'b', to: '' });
     expect((await queueOf()).waiting).toEqual([]);
   });
 
   it('fails at once when the lease ends while it waits', async () => {
-    await gets('a', 1n);
-    const second = refusalOf(call(acquire, wish('b', 2n)));
+    await acquireLock('a', 1n);
+    const second = refusalOf(call(acquire, acquireRequest('b', 2n)));
     await untilWaiting(1);
     await member.leases.revoke(2n);
     expect(await second).toMatchObject({ code: 5, text: expect.stringContaining('quorate: no such grant') });
@@ -85,19 +85,19 @@ describe('Coordination.Acquire', () => {
 
   it('assigns semaphore slots by weight, and rejects a different capacity', async () => {
     const shared = { mode: GrantMode.SHARED, capacity: 3 };
-    expect(await gets('a', 1n, { ...shared, weight: 2 })).toMatchObject({ slots: [0, 1] });
-    expect(await gets('b', 2n, shared)).toMatchObject({ slots: [2] });
+    expect(await acquireLock('a', 1n, { ...shared, weight: 2 })).toMatchObject({ slots: [0, 1] });
+    expect(await acquireLock('b', 2n, shared)).toMatchObject({ slots: [2] });
     await call(release, { attempt: 'a', to: '' });
-    expect(await gets('c', 3n, shared)).toMatchObject({ slots: [0] });
-    expect(await refusalOf(gets('d', 3n, { ...shared, capacity: 4 }))).toMatchObject({ code: 3 });
+    expect(await acquireLock('c', 3n, shared)).toMatchObject({ slots: [0] });
+    expect(await refusalOf(acquireLock('d', 3n, { ...shared, capacity: 4 }))).toMatchObject({ code: 3 });
   });
 
   it('acquires several locks atomically, with their names in any order', async () => {
     const names = [Buffer.from('y'), Buffer.from('n')];
-    await gets('a', 1n);
-    expect(await gets('b', 2n, { names, noWait: true })).toMatchObject({ token: 0n });
+    await acquireLock('a', 1n);
+    expect(await acquireLock('b', 2n, { names, noWait: true })).toMatchObject({ token: 0n });
     await call(release, { attempt: 'a', to: '' });
-    expect(await gets('b', 2n, { names })).toMatchObject({ token: 2n });
+    expect(await acquireLock('b', 2n, { names })).toMatchObject({ token: 2n });
     expect((await queueOf('y')).granted).toMatchObject([{ attempt: 'b', token: 2n }]);
   });
 
@@ -126,21 +126,21 @@ describe('Coordination.Acquire', () => {
     ['a long owner', { owner: 'o'.repeat(129) }, 'an owner of 129 bytes, at most 128'],
     ['an unknown lease', { lease: 9n }, 'etcdserver: requested lease not found'],
   ])('rejects a request with %s', async (_, rest, text) => {
-    expect(await refusalOf(gets('a', 1n, rest))).toMatchObject({ text: expect.stringContaining(text) });
+    expect(await refusalOf(acquireLock('a', 1n, rest))).toMatchObject({ text: expect.stringContaining(text) });
     expect((await queueOf()).granted).toEqual([]);
   });
 
   it('fails immediately if the same owner already holds the lock', async () => {
-    await gets('a', 1n, { owner: 'me' });
+    await acquireLock('a', 1n, { owner: 'me' });
     const refused = { code: 9, text: expect.stringContaining('owner me waits for it or holds it') };
-    expect(await refusalOf(gets('b', 2n, { owner: 'me' }))).toMatchObject(refused);
+    expect(await refusalOf(acquireLock('b', 2n, { owner: 'me' }))).toMatchObject(refused);
   });
 });
 
 describe('a lock holder in the Coordination service', () => {
   it('can publish a value with Proclaim until it hands the lock to a chosen waiter', async () => {
-    const { token } = await gets('a', 1n, { value: Buffer.from('one') });
-    const others = [gets('b', 2n), untilWaiting(1).then(() => gets('c', 3n))] as const;
+    const { token } = await acquireLock('a', 1n, { value: Buffer.from('one') });
+    const others = [acquireLock('b', 2n), untilWaiting(1).then(() => acquireLock('c', 3n))] as const;
     await untilWaiting(2);
     await call(proclaim, { attempt: 'a', token, value: Buffer.from('two') });
     expect((await queueOf()).granted[0]?.value.toString()).toBe('two');
@@ -152,12 +152,12 @@ describe('a lock holder in the Coordination service', () => {
   });
 
   it('is evicted by Force only with its current fencing token', async () => {
-    await gets('a', 1n);
+    await acquireLock('a', 1n);
     const name = Buffer.from('n');
     expect(await refusalOf(call(force, { name, token: 9n, reason: '' }))).toMatchObject({ code: 5 });
     await call(force, { name, token: 1n, reason: 'it hangs' });
     expect((await queueOf()).granted).toEqual([]);
-    expect(await gets('b', 2n)).toMatchObject({ token: 2n });
+    expect(await acquireLock('b', 2n)).toMatchObject({ token: 2n });
   });
 });
 
@@ -170,7 +170,11 @@ describe('Coordination.Describe', () => {
     for (let number = 1; number <= 360; number += 1) {
       const names = Array.from({ length: 16 }, (_, place) => Buffer.alloc(1_024, 32 + (number % 4) * 16 + place));
       session.send([
-        request(number, { $case: 'grantAcquire', value: wish(`a${number}`, 1n, { names, metadata, value }) }, number),
+        request(
+          number,
+          { $case: 'grantAcquire', value: acquireRequest(`a${number}`, 1n, { names, metadata, value }) },
+          number,
+        ),
       ]);
     }
     await session.until(({ replies }) => replies.length === 360);
@@ -181,8 +185,8 @@ describe('Coordination.Describe', () => {
 
   it('lists locks in name order up to the limit, with waiter-holder pairs', async () => {
     for (const [place, name] of ['x', 'y', 'z'].entries())
-      await gets(`${place}`, 1n, { names: [Buffer.from(name)], owner: name });
-    void gets('w', 2n, { names: [Buffer.from('y')], owner: 'me' }).catch(() => undefined);
+      await acquireLock(`${place}`, 1n, { names: [Buffer.from(name)], owner: name });
+    void acquireLock('w', 2n, { names: [Buffer.from('y')], owner: 'me' }).catch(() => undefined);
     while ((await queueOf('y')).waiting.length === 0) await new Promise((resolve) => setTimeout(resolve, 5));
     const all = await call(describeNames, GrantDescribeRequest.fromPartial({ limit: 2 }));
     expect(all.queues.map(({ name }) => name.toString())).toEqual(['x', 'y']);
@@ -206,8 +210,9 @@ describe('Coordination.Describe with a sort order', () => {
     const waiters = { a: 0, b: 1, c: 3, d: 1, e: 2 };
     for (const [name, count] of Object.entries(waiters)) {
       const names = [Buffer.from(name)];
-      await gets(name, 1n, { names });
-      for (let place = 0; place < count; place += 1) void gets(`${name}${place}`, 2n, { names }).catch(() => undefined);
+      await acquireLock(name, 1n, { names });
+      for (let place = 0; place < count; place += 1)
+        void acquireLock(`${name}${place}`, 2n, { names }).catch(() => undefined);
     }
     for (const [name, count] of Object.entries(waiters)) {
       while ((await queueOf(name)).waiting.length < count) await new Promise((resolve) => setTimeout(resolve, 5));
@@ -237,17 +242,17 @@ describe('Coordination.Observe', () => {
     stream.write(bytes);
     const tokens: (bigint | undefined)[] = [];
     stream.on('error', () => undefined);
-    stream.on('data', (told: Buffer) =>
-      tokens.push(decodeMessage(GrantObserveResponse, told).queue?.granted[0]?.token),
+    stream.on('data', (response: Buffer) =>
+      tokens.push(decodeMessage(GrantObserveResponse, response).queue?.granted[0]?.token),
     );
     const until = async (token: bigint | undefined) => {
       while (tokens.length === 0 || tokens.at(-1) !== token) await new Promise((resolve) => setTimeout(resolve, 5));
     };
-    await gets('a', 1n);
+    await acquireLock('a', 1n);
     await until(1n);
     await call(release, { attempt: 'a', to: '' });
     await until(undefined);
-    await gets('b', 2n);
+    await acquireLock('b', 2n);
     await until(2n);
     stream.cancel();
   });
@@ -259,14 +264,14 @@ describe('lock requests on a session stream', () => {
     session.open();
     await session.until(({ welcome }) => welcome !== undefined);
     session.send([
-      request(1, { $case: 'grantAcquire', value: wish('a', 1n) }, 1),
-      request(2, { $case: 'grantAcquire', value: wish('b', 2n) }, 2),
+      request(1, { $case: 'grantAcquire', value: acquireRequest('a', 1n) }, 1),
+      request(2, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2),
     ]);
     await session.until(({ replies }) => replies.length === 2);
-    session.send([request(3, { $case: 'grantAcquire', value: wish('b', 2n) }, 2)]);
+    session.send([request(3, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2)]);
     await session.until(({ replies }) => replies.length === 3);
-    const answers = [1, 2, 3].map((number) => session.heard.replyTo(number));
-    expect(answers).toMatchObject([
+    const results = [1, 2, 3].map((number) => session.received.replyTo(number));
+    expect(results).toMatchObject([
       { $case: 'grantAcquire', value: { token: 1n } },
       { $case: 'grantAcquire', value: { place: 2n, token: 0n } },
       { $case: 'grantAcquire', value: { place: 2n, token: 0n } },
@@ -277,15 +282,15 @@ describe('lock requests on a session stream', () => {
       request(5, { $case: 'grantRelease', value: { attempt: 'a', to: '' } }, 3),
     ]);
     await session.until(({ replies }) => replies.length === 5);
-    expect(session.heard.replyTo(4)).toMatchObject({ $case: 'grantAwait', value: { token: 2n } });
-    expect(session.heard.replyTo(5)).toMatchObject({ $case: 'grantRelease', value: { released: true } });
+    expect(session.received.replyTo(4)).toMatchObject({ $case: 'grantAwait', value: { token: 2n } });
+    expect(session.received.replyTo(5)).toMatchObject({ $case: 'grantRelease', value: { released: true } });
     session.send([
       request(6, { $case: 'grantProclaim', value: { attempt: 'b', token: 2n, value: Buffer.from('v') } }, 4),
     ]);
     session.send([request(7, { $case: 'grantAwait', value: { ...value, attempt: 'gone' } })]);
     await session.until(({ replies }) => replies.length === 7);
-    expect(session.heard.replyTo(6)).toMatchObject({ $case: 'grantProclaim' });
-    expect(session.heard.failureOf(7)).toBe('GRANT_NOT_FOUND NOT_APPLIED');
+    expect(session.received.replyTo(6)).toMatchObject({ $case: 'grantProclaim' });
+    expect(session.received.failureOf(7)).toBe('GRANT_NOT_FOUND NOT_APPLIED');
     session.call.end();
   });
 
@@ -298,15 +303,15 @@ describe('lock requests on a session stream', () => {
     await session.until(({ welcome }) => welcome !== undefined);
     const value = { attempt, name: Buffer.from('n'), change: 2n, untilLost, untilWanted: false };
     session.send([
-      request(1, { $case: 'grantAcquire', value: wish('a', 1n) }, 1),
-      request(2, { $case: 'grantAcquire', value: wish('b', 2n) }, 2),
+      request(1, { $case: 'grantAcquire', value: acquireRequest('a', 1n) }, 1),
+      request(2, { $case: 'grantAcquire', value: acquireRequest('b', 2n) }, 2),
       request(3, { $case: 'grantAwait', value }),
     ]);
     await session.until(({ replies }) => replies.length === 2);
     // A shutdown that waits for the long poll sends a third reply when the poll times out.
     await member.server.stop(3_600_000);
     await session.until(({ isEnded }) => isEnded);
-    expect(session.heard.replies).toHaveLength(2);
-    expect(session.heard.goodbye?.failure?.code).toBe('STOPPED');
+    expect(session.received.replies).toHaveLength(2);
+    expect(session.received.goodbye?.failure?.code).toBe('STOPPED');
   });
 });

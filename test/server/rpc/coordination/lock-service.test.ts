@@ -80,16 +80,16 @@ describe("etcd's Lock service", () => {
       text: 'etcdserver: requested lease not found',
       quorateCode: 'LEASE_NOT_FOUND',
     });
-    const nothing = Buffer.alloc(0);
-    expect(await refusalOf(call(LockDefinition, unlock, { key: nothing }))).toMatchObject({
+    const emptyKey = Buffer.alloc(0);
+    expect(await refusalOf(call(LockDefinition, unlock, { key: emptyKey }))).toMatchObject({
       code: 2,
       text: 'etcdserver: key is not provided',
     });
-    // Nobody has it: that is no error.
+    // Unlocking an unknown key succeeds.
     expect((await call(LockDefinition, unlock, { key: Buffer.from('nobody') })).header?.revision).toBe(1n);
     await grant(1n);
     await grant(2n);
-    // The entry for a place holds its name many times over: that counts, not the request.
+    // The size limit applies to the Raft entry, which repeats the lock name many times.
     for (const bytes of [1_572_864, 200_000]) {
       expect(await refusalOf(lockOf('x'.repeat(bytes), 1n))).toMatchObject({
         code: 2,
@@ -138,7 +138,7 @@ describe("etcd's Election service", () => {
     await until(async () => (await keys()).length === 2);
     expect((await call(ElectionDefinition, leader, { name })).kv?.value.toString()).toBe('b');
     await call(ElectionDefinition, resign, { leader: won.leader });
-    // Its header is of the moment when it entered.
+    // The header has the revision at which the candidate joined the queue.
     expect(await next).toMatchObject({ leader: { rev: 4n }, header: { revision: 4n } });
     await until(() => Promise.resolve(seen.at(-1)?.startsWith('c') ?? false));
     expect(seen.slice(-2)).toEqual(['b@3', 'c@5']);
@@ -191,17 +191,17 @@ describe("etcd's Election service", () => {
 
 describe('Election.Observe without a Raft leader', () => {
   it('fails with hasleader=true, and otherwise keeps waiting', async () => {
-    const alone = await serveMember({ voters: 3 });
-    const connection = alone.connect();
+    const leaderless = await serveMember({ voters: 3 });
+    const connection = leaderless.connect();
     const path = `/${ElectionDefinition.fullName}/${observe.name}`;
     const request = encodeMessage(LeaderRequest, { name: Buffer.from('e') });
     const metadata = new Metadata();
     metadata.set('hasleader', 'true');
-    const patient = OpenStream.server(connection, path, request);
-    const demanding = OpenStream.server(connection, path, request, metadata);
-    expect(await demanding.ended).toEqual({ code: 14, text: 'etcdserver: no leader', quorateCode: 'NO_LEADER' });
-    await alone.server.stop(5_000);
-    expect(await patient.ended).toMatchObject({ quorateCode: 'STOPPED' });
-    await alone.close();
+    const ordinary = OpenStream.server(connection, path, request);
+    const requiringLeader = OpenStream.server(connection, path, request, metadata);
+    expect(await requiringLeader.ended).toEqual({ code: 14, text: 'etcdserver: no leader', quorateCode: 'NO_LEADER' });
+    await leaderless.server.stop(5_000);
+    expect(await ordinary.ended).toMatchObject({ quorateCode: 'STOPPED' });
+    await leaderless.close();
   });
 });

@@ -45,10 +45,10 @@ describe('MessageSplitter', () => {
           rest = rest.subarray(length);
           return chunk;
         });
-        const heard = split([...chunks, rest]);
-        expect(heard.map(({ length }) => length)).toEqual(messages.map(({ length }) => length));
-        expect(Buffer.concat(heard).equals(Buffer.concat(messages))).toBe(true);
-        expect(heard[2]?.buffer.byteLength).toBeLessThan(100_010);
+        const received = split([...chunks, rest]);
+        expect(received.map(({ length }) => length)).toEqual(messages.map(({ length }) => length));
+        expect(Buffer.concat(received).equals(Buffer.concat(messages))).toBe(true);
+        expect(received[2]?.buffer.byteLength).toBeLessThan(100_010);
       }),
     );
   });
@@ -62,13 +62,13 @@ describe('MessageSplitter', () => {
 
   it('copies partial messages out of the network buffer', () => {
     const splitter = new MessageSplitter(BYTES_MAX);
-    const heard = inChunksOf(6_000, wire).flatMap((view) => {
+    const received = inChunksOf(6_000, wire).flatMap((view) => {
       const chunk = Buffer.from(view);
       const whole = splitter.add(chunk);
       chunk.fill(0);
       return whole;
     });
-    expect(Buffer.concat(heard).equals(Buffer.concat(messages))).toBe(true);
+    expect(Buffer.concat(received).equals(Buffer.concat(messages))).toBe(true);
   });
 
   it('rejects an oversized message by its length prefix', () => {

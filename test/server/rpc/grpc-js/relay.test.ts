@@ -20,18 +20,18 @@ import { Certificates } from '../../../../server/tls/certificates.js';
 import { Authority } from '../../../harness/certificates.js';
 import { TestServer } from '../test-server.js';
 
-type Take = (stream: ServerHttp2Stream) => void;
+type StreamHandler = (stream: ServerHttp2Stream) => void;
 
 const LARGE = Buffer.from(Array.from({ length: 1_000_003 }, (_, at) => at % 251));
 
 let fixture: TestServer;
 let session: ClientHttp2Session;
-let take: Take;
+let onStream: StreamHandler;
 
 beforeAll(async () => {
   const takeStream = (stream: ServerHttp2Stream): void => {
     stream.on('error', () => undefined);
-    take(stream);
+    onStream(stream);
   };
   fixture = await TestServer.open({
     plainHttp: () => ({ takeStream, takeConnection: (socket) => socket.destroy(), drain: () => undefined }),
@@ -39,7 +39,7 @@ beforeAll(async () => {
 });
 beforeEach(() => {
   session = connect(`http://127.0.0.1:${fixture.server.addresses[0]?.port}`, { maxSessionMemory: 1_000 });
-  take = (stream) => {
+  onStream = (stream) => {
     stream.respond({ 'x-by': 'node' });
     stream.end('all');
   };
@@ -56,11 +56,11 @@ async function bytesOf(stream: ClientHttp2Stream): Promise<Buffer> {
 describe('the relay of plain HTTP/2 requests to node:http2', () => {
   it('delivers a large response and its trailers to a slow client', async () => {
     let over: Promise<unknown> | undefined;
-    take = (stream) => {
+    onStream = (stream) => {
       over = once(stream, 'close');
       stream.respond({}, { waitForTrailers: true });
       stream.on('wantTrailers', () => stream.sendTrailers({ 'x-end': 'true' }));
-      // Less than fits into the stream towards the caller: Node's server is done before anything is read.
+      // The response fits into the relay's buffers, so node:http2 finishes before the client reads.
       stream.end(LARGE.subarray(0, 120_000));
     };
     const request = session.request({ ':path': '/large' });
@@ -73,7 +73,7 @@ describe('the relay of plain HTTP/2 requests to node:http2', () => {
   });
 
   it('carries a large request and response body', async () => {
-    take = (stream) => {
+    onStream = (stream) => {
       stream.respond();
       stream.pipe(stream);
     };
@@ -83,7 +83,7 @@ describe('the relay of plain HTTP/2 requests to node:http2', () => {
   });
 
   it('forwards 100 Continue', async () => {
-    take = (stream) => {
+    onStream = (stream) => {
       stream.additionalHeaders({ ':status': 100 });
       stream.respond();
       stream.pipe(stream);
@@ -96,7 +96,7 @@ describe('the relay of plain HTTP/2 requests to node:http2', () => {
 
   it("preserves the client's source port", async () => {
     let port: number | undefined;
-    take = (stream) => {
+    onStream = (stream) => {
       port = stream.session?.socket.remotePort;
       stream.respond();
       stream.end();
@@ -105,15 +105,15 @@ describe('the relay of plain HTTP/2 requests to node:http2', () => {
     expect(port).toBe(session.socket.localPort);
   });
 
-  it.each<[how: string, lose: Take]>([
+  it.each<[how: string, lose: StreamHandler]>([
     ['destroyed', (stream) => stream.session?.destroy()],
     ['closed with GOAWAY', (stream) => stream.session?.goaway(constants.NGHTTP2_INTERNAL_ERROR)],
   ])('reconnects after its internal connection was %s', async (_, lose) => {
-    take = lose;
+    onStream = lose;
     const lost = session.request({ ':path': '/' });
     lost.on('error', () => undefined);
     await new Promise((resolve) => lost.once('close', resolve));
-    take = (stream) => {
+    onStream = (stream) => {
       stream.respond();
       stream.end('again');
     };
@@ -122,7 +122,7 @@ describe('the relay of plain HTTP/2 requests to node:http2', () => {
 
   it('closes the relayed stream when the client cancels', async () => {
     let ended: Promise<unknown> | undefined;
-    take = (stream) => {
+    onStream = (stream) => {
       ended = once(stream, 'close');
       stream.respond();
       stream.write('a');
@@ -142,7 +142,7 @@ describe('a compressed gRPC call', () => {
       'grpc.use_local_subchannel_pool': 1,
     });
     const key = Buffer.alloc(5_000, 'k');
-    const answer = await new Promise<RangeResponse>((resolve, reject) => {
+    const response = await new Promise<RangeResponse>((resolve, reject) => {
       client.makeUnaryRequest(
         `/${KVDefinition.fullName}/Range`,
         (request: RangeRequest) => encodeMessage(RangeRequest, request),
@@ -152,12 +152,12 @@ describe('a compressed gRPC call', () => {
       );
     });
     client.close();
-    expect(answer.header).toBeDefined();
+    expect(response.header).toBeDefined();
   });
 });
 
 it('concurrent relayed HTTP/2 requests keep their own bodies while others are reset', async () => {
-  take = (stream) => {
+  onStream = (stream) => {
     stream.respond();
     stream.pipe(stream);
   };
@@ -202,8 +202,8 @@ it("the handler of a relayed HTTP/2 request can read the client's TLS certificat
   });
   const { cert, key } = authority.issue('alice');
   const alice = connect(`https://localhost:${secure.server.addresses[0]?.port}`, { ca: authority.cert, cert, key });
-  const said = await bytesOf(alice.request({ ':path': '/' }));
-  expect(said.toString()).toBe(`alice ${alice.socket.localPort}`);
+  const responseBody = await bytesOf(alice.request({ ':path': '/' }));
+  expect(responseBody.toString()).toBe(`alice ${alice.socket.localPort}`);
   alice.destroy();
   await secure.close();
   certificates.close();

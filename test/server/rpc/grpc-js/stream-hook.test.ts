@@ -29,14 +29,14 @@ afterAll(async () => {
   await fixture.close();
 });
 beforeEach(() => {
-  fixture.member.asked.length = 0;
+  fixture.member.calls.length = 0;
 });
 afterEach(() => {
   fixture.member.hold = Promise.resolve();
   fixture.member.isReady = true;
 });
 
-interface Answered {
+interface CallResult {
   readonly headers: IncomingHttpHeaders;
   readonly trailers: IncomingHttpHeaders;
   readonly body: Buffer;
@@ -49,15 +49,15 @@ function open(headers: OutgoingHttpHeaders = {}, on = session): ReturnType<typeo
   );
 }
 
-async function ask(body: Buffer | readonly Buffer[], headers?: OutgoingHttpHeaders): Promise<Answered> {
+async function call(body: Buffer | readonly Buffer[], headers?: OutgoingHttpHeaders): Promise<CallResult> {
   const stream = open(headers);
-  const answered = answerOf(stream);
+  const result = resultOf(stream);
   for (const part of Buffer.isBuffer(body) ? [body] : body) stream.write(part);
   stream.end();
-  return answered;
+  return result;
 }
 
-async function answerOf(stream: ReturnType<typeof session.request>): Promise<Answered> {
+async function resultOf(stream: ReturnType<typeof session.request>): Promise<CallResult> {
   let trailers: IncomingHttpHeaders = {};
   const body: Buffer[] = [];
   stream.on('trailers', (received) => {
@@ -76,32 +76,32 @@ function framed(bytes: Buffer, flag = 0, length = bytes.length): Buffer {
   return Buffer.concat([head, bytes]);
 }
 
-/** grpc-js says what it can decompress, a direct call does not. */
-function cameThroughLibrary({ headers }: Answered): boolean {
+/** Only grpc-js sends the grpc-accept-encoding header. */
+function cameThroughLibrary({ headers }: CallResult): boolean {
   return headers['grpc-accept-encoding'] !== undefined;
 }
 
 describe('an uncompressed unary gRPC call', () => {
   it('returns its response and status OK without going through grpc-js', async () => {
-    const answered = await ask(framed(message));
-    expect(answered.headers).toMatchObject({ ':status': 200, 'content-type': 'application/grpc+proto' });
-    expect(answered.trailers).toMatchObject({ 'grpc-status': '0' });
-    expect(answered.body.readUInt32BE(1)).toBe(answered.body.length - 5);
-    expect(PutResponse.decode(answered.body.subarray(5)).header?.clusterId).toBe(header.clusterId);
-    expect(cameThroughLibrary(answered)).toBe(false);
-    expect(fixture.member.asked).toHaveLength(1);
+    const result = await call(framed(message));
+    expect(result.headers).toMatchObject({ ':status': 200, 'content-type': 'application/grpc+proto' });
+    expect(result.trailers).toMatchObject({ 'grpc-status': '0' });
+    expect(result.body.readUInt32BE(1)).toBe(result.body.length - 5);
+    expect(PutResponse.decode(result.body.subarray(5)).header?.clusterId).toBe(header.clusterId);
+    expect(cameThroughLibrary(result)).toBe(false);
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('may arrive byte by byte', async () => {
     const bytes = framed(message);
     const pieces = Array.from(bytes, (_, at) => bytes.subarray(at, at + 1));
-    expect((await ask(pieces)).trailers).toMatchObject({ 'grpc-status': '0' });
-    expect(fixture.member.asked).toHaveLength(1);
+    expect((await call(pieces)).trailers).toMatchObject({ 'grpc-status': '0' });
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('reports an error in a trailers-only response', async () => {
     const empty = Buffer.from(PutRequest.encode(PutRequest.fromPartial({})).finish());
-    const { headers, body } = await ask(framed(empty));
+    const { headers, body } = await call(framed(empty));
     expect(headers).toMatchObject({
       'grpc-status': '3',
       'grpc-message': 'etcdserver:%20key%20is%20not%20provided',
@@ -112,10 +112,10 @@ describe('an uncompressed unary gRPC call', () => {
 
   it('fails immediately with hasleader=true if there is no leader', async () => {
     fixture.member.isReady = false;
-    const answered = await ask(framed(message), { hasleader: 'true' });
-    expect(answered.headers).toMatchObject({ 'grpc-status': '14', 'quorate-code': 'NO_LEADER' });
-    expect(cameThroughLibrary(answered)).toBe(false);
-    expect(fixture.member.asked).toEqual([]);
+    const result = await call(framed(message), { hasleader: 'true' });
+    expect(result.headers).toMatchObject({ 'grpc-status': '14', 'quorate-code': 'NO_LEADER' });
+    expect(cameThroughLibrary(result)).toBe(false);
+    expect(fixture.member.calls).toEqual([]);
   });
 
   it.each([
@@ -127,11 +127,11 @@ describe('an uncompressed unary gRPC call', () => {
     ['99999999n', 99.999999],
   ])('passes a grpc-timeout of %s to the handler as its deadline', async (timeout, ms) => {
     const before = performance.now();
-    const answered = await ask(framed(message), { 'grpc-timeout': timeout });
-    const deadline = fixture.member.asked[0]?.options?.deadline ?? Number.NaN;
+    const result = await call(framed(message), { 'grpc-timeout': timeout });
+    const deadline = fixture.member.calls[0]?.options?.deadline ?? Number.NaN;
     expect(deadline - before).toBeGreaterThanOrEqual(ms);
     expect(deadline - performance.now()).toBeLessThanOrEqual(ms);
-    expect(cameThroughLibrary(answered)).toBe(false);
+    expect(cameThroughLibrary(result)).toBe(false);
   });
 
   it('is not executed before the client half-closes', async () => {
@@ -143,10 +143,10 @@ describe('an uncompressed unary gRPC call', () => {
     stream.write(framed(message));
     // A round trip on the same connection: by then the message is there.
     await new Promise((resolve) => broken.ping(resolve));
-    expect(fixture.member.asked).toEqual([]);
+    expect(fixture.member.calls).toEqual([]);
     broken.destroy();
-    expect((await ask(framed(message))).trailers).toMatchObject({ 'grpc-status': '0' });
-    expect(fixture.member.asked).toHaveLength(1);
+    expect((await call(framed(message))).trailers).toMatchObject({ 'grpc-status': '0' });
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('leaves the connection usable if it is canceled before its response', async () => {
@@ -154,11 +154,11 @@ describe('an uncompressed unary gRPC call', () => {
     fixture.member.hold = held.promise;
     const stream = open();
     stream.end(framed(message));
-    await expect.poll(() => fixture.member.asked.length).toBe(1);
+    await expect.poll(() => fixture.member.calls.length).toBe(1);
     stream.close(constants.NGHTTP2_CANCEL);
     await new Promise((resolve) => session.ping(resolve));
     held.resolve();
-    expect((await ask(framed(message))).trailers).toMatchObject({ 'grpc-status': '0' });
+    expect((await call(framed(message))).trailers).toMatchObject({ 'grpc-status': '0' });
   });
 });
 
@@ -172,8 +172,8 @@ describe('a unary gRPC call with an invalid body', () => {
     ['a compressed message without an encoding', framed(gzipSync(message), 1)],
     ['an invalid compression flag', framed(message, 2)],
   ])('fails with INTERNAL for %s', async (_, body) => {
-    expect((await ask(body)).headers).toMatchObject({ 'grpc-status': '13' });
-    expect(fixture.member.asked).toEqual([]);
+    expect((await call(body)).headers).toMatchObject({ 'grpc-status': '13' });
+    expect(fixture.member.calls).toEqual([]);
   });
 
   const limit = maxRequestBytes + receiveOverheadBytes;
@@ -183,38 +183,38 @@ describe('a unary gRPC call with an invalid body', () => {
   ])('fails with RESOURCE_EXHAUSTED as soon as %s exceeds the limit', async (_, body, length) => {
     const stream = open();
     stream.on('error', () => undefined);
-    const answered = answerOf(stream);
+    const result = resultOf(stream);
     stream.write(body);
-    const { headers } = await answered;
+    const { headers } = await result;
     expect(headers).toMatchObject({ 'grpc-status': '8' });
     expect(decodeURI(String(headers['grpc-message']))).toMatch(/^Received message larger than max \(\d+ vs \d+\)$/);
     expect(headers['grpc-message']).toContain(`vs%20${limit}`);
     expect(Number(/\((\d+)/.exec(String(headers['grpc-message']))?.[1])).toBeGreaterThanOrEqual(length);
     expect(stream.destroyed).toBe(true);
-    expect(fixture.member.asked).toEqual([]);
+    expect(fixture.member.calls).toEqual([]);
   });
 });
 
 describe('the fallback to grpc-js on the same connection', () => {
   it('serves a gzip-compressed call', async () => {
-    const answered = await ask(framed(gzipSync(message), 1), { 'grpc-encoding': 'gzip' });
-    expect(answered.trailers).toMatchObject({ 'grpc-status': '0' });
-    expect(cameThroughLibrary(answered)).toBe(true);
-    expect(fixture.member.asked).toHaveLength(1);
+    const result = await call(framed(gzipSync(message), 1), { 'grpc-encoding': 'gzip' });
+    expect(result.trailers).toMatchObject({ 'grpc-status': '0' });
+    expect(cameThroughLibrary(result)).toBe(true);
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('returns INTERNAL for a malformed grpc-timeout', async () => {
-    const answered = await ask(framed(message), { 'grpc-timeout': 'soon' });
-    expect(answered.headers).toMatchObject({ 'grpc-status': '13' });
-    expect(fixture.member.asked).toEqual([]);
+    const result = await call(framed(message), { 'grpc-timeout': 'soon' });
+    expect(result.headers).toMatchObject({ 'grpc-status': '13' });
+    expect(fixture.member.calls).toEqual([]);
   });
 
   it('returns 415 for a non-gRPC content type', async () => {
-    expect((await ask(framed(message), { 'content-type': 'text/plain' })).headers).toMatchObject({ ':status': 415 });
+    expect((await call(framed(message), { 'content-type': 'text/plain' })).headers).toMatchObject({ ':status': 415 });
   });
 
   it('returns UNIMPLEMENTED for an unknown method', async () => {
-    const answered = await ask(framed(message), { ':path': '/etcdserverpb.KV/Nonsense' });
-    expect(answered.headers).toMatchObject({ 'grpc-status': '12' });
+    const result = await call(framed(message), { ':path': '/etcdserverpb.KV/Nonsense' });
+    expect(result.headers).toMatchObject({ 'grpc-status': '12' });
   });
 });

@@ -85,11 +85,11 @@ afterEach(async () => {
 const SERVERS = ['builtin', 'grpc-js'] as const;
 const port = (): number => (server.address() as AddressInfo).port;
 
-function ask(path: string, request: Buffer, deadline?: number): Promise<Buffer> {
+function callUnary(path: string, request: Buffer, deadline?: number): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const options = deadline === undefined ? {} : { deadline };
-    client.makeUnaryRequest(path, pass, pass, request, options, (error, answer) =>
-      error === null && answer !== undefined ? resolve(answer) : reject(error),
+    client.makeUnaryRequest(path, pass, pass, request, options, (error, response) =>
+      error === null && response !== undefined ? resolve(response) : reject(error),
     );
   });
 }
@@ -106,19 +106,19 @@ describe.each(SERVERS)('a unary call on the %s gRPC server', (kind) => {
   beforeEach(() => start(kind));
 
   it.each([0, 1, 5, 16_379, 16_384, 70_000, 900_001])('echoes a message of %i bytes', async (length) => {
-    const answers = await Promise.all([1, 2, 3].map((at) => ask('/a/Same', LARGE.subarray(at, at + length))));
-    for (const [at, answer] of answers.entries())
-      expect(answer.equals(LARGE.subarray(at + 1, at + 1 + length))).toBe(true);
+    const responses = await Promise.all([1, 2, 3].map((at) => callUnary('/a/Same', LARGE.subarray(at, at + length))));
+    for (const [at, response] of responses.entries())
+      expect(response.equals(LARGE.subarray(at + 1, at + 1 + length))).toBe(true);
   });
 
   it('fails with RESOURCE_EXHAUSTED if it is oversized, and the next call succeeds', async () => {
-    const refused = ask('/a/Same', Buffer.alloc(5 * BYTES_MAX));
+    const refused = callUnary('/a/Same', Buffer.alloc(5 * BYTES_MAX));
     await expect(refused).rejects.toMatchObject({ code: status.RESOURCE_EXHAUSTED });
-    expect((await ask('/a/Same', Buffer.from('a'))).toString()).toBe('a');
+    expect((await callUnary('/a/Same', Buffer.from('a'))).toString()).toBe('a');
   });
 
   it('preserves non-ASCII and special characters in its error message', async () => {
-    const refused = ask('/a/Wait', Buffer.from('a'));
+    const refused = callUnary('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
     unary[0]?.fail({ code: status.ABORTED, details: 'ä 100% "€"\n', quorateCode: 'FENCED' });
     await expect(refused).rejects.toMatchObject({ code: status.ABORTED, details: 'ä 100% "€"\n' });
@@ -126,30 +126,30 @@ describe.each(SERVERS)('a unary call on the %s gRPC server', (kind) => {
 
   it('with an 8 MiB response does not block a small response', async () => {
     const huge = Buffer.alloc(8 * 1024 * 1024, 'h');
-    const large = ask('/a/Wait', Buffer.from('a'));
+    const large = callUnary('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
-    const small = ask('/a/Wait', Buffer.from('b'));
+    const small = callUnary('/a/Wait', Buffer.from('b'));
     await expect.poll(() => unary.length).toBe(2);
-    let isThere = false;
-    void large.then(() => (isThere = true));
+    let hasArrived = false;
+    void large.then(() => (hasArrived = true));
     unary[0]?.respond(huge);
     unary[1]?.respond(Buffer.from('small'));
     expect((await small).toString()).toBe('small');
     // With grpc-js, Node.js schedules the streams, and Node.js 24 finishes the earlier response first.
-    if (kind === 'builtin') expect(isThere).toBe(false);
+    if (kind === 'builtin') expect(hasArrived).toBe(false);
     expect((await large).equals(huge)).toBe(true);
   });
 
   it('is closed at its deadline, and a late response is discarded', async () => {
     // On a busy machine, a short deadline can expire before the call reaches the server.
     for (const timeoutMs of [100, 1_000, 10_000]) {
-      const late = ask('/a/Wait', Buffer.from('a'), Date.now() + timeoutMs);
+      const late = callUnary('/a/Wait', Buffer.from('a'), Date.now() + timeoutMs);
       await expect(late).rejects.toMatchObject({ code: status.DEADLINE_EXCEEDED });
       if (unary.length > 0) break;
     }
     await expect.poll(() => unary[0]?.isClosed).toBe(true);
     unary[0]?.respond(LARGE);
-    expect((await ask('/a/Same', Buffer.from('a'))).toString()).toBe('a');
+    expect((await callUnary('/a/Same', Buffer.from('a'))).toString()).toBe('a');
   });
 });
 
@@ -159,34 +159,34 @@ describe.each(SERVERS)('a streaming call on the %s gRPC server', (kind) => {
   it('delivers messages intact and in order in both directions', async () => {
     const call = openEcho();
     const sent = Array.from({ length: 150 }, (_, at) => LARGE.subarray(at, at + at * 100));
-    const heard = messagesOf(call);
+    const received = messagesOf(call);
     for (const message of sent) call.write(message);
     call.end();
-    const messages = await heard;
+    const messages = await received;
     expect(messages).toHaveLength(sent.length);
     expect(messages.every((message, at) => sent[at]?.equals(message))).toBe(true);
   });
 
   it('delivers all responses to a slow client', async () => {
     const call = client.makeServerStreamRequest('/a/Count', pass, pass, Buffer.from('500'));
-    let heard = 0;
+    let received = 0;
     for await (const message of call) {
-      expect(message).toHaveLength(1_000 + heard);
-      heard += 1;
-      if (heard % 100 === 0) await new Promise(setImmediate);
+      expect(message).toHaveLength(1_000 + received);
+      received += 1;
+      if (received % 100 === 0) await new Promise(setImmediate);
     }
-    expect(heard).toBe(500);
+    expect(received).toBe(500);
   });
 
   it('returns one response to a client stream', async () => {
-    const answer = new Promise((resolve, reject) => {
+    const response = new Promise((resolve, reject) => {
       const call = client.makeClientStreamRequest('/a/Echo', pass, pass, (error, value) =>
         error === null ? resolve(value) : reject(error),
       );
       call.write(Buffer.from('only'));
       call.end();
     });
-    expect(await answer).toEqual(Buffer.from('only'));
+    expect(await response).toEqual(Buffer.from('only'));
   });
 
   it('fails with RESOURCE_EXHAUSTED for an oversized message, without affecting other streams', async () => {
@@ -233,11 +233,11 @@ describe.each(SERVERS)('draining the %s gRPC server', (kind) => {
   beforeEach(() => start(kind));
 
   it('completes an in-flight call and then closes the connection', async () => {
-    const answer = ask('/a/Wait', Buffer.from('a'));
+    const response = callUnary('/a/Wait', Buffer.from('a'));
     await expect.poll(() => unary.length).toBe(1);
     connections.drain();
     unary[0]?.respond(LARGE);
-    expect((await answer).equals(LARGE)).toBe(true);
+    expect((await response).equals(LARGE)).toBe(true);
     await expect.poll(() => new Promise((resolve) => server.getConnections((_, open) => resolve(open)))).toBe(0);
   });
 

@@ -14,8 +14,8 @@ import { VirtualClock } from '../../node/virtual-clock.js';
 import { frame, headersFrame, okHeaders } from '../http2/loopback.js';
 
 const BYTES_MAX = 4 * 1024 * 1024;
-const nothing = (): void => undefined;
-const silent: StreamReader = { message: nothing, halfClosed: nothing, drained: nothing, closed: nothing };
+const noop = (): void => undefined;
+const silent: StreamReader = { message: noop, halfClosed: noop, drained: noop, closed: noop };
 
 const open: (Http2Server | Server)[] = [];
 const dialled: OutgoingStream[] = [];
@@ -27,7 +27,7 @@ afterEach(async () => {
 async function portOf(server: Http2Server | Server): Promise<number> {
   open.push(server);
   // A caller that closes with unread data resets the connection, which fails the server's open streams.
-  server.on('stream', (stream: ServerHttp2Stream) => stream.on('error', nothing));
+  server.on('stream', (stream: ServerHttp2Stream) => stream.on('error', noop));
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   return (server.address() as AddressInfo).port;
@@ -35,7 +35,7 @@ async function portOf(server: Http2Server | Server): Promise<number> {
 
 const PATH = '/test/Exchange';
 
-/** Where calls are answered as members answer each other. */
+/** Starts the gRPC server that peers use, and returns its port. */
 function listening(reader: (stream: MessageStream) => StreamReader): Promise<number> {
   const methods = new MethodRegistry();
   methods.streams.set(PATH, reader);
@@ -44,24 +44,24 @@ function listening(reader: (stream: MessageStream) => StreamReader): Promise<num
       methods,
       clock: systemClock,
       receiveBytesMax: BYTES_MAX,
-      budget: { reserve: nothing, release: nothing },
+      budget: { reserve: noop, release: noop },
       windowBytes: 128 * 1024,
     },
-    nothing,
+    noop,
   );
   return portOf(createTcpServer((socket) => connections.accept(socket)));
 }
 
-/** One end calls, `reader` makes the other. */
+/** Connects a client to a server whose handler is `reader`. */
 async function connected(reader: (stream: MessageStream) => StreamReader): Promise<Caller> {
   return new Caller(await listening(reader));
 }
 
 class Caller {
-  readonly heard: Buffer[] = [];
+  readonly messages: Buffer[] = [];
   readonly ends: string[] = [];
   drains = 0;
-  onMessage = nothing;
+  onMessage = noop;
   readonly stream: OutgoingStream;
 
   constructor(port: number, keepaliveMs = 60_000, clock: Clock = systemClock) {
@@ -70,7 +70,7 @@ class Caller {
       { url, path: PATH, receiveBytesMax: BYTES_MAX, clock, keepaliveMs },
       {
         message: (bytes) => {
-          this.heard.push(bytes);
+          this.messages.push(bytes);
           this.onMessage();
         },
         drained: () => void (this.drains += 1),
@@ -86,8 +86,8 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
     const caller = await connected((stream) => ({ ...silent, message: (bytes) => void stream.write(bytes) }));
     const sent = [0, 1, 70_000, 3_000_000, 5].map((bytes, at) => Buffer.alloc(bytes, `${at}`));
     for (const message of sent) caller.stream.write(message);
-    await expect.poll(() => caller.heard.length).toBe(sent.length);
-    expect(caller.heard.every((bytes, at) => bytes.equals(sent[at] ?? Buffer.alloc(0)))).toBe(true);
+    await expect.poll(() => caller.messages.length).toBe(sent.length);
+    expect(caller.messages.every((bytes, at) => bytes.equals(sent[at] ?? Buffer.alloc(0)))).toBe(true);
   });
 
   it('interoperates with the node:http2 server of older releases', async () => {
@@ -99,8 +99,8 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
     const caller = new Caller(await portOf(server));
     const sent = [3, 70_000, 3_000_000, 0].map((bytes, at) => Buffer.alloc(bytes, `${at}`));
     for (const message of sent) caller.stream.write(message);
-    await expect.poll(() => caller.heard.length).toBe(sent.length);
-    expect(Buffer.concat(caller.heard).equals(Buffer.concat(sent))).toBe(true);
+    await expect.poll(() => caller.messages.length).toBe(sent.length);
+    expect(Buffer.concat(caller.messages).equals(Buffer.concat(sent))).toBe(true);
   });
 
   it('sends queued data when SETTINGS enlarges the flow-control window', async () => {
@@ -108,7 +108,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
     server.on('session', (session) => session.setLocalWindowSize(1_000_000));
     let taken = 0;
     server.on('stream', (stream: ServerHttp2Stream) => {
-      stream.on('error', nothing).respond({ ':status': 200 });
+      stream.on('error', noop).respond({ ':status': 200 });
       stream.once('readable', () => {
         stream.session?.settings({ initialWindowSize: 500_000 }, () => {
           stream.on('data', ({ length }: Buffer) => void (taken += length));
@@ -174,10 +174,10 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
     const trailers = once(request, 'trailers');
     request.resume();
     writeFramed(request, Buffer.from('hello'));
-    const [said] = await trailers;
+    const [status] = await trailers;
     await expect.poll(() => closed).toBe(1);
     session.destroy();
-    expect(said).toMatchObject({ 'grpc-status': '9', 'grpc-message': 'enough' });
+    expect(status).toMatchObject({ 'grpc-status': '9', 'grpc-message': 'enough' });
   });
 
   it('accepts a grpc-message with invalid percent-encoding', async () => {
@@ -197,7 +197,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
       closed: () => void (closed += 1),
     }));
     caller.stream.write(Buffer.from('hello'));
-    await expect.poll(() => caller.heard.length).toBe(1);
+    await expect.poll(() => caller.messages.length).toBe(1);
     caller.stream.close();
     await expect.poll(() => closed).toBe(1);
     expect(caller.ends).toEqual([]);
@@ -206,17 +206,17 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
   it.each([
     ['after END_STREAM', frame('headers', 1, okHeaders, flag.endHeaders | flag.endStream), 0],
     ['after a message handler has called close()', headersFrame(1, 0, okHeaders), 1],
-  ])('drops a message that arrives %s', async (_when, headers, heard) => {
+  ])('drops a message that arrives %s', async (_when, headers, messages) => {
     const message = Buffer.of(0, 0, 0, 0, 1, 7);
     const server = createTcpServer((socket) => {
-      socket.on('error', nothing).resume();
+      socket.on('error', noop).resume();
       socket.write(Buffer.concat([headers, frame('data', 1, Buffer.concat([message, message]))]));
     });
     const caller = new Caller(await portOf(server));
     caller.onMessage = () => caller.stream.close();
-    await expect.poll(() => caller.heard.length + caller.ends.length).toBeGreaterThan(0);
+    await expect.poll(() => caller.messages.length + caller.ends.length).toBeGreaterThan(0);
     await new Promise(setImmediate);
-    expect(caller.heard.length).toBe(heard);
+    expect(caller.messages.length).toBe(messages);
   });
 
   it("fails if a message exceeds the server's size limit", async () => {
@@ -234,8 +234,8 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
   });
 
   it('fails on a keepalive timeout and on a refused connection', async () => {
-    const mute = createTcpServer((socket) => socket.on('error', nothing).resume());
-    const caller = new Caller(await portOf(mute), 50);
+    const unresponsive = createTcpServer((socket) => socket.on('error', noop).resume());
+    const caller = new Caller(await portOf(unresponsive), 50);
     await expect.poll(() => caller.ends, { timeout: 5_000 }).toEqual(['keepalive timed out']);
     const gone = new Caller(1);
     await expect.poll(() => gone.ends.join()).toContain('ECONNREFUSED');
@@ -244,7 +244,7 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
   it('fails if the response headers span more than 16 frames', async () => {
     const part = frame('continuation', 1, Buffer.alloc(1_000));
     const endless = createTcpServer((socket) => {
-      socket.on('error', nothing).resume();
+      socket.on('error', noop).resume();
       socket.write(Buffer.concat([frame('headers', 1), ...Array.from({ length: 20 }, () => part)]));
     });
     const caller = new Caller(await portOf(endless));
@@ -258,11 +258,11 @@ describe('OutgoingStream (the gRPC client between peers)', () => {
     onTestFinished(() => setDefaultHighWaterMark(false, defaultBytes));
     const clock = new VirtualClock();
     let taken = 0;
-    const mute = createTcpServer((socket) => {
-      socket.on('error', nothing).on('data', ({ length }) => void (taken += length));
+    const unresponsive = createTcpServer((socket) => {
+      socket.on('error', noop).on('data', ({ length }) => void (taken += length));
     });
-    const port = await portOf(mute);
-    const connected = once(mute, 'connection');
+    const port = await portOf(unresponsive);
+    const connected = once(unresponsive, 'connection');
     const caller = new Caller(port, 1_000, clock);
     await connected;
     for (const times of [1, 2, 3]) {

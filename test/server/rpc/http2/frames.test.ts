@@ -12,12 +12,12 @@ it('FrameSplitter delivers each HTTP/2 frame once and in order, for any chunking
     fc.property(sizes, fc.infiniteStream(chunkBytes), fc.infiniteStream(fc.boolean()), (lengths, cuts, answers) => {
       const wire = Buffer.concat(lengths.map((length, at) => frame('data', at + 1, Buffer.alloc(length, at + 1))));
       const splitter = new FrameSplitter();
-      const heard: Buffer[] = [];
+      const received: Buffer[] = [];
       const add = (chunk: Buffer): void => {
         let isWanted = true;
         splitter.add(chunk, ({ type, stream, payload, flags }: Frame) => {
           expect(isWanted).toBe(true);
-          heard.push(frame(type, stream, payload, flags));
+          received.push(frame(type, stream, payload, flags));
           isWanted = answers.next().value ?? true;
           return isWanted;
         });
@@ -30,8 +30,8 @@ it('FrameSplitter delivers each HTTP/2 frame once and in order, for any chunking
       }
       // Adding empty chunks delivers the frames that were held back.
       for (const _ of lengths) add(NOTHING);
-      expect(heard).toHaveLength(lengths.length);
-      expect(Buffer.concat(heard).equals(wire)).toBe(true);
+      expect(received).toHaveLength(lengths.length);
+      expect(Buffer.concat(received).equals(wire)).toBe(true);
     }),
     { numRuns: 300 },
   );

@@ -41,15 +41,15 @@ describe('HTTP/2 flood protection', () => {
   const settings = [1, 2].map((value) => frame('settings', 0, setting(WINDOW, value)));
   const reopened = (reset: (id: number) => Buffer): Buffer[] =>
     Array.from({ length: 10_000 }, (_, at) => Buffer.concat([headersFrame(2 * at + 1), reset(2 * at + 1)]));
-  it.each<[what: string, said: readonly Buffer[]]>([
+  it.each<[what: string, sent: readonly Buffer[]]>([
     ['streams that the client resets', reopened((id) => frame('reset', id, number32(8)))],
     ['streams with a zero WINDOW_UPDATE', reopened((id) => frame('window', id, number32(0)))],
     ['streams with repeated HEADERS', reopened((id) => headersFrame(id))],
     ['CONTINUATION frames', [frame('headers', 1), ...Array<Buffer>(2_000).fill(frame('continuation', 1))]],
     ['SETTINGS frames that change the window', Array.from({ length: 5_000 }, () => Buffer.concat(settings))],
-  ])('sends GOAWAY with ENHANCE_YOUR_CALM after thousands of %s', async (_, said) => {
+  ])('sends GOAWAY with ENHANCE_YOUR_CALM after thousands of %s', async (_, sent) => {
     const client = RawClient.connect(served.port);
-    client.send(...said);
+    client.send(...sent);
     expect(await client.ended()).toBe('ENHANCE_YOUR_CALM');
     client.socket.destroy();
   });
@@ -61,14 +61,14 @@ describe('HTTP/2 stream limits', () => {
   const tooLarge = cut.map((part, at) =>
     frame(at === 0 ? 'headers' : 'continuation', 1, part, at === 4 ? flag.endHeaders : 0),
   );
-  it.each<[what: string, code: string, said: readonly Buffer[]]>([
+  it.each<[what: string, code: string, sent: readonly Buffer[]]>([
     ['headers that are too large', 'ENHANCE_YOUR_CALM', tooLarge],
     ['too many headers', 'ENHANCE_YOUR_CALM', [headersFrame(1, 0, Buffer.alloc(200, 0x90))]],
-  ])('%s reset only their own stream, with %s', async (_, code, said) => {
+  ])('%s reset only their own stream, with %s', async (_, code, sent) => {
     const client = RawClient.connect(served.port);
     // A window of one byte keeps the two-byte response from completing first.
     client.send(frame('settings', 0, setting(WINDOW, 1)));
-    client.send(...said);
+    client.send(...sent);
     const before = echoes.length;
     expect(await client.ended(1)).toBe(code);
     await client.settled();
@@ -90,12 +90,12 @@ describe('HTTP/2 stream limits', () => {
 });
 
 describe('the HTTP/2 server', () => {
-  it.each<[what: string, said: readonly Buffer[]]>([
+  it.each<[what: string, sent: readonly Buffer[]]>([
     ['a GOAWAY from the client', [frame('goAway', 0, Buffer.alloc(8))]],
     ['2,000 empty DATA frames', [open, ...Array(2_000).fill(frame('data', 1))]],
-  ])('tolerates %s', async (_, said) => {
+  ])('tolerates %s', async (_, sent) => {
     const client = RawClient.connect(served.port);
-    client.send(...said);
+    client.send(...sent);
     await client.settled();
     expect(client.frames.filter(({ type }) => type === frameType.goAway || type === frameType.reset)).toEqual([]);
     client.socket.destroy();
@@ -105,9 +105,9 @@ describe('the HTTP/2 server', () => {
     const client = new RawClient(served.port);
     const data = frame('data', 1, Buffer.from('xhello  '), flag.padded | flag.endStream);
     data[9] = 2;
-    const said = Buffer.concat([PREFACE, frame('settings', 0), open, data]);
+    const sent = Buffer.concat([PREFACE, frame('settings', 0), open, data]);
     client.socket.setNoDelay(true);
-    for (const byte of said) client.send(Buffer.of(byte));
+    for (const byte of sent) client.send(Buffer.of(byte));
     const echoed = await client.waitForFrame(({ type }) => type === frameType.data);
     expect(echoed?.payload.toString()).toBe('hello');
     client.socket.destroy();

@@ -30,7 +30,7 @@ beforeEach(async () => {
 afterEach(() => served.close());
 
 /** Simulates a stall of this process, after which timers fire before pending I/O is read. */
-function standStill(ms: number, timer: number, before = (): void => undefined): Promise<void> {
+function stallProcess(ms: number, timer: number, before = (): void => undefined): Promise<void> {
   return new Promise((resolve) => {
     setTimeout(() => {
       before();
@@ -41,25 +41,25 @@ function standStill(ms: number, timer: number, before = (): void => undefined): 
   });
 }
 
-const isQuestion = ({ type, flags }: Frame): boolean => type === frameType.ping && flags === 0;
+const isPing = ({ type, flags }: Frame): boolean => type === frameType.ping && flags === 0;
 
 it('the HTTP/2 server pings an idle client before it disconnects, even after a long process stall', async () => {
-  await standStill(3_600_000, keepaliveMs.interval);
-  expect(await client.waitForFrame(isQuestion)).toBeDefined();
+  await stallProcess(3_600_000, keepaliveMs.interval);
+  expect(await client.waitForFrame(isPing)).toBeDefined();
 });
 
 it('the HTTP/2 server keeps a connection whose PING ack arrived during a process stall', async () => {
-  await standStill(keepaliveMs.interval, keepaliveMs.interval);
-  await client.waitForFrame(isQuestion);
-  const answer = frame('ping', 0, Buffer.alloc(8), flag.ack);
-  await standStill(3_600_000, keepaliveMs.timeout, () => client.send(answer));
+  await stallProcess(keepaliveMs.interval, keepaliveMs.interval);
+  await client.waitForFrame(isPing);
+  const response = frame('ping', 0, Buffer.alloc(8), flag.ack);
+  await stallProcess(3_600_000, keepaliveMs.timeout, () => client.send(response));
   await client.settled();
   expect(client.socket.destroyed).toBe(false);
 });
 
 it('the HTTP/2 server closes a connection that does not acknowledge a keepalive PING', async () => {
-  await standStill(keepaliveMs.interval, keepaliveMs.interval);
-  await client.waitForFrame(isQuestion);
-  await standStill(keepaliveMs.timeout, keepaliveMs.timeout);
+  await stallProcess(keepaliveMs.interval, keepaliveMs.interval);
+  await client.waitForFrame(isPing);
+  await stallProcess(keepaliveMs.timeout, keepaliveMs.timeout);
   await client.closed;
 });

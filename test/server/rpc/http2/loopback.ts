@@ -130,8 +130,8 @@ export class RawClient {
     this.closed = new Promise((resolve) => this.socket.once('close', resolve));
     this.socket.on('error', () => undefined);
     this.socket.on('data', (chunk: Buffer) => {
-      this.#splitter.add(chunk, (heard) => {
-        this.frames.push(heard);
+      this.#splitter.add(chunk, (received) => {
+        this.frames.push(received);
         return true;
       });
       this.#onFrame();
@@ -168,13 +168,13 @@ export class RawClient {
   async settled(): Promise<void> {
     const before = this.frames.length;
     this.send(frame('ping', 0, PING));
-    await this.waitForFrame((heard) => this.frames.indexOf(heard) >= before && heard.type === frameType.ping);
+    await this.waitForFrame((received) => this.frames.indexOf(received) >= before && received.type === frameType.ping);
   }
 
   /** Resolves with the error code of the GOAWAY, or of the RST_STREAM for `stream`. */
   async ended(stream = 0): Promise<string | undefined> {
     const type = stream === 0 ? frameType.goAway : frameType.reset;
-    const last = await this.waitForFrame((heard) => heard.type === type && heard.stream === stream);
+    const last = await this.waitForFrame((received) => received.type === type && received.stream === stream);
     return last && codeName(last.payload.readUInt32BE(stream === 0 ? 4 : 0));
   }
 }

@@ -58,7 +58,7 @@ describe('headers from a node:http2 client', () => {
   }
 
   async function mirrored(headers: Readonly<Record<string, string>>): Promise<object> {
-    accept = (stream, asked) => new Mirror(stream, asked);
+    accept = (stream, requestHeaders) => new Mirror(stream, requestHeaders);
     const stream = open({ maxSendHeaderBlockLength: 200_000 }).request({ ':path': '/', ...headers });
     return trailersOf(stream);
   }
@@ -80,7 +80,7 @@ describe('headers from a node:http2 client', () => {
   });
 
   it('round-trip over 300 requests that share the HPACK dynamic table', async () => {
-    accept = (stream, asked) => new Mirror(stream, asked);
+    accept = (stream, requestHeaders) => new Mirror(stream, requestHeaders);
     const session = open();
     for (let at = 0; at < 300; at += 1) {
       const headers = { 'x-same': 'same', 'x-new': `${at}`, [`x-${at}`]: 'v'.repeat(at) };
@@ -110,12 +110,12 @@ describe('a large body exchanged with a node:http2 client', () => {
     const stream = session.request({ ':method': 'POST' });
     stream.end(LARGE);
     const sizes = [40_000, 60_000, 1_000, 70_000, 20_000, 100_000];
-    let heard = 0;
+    let received = 0;
     stream.on('data', (chunk: Buffer) => {
-      const before = Math.floor(heard / 50_000);
-      heard += chunk.length;
+      const before = Math.floor(received / 50_000);
+      received += chunk.length;
       const initialWindowSize = sizes[before];
-      if (Math.floor(heard / 50_000) > before && initialWindowSize !== undefined)
+      if (Math.floor(received / 50_000) > before && initialWindowSize !== undefined)
         session.settings({ initialWindowSize });
     });
     expect((await bytesOf(stream)).equals(LARGE)).toBe(true);

@@ -7,14 +7,14 @@ import { ReadThrottle } from '../../../../server/rpc/call/read-throttle.js';
 import { frame, headersFrame, okHeaders, RawClient, serve } from './loopback.js';
 
 /** An unknown frame type, which the server ignores. */
-const MUCH_TYPE = 99;
-const MUCH = frame(MUCH_TYPE, 0, Buffer.alloc(8_000));
+const FILLER_TYPE = 99;
+const FILLER = frame(FILLER_TYPE, 0, Buffer.alloc(8_000));
 const REQUESTS = 160;
 const MANY = 300;
-const nothing = (): undefined => undefined;
-const IDLE_READER = { data: nothing, ended: nothing, drained: nothing, closed: nothing };
+const noop = (): undefined => undefined;
+const IDLE_READER = { data: noop, ended: noop, drained: noop, closed: noop };
 /** Returns a throttle for a cluster that never catches up, with a frozen clock so that the wait never times out. */
-const stuckPace = (backlog = () => 1_000_000): ReadThrottle =>
+const stalledThrottle = (backlog = () => 1_000_000): ReadThrottle =>
   new ReadThrottle({ ...systemClock, now: () => 0 }, backlog, () => 0);
 
 function requests(count: number): readonly Buffer[] {
@@ -23,7 +23,7 @@ function requests(count: number): readonly Buffer[] {
 
 it.each([
   ['yields to the event loop', new ReadThrottle(systemClock, () => 0), true],
-  ['yields and still finishes while Raft is stalled', stuckPace(), true],
+  ['yields and still finishes while Raft is stalled', stalledThrottle(), true],
   ['does not yield on an unthrottled connection', undefined, false],
 ])('reading a burst of CPU-heavy HTTP/2 requests %s', async (_, throttle, isShared) => {
   let isServed = false;
@@ -40,29 +40,29 @@ it.each([
     isServed = stream.id === 2 * REQUESTS - 1;
     return undefined;
   };
-  const door = await serve(accept, { throttle, streamsMax: REQUESTS });
-  const client = RawClient.connect(door.port);
-  client.send(MUCH, ...requests(REQUESTS));
+  const server = await serve(accept, { throttle, streamsMax: REQUESTS });
+  const client = RawClient.connect(server.port);
+  client.send(FILLER, ...requests(REQUESTS));
   await client.waitForFrame(({ stream }) => stream === 2 * REQUESTS - 1);
   // One write may still arrive as two reads.
   if (isShared) expect(turns).toBeGreaterThanOrEqual(4);
   else expect(turns).toBeLessThanOrEqual(1);
-  await door.close();
+  await server.close();
 });
 
 it('a connection with many open calls is paused during a Raft backlog, and resumes when it clears', async () => {
   let backlog = 1_000_000;
-  const throttle = stuckPace(() => backlog);
+  const throttle = stalledThrottle(() => backlog);
   const last = 2 * MANY + 1;
   const accept: ConnectionOptions['accept'] = (stream) => {
     // The calls between the first and the last stay open.
     stream.respond(okHeaders, stream.id === 1 || stream.id === last);
     return IDLE_READER;
   };
-  const door = await serve(accept, { throttle, streamsMax: 2 * MANY });
-  const client = RawClient.connect(door.port);
-  const other = RawClient.connect(door.port);
-  client.send(...requests(MANY), MUCH);
+  const server = await serve(accept, { throttle, streamsMax: 2 * MANY });
+  const client = RawClient.connect(server.port);
+  const other = RawClient.connect(server.port);
+  client.send(...requests(MANY), FILLER);
   await client.waitForFrame(({ stream }) => stream === 1);
   client.send(headersFrame(last, flag.endStream));
   other.send(headersFrame(1, flag.endStream));
@@ -72,7 +72,7 @@ it('a connection with many open calls is paused during a Raft backlog, and resum
   expect(client.frames.some(({ stream }) => stream === last)).toBe(false);
   backlog = 0;
   await client.waitForFrame(({ stream }) => stream === last);
-  await door.close();
+  await server.close();
 });
 
 it('a single large upload is not throttled during a Raft backlog', async () => {
@@ -82,30 +82,30 @@ it('a single large upload is not throttled during a Raft backlog', async () => {
     drained: () => undefined,
     closed: () => undefined,
   });
-  const door = await serve(accept, { throttle: stuckPace() });
-  const client = RawClient.connect(door.port);
+  const server = await serve(accept, { throttle: stalledThrottle() });
+  const client = RawClient.connect(server.port);
   client.send(headersFrame(1), ...Array.from({ length: 15 }, () => frame('data', 1, Buffer.alloc(16_000))));
   await client.settled();
   client.send(frame('data', 1, Buffer.alloc(8_000), flag.endStream));
   expect(await client.waitForFrame(({ stream, type }) => stream === 1 && type === frameType.headers)).toBeDefined();
-  await door.close();
+  await server.close();
 });
 
 it.each([
   ['are long-lived streams', 0],
   ['are not waiting for Raft', flag.endStream],
 ])('a connection is still read during a Raft backlog if its many open calls %s', async (_, flags) => {
-  const door = await serve(() => IDLE_READER, {
+  const server = await serve(() => IDLE_READER, {
     throttle: new ReadThrottle(systemClock, () => 1_000),
     streamsMax: 2 * MANY,
   });
-  const client = RawClient.connect(door.port);
-  client.send(...Array.from({ length: MANY }, (_, place) => headersFrame(2 * place + 1, flags)), MUCH);
+  const client = RawClient.connect(server.port);
+  client.send(...Array.from({ length: MANY }, (_, place) => headersFrame(2 * place + 1, flags)), FILLER);
   for (let round = 0; round < 3; round += 1) {
     await client.settled();
-    client.send(MUCH);
+    client.send(FILLER);
   }
   client.send(frame('ping', 0, Buffer.from('the last')));
   expect(await client.waitForFrame(({ payload }) => payload.toString() === 'the last')).toBeDefined();
-  await door.close();
+  await server.close();
 });

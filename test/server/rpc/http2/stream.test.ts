@@ -5,7 +5,7 @@ import { type DataReader, Http2Stream, type StreamTransport } from '../../../../
 
 const WINDOW = 100_000;
 
-class Notes implements StreamTransport {
+class RecordingTransport implements StreamTransport {
   sendable = WINDOW;
   readonly windowBytes = WINDOW;
   readonly frames: Frame[] = [];
@@ -31,13 +31,13 @@ class Notes implements StreamTransport {
 }
 
 function reader(parts: Partial<DataReader>): DataReader {
-  const nothing = (): void => undefined;
-  return { data: nothing, ended: nothing, drained: nothing, closed: nothing, ...parts };
+  const noop = (): void => undefined;
+  return { data: noop, ended: noop, drained: noop, closed: noop, ...parts };
 }
 
 describe('writing to an Http2Stream', () => {
   it('signals drain once, even if the writer ignored backpressure', () => {
-    const transport = new Notes();
+    const transport = new RecordingTransport();
     const stream = new Http2Stream(1, transport, 10);
     let drains = 0;
     stream.setReader(reader({ drained: () => (drains += 1) }));
@@ -55,7 +55,7 @@ describe('writing to an Http2Stream', () => {
   });
 
   it('never signals drain from inside write(), which could reorder data', () => {
-    const transport = new Notes();
+    const transport = new RecordingTransport();
     const stream = new Http2Stream(1, transport, 2 * WINDOW);
     let drains = 0;
     stream.setReader(reader({ drained: () => (drains += 1) }));
@@ -73,17 +73,17 @@ describe('writing to an Http2Stream', () => {
 
 describe('reading from an Http2Stream', () => {
   it('delivers data in order if the reader pauses and resumes inside its callback', () => {
-    const stream = new Http2Stream(1, new Notes(), WINDOW);
-    const heard: string[] = [];
+    const stream = new Http2Stream(1, new RecordingTransport(), WINDOW);
+    const received: string[] = [];
     stream.setReader(
       reader({
         data(bytes) {
-          heard.push(`${bytes.toString()} begins`);
+          received.push(`${bytes.toString()} begins`);
           stream.pause();
           stream.resume();
-          heard.push(`${bytes.toString()} ends`);
+          received.push(`${bytes.toString()} ends`);
         },
-        ended: () => heard.push('end'),
+        ended: () => received.push('end'),
       }),
     );
     stream.pause();
@@ -91,13 +91,13 @@ describe('reading from an Http2Stream', () => {
     for (const text of ['a', long, 'c']) stream.receive(Buffer.from(text), text.length);
     stream.receiveEnd();
     stream.resume();
-    const begun = heard.filter((text) => text.endsWith('begins'));
-    expect(heard).toEqual([...begun.flatMap((text) => [text, text.replace('begins', 'ends')]), 'end']);
+    const begun = received.filter((text) => text.endsWith('begins'));
+    expect(received).toEqual([...begun.flatMap((text) => [text, text.replace('begins', 'ends')]), 'end']);
     expect(begun.map((text) => text.replace(' begins', '')).join('')).toBe(`a${long}c`);
   });
 
   it('reports the close to a reader that is attached after a reset', () => {
-    const stream = new Http2Stream(1, new Notes(), WINDOW);
+    const stream = new Http2Stream(1, new RecordingTransport(), WINDOW);
     stream.reset(0);
     let closes = 0;
     stream.setReader(reader({ closed: () => (closes += 1) }));
@@ -105,17 +105,17 @@ describe('reading from an Http2Stream', () => {
   });
 
   it('coalesces tiny DATA frames while the reader is paused', () => {
-    const transport = new Notes();
+    const transport = new RecordingTransport();
     const stream = new Http2Stream(1, transport, WINDOW);
-    const heard: Buffer[] = [];
-    stream.setReader(reader({ data: (bytes) => heard.push(bytes) }));
+    const received: Buffer[] = [];
+    stream.setReader(reader({ data: (bytes) => received.push(bytes) }));
     stream.pause();
     for (let at = 0; at < 50_000; at += 1) stream.receive(Buffer.of(at % 256), 1);
     for (let at = 0; at < 50_000; at += 1) stream.receive(Buffer.alloc(0), 0);
     expect(transport.given).toBe(0);
     stream.resume();
-    expect(heard.length).toBeLessThan(100);
-    expect(Buffer.concat(heard).equals(Buffer.from(Array.from({ length: 50_000 }, (_, at) => at % 256)))).toBe(true);
+    expect(received.length).toBeLessThan(100);
+    expect(Buffer.concat(received).equals(Buffer.from(Array.from({ length: 50_000 }, (_, at) => at % 256)))).toBe(true);
     expect(transport.given).toBe(50_000);
   });
 });

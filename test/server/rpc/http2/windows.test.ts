@@ -36,7 +36,7 @@ it('an HTTP/2 stream that writes again keeps its position in the send queue', as
   late?.write(Buffer.alloc(200_000));
   talker?.write(Buffer.of(2));
   for (const stream of [...large, late, talker]) stream?.end();
-  await client.waitForFrame((heard) => heard.stream === 11 && (heard.flags & flag.endStream) !== 0);
+  await client.waitForFrame((received) => received.stream === 11 && (received.flags & flag.endStream) !== 0);
   const order = client.frames.filter(({ type }) => type === frameType.data).map(({ stream }) => stream);
   expect(order.indexOf(1)).toBeGreaterThan(order.indexOf(3));
   expect(order.indexOf(1)).toBeLessThan(order.indexOf(11));
@@ -51,11 +51,11 @@ it('a slow HTTP/2 stream does not block other streams on its connection', async 
   });
   const session = connect(`http://127.0.0.1:${served.port}`, { settings: { initialWindowSize: 10_000 } });
   session.once('connect', () => session.setLocalWindowSize(1_000_000));
-  const ask = (): ClientHttp2Stream => session.request({ ':path': '/' });
-  const slow = ask();
+  const get = (): ClientHttp2Stream => session.request({ ':path': '/' });
+  const slow = get();
   await once(slow, 'response');
   for (let round = 0; round < 3; round += 1) {
-    const fast = ask();
+    const fast = get();
     let bytes = 0;
     fast.on('data', (chunk: Buffer) => (bytes += chunk.length));
     await once(fast, 'end');
@@ -79,7 +79,7 @@ it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, ev
     frame('settings', 0, setting(constants.NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, bytes));
   const client = RawClient.connect(served.port);
   client.send(windowOf(30_000), headersFrame(1, flag.endStream));
-  const steps: readonly (readonly [said: Buffer, heard: number])[] = [
+  const steps: readonly (readonly [sent: Buffer, received: number])[] = [
     [frame('ping', 0, Buffer.alloc(8)), 30_000],
     [windowOf(10), 30_000],
     [frame('window', 1, number32(29_990)), 30_000],
@@ -89,13 +89,13 @@ it('RFC 9113, 6.9.1 and 6.9.2: a stream sends exactly what its window allows, ev
     [frame('window', 0, number32(1)), 30_003],
     [windowOf(100_000), 40_000],
   ];
-  for (const [said, heard] of steps) {
-    client.send(said);
+  for (const [sent, received] of steps) {
+    client.send(sent);
     await client.settled();
     // Queued data is flushed after this event loop iteration, together with the PING ack or after it.
     await client.settled();
     const data = client.frames.filter(({ type }) => type === frameType.data);
-    expect(data.reduce((sum, { payload }) => sum + payload.length, 0)).toBe(heard);
+    expect(data.reduce((sum, { payload }) => sum + payload.length, 0)).toBe(received);
   }
   expect(client.frames.filter(({ type, flags }) => type === frameType.data && flags === flag.endStream)).toHaveLength(
     1,

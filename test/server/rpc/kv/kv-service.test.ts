@@ -33,7 +33,7 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.close());
 beforeEach(() => {
-  fixture.member.asked.length = 0;
+  fixture.member.calls.length = 0;
 });
 
 type Fields<T extends { fromPartial(object: never): unknown }> = Parameters<T['fromPartial']>[0];
@@ -49,7 +49,7 @@ const deleteOp = (fields: Fields<typeof DeleteRangeRequest>): RequestOp => ({
 const txnOp = (fields: Fields<typeof TxnRequest>): RequestOp => ({
   request: { $case: 'requestTxn', value: TxnRequest.fromPartial(fields) },
 });
-const opWithNothing: RequestOp = { request: undefined };
+const emptyOp: RequestOp = { request: undefined };
 const key = bytes('k');
 const puts = (count: number): RequestOp[] => Array.from({ length: count }, (_, n) => putOp({ key: bytes(`k${n}`) }));
 
@@ -60,7 +60,7 @@ function nested(depth: number): TxnRequest {
   return TxnRequest.fromPartial({ success: [op] });
 }
 
-/** The same in bytes, deeper than a recursive encoder can write. */
+/** Encodes nested transactions directly, because the generated encoder would overflow the stack. */
 function deeplyNested(depth: number): Buffer {
   const prefixes: Buffer[] = [];
   let length = 0;
@@ -91,7 +91,7 @@ describe('KV request decoding', () => {
       prevKv: true,
     });
     await fixture.call(KVDefinition, put, request);
-    expect(fixture.member.asked).toMatchObject([
+    expect(fixture.member.calls).toMatchObject([
       {
         method: 'put',
         request: {
@@ -123,7 +123,7 @@ describe('KV request decoding', () => {
       minCreateRevision: -1n,
       maxCreateRevision: 3n,
     });
-    expect(fixture.member.asked).toMatchObject([
+    expect(fixture.member.calls).toMatchObject([
       {
         method: 'range',
         request: {
@@ -152,7 +152,7 @@ describe('KV request decoding', () => {
     [2, 'descend'],
   ] as const)('maps sort order %i to %s', async (sortOrder, expected) => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortOrder }));
-    expect(fixture.member.asked).toMatchObject([{ request: { sortOrder: expected } }]);
+    expect(fixture.member.calls).toMatchObject([{ request: { sortOrder: expected } }]);
   });
 
   it.each([
@@ -163,13 +163,13 @@ describe('KV request decoding', () => {
     [4, 'value'],
   ] as const)('maps sort target %i to %s', async (sortTarget, expected) => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, sortTarget }));
-    expect(fixture.member.asked).toMatchObject([{ request: { sortTarget: expected } }]);
+    expect(fixture.member.calls).toMatchObject([{ request: { sortTarget: expected } }]);
   });
 
   it('converts DeleteRange and Compact', async () => {
     await fixture.call(KVDefinition, deleteRange, { key: bytes('a'), rangeEnd: bytes('b'), prevKv: true });
     await fixture.call(KVDefinition, compact, { revision: 9n, physical: true });
-    expect(fixture.member.asked).toMatchObject([
+    expect(fixture.member.calls).toMatchObject([
       { method: 'deleteRange', request: { kind: 'deleteRange', key: 'a', rangeEnd: 'b', prevKv: true } },
       { method: 'compact', request: { command: { kind: 'compact', revision: 9 }, physical: true } },
     ]);
@@ -223,7 +223,7 @@ describe('KV request decoding', () => {
     'converts a Compare, with a zero operand if the operand does not match the target (%#)',
     async (fields, expected) => {
       await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({ compare: [{ key, ...fields }] }));
-      expect(fixture.member.asked).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
+      expect(fixture.member.calls).toMatchObject([{ request: { compares: [{ key: 'k', ...expected }] } }]);
     },
   );
 
@@ -234,7 +234,7 @@ describe('KV request decoding', () => {
       txn,
       TxnRequest.fromPartial({ success: [putOp({ key }), inner], failure: [rangeOp({ key })] }),
     );
-    expect(fixture.member.asked).toMatchObject([
+    expect(fixture.member.calls).toMatchObject([
       {
         method: 'txn',
         request: {
@@ -254,7 +254,7 @@ describe('KV request decoding', () => {
     const unknownField = Buffer.from([0xfa, 0x07, 0x02, 0x01, 0x02]);
     const request = encodeMessage(PutRequest, PutRequest.fromPartial({ key }));
     await fixture.raw('/etcdserverpb.KV/Put', Buffer.concat([request, unknownField]));
-    expect(fixture.member.asked).toMatchObject([{ method: 'put', request: { key: 'k' } }]);
+    expect(fixture.member.calls).toMatchObject([{ method: 'put', request: { key: 'k' } }]);
   });
 });
 
@@ -365,7 +365,7 @@ const badRequests: readonly Bad[] = [
     { success: [...puts(127), txnOp({ success: [rangeOp({ key }), rangeOp({ key })] })] },
     tooManyOps,
   ),
-  badTxn('with an empty operation', { success: [opWithNothing] }, keyNotFound),
+  badTxn('with an empty operation', { success: [emptyOp] }, keyNotFound),
   badTxn('with a compare without a key', { compare: [{}] }, emptyKey),
   badTxn('with a put without a key', { success: [putOp({})] }, emptyKey),
   badTxn('with a range without a key', { failure: [rangeOp({})] }, emptyKey),
@@ -390,9 +390,9 @@ const badRequests: readonly Bad[] = [
   raw('Txn', 'nested 100,000 deep', deeplyNested(100_000), malformed),
   raw('Txn', 'with an unknown compare result', txnWithCompare(withEnum(compareOfK, 0x08, 4)), invalidCompare),
   raw('Txn', 'with an unknown compare target', txnWithCompare(withEnum(compareOfK, 0x10, 5)), invalidCompare),
-  // Two faults: etcd tells the first that it comes across.
-  badTxn('with an empty key before an empty operation', { success: [putOp({}), opWithNothing] }, emptyKey),
-  badTxn('with an empty operation before an empty key', { success: [opWithNothing, putOp({})] }, keyNotFound),
+  // With two errors in a request, etcd reports the first one that it finds.
+  badTxn('with an empty key before an empty operation', { success: [putOp({}), emptyOp] }, emptyKey),
+  badTxn('with an empty operation before an empty key', { success: [emptyOp, putOp({})] }, keyNotFound),
   badTxn(
     'with too many operations, all without a key',
     { success: Array.from({ length: 129 }, () => putOp({})) },
@@ -403,7 +403,7 @@ const badRequests: readonly Bad[] = [
     { success: [putOp({ key }), putOp({ key }), putOp({})] },
     emptyKey,
   ),
-  badTxn('with an empty key in a compare and in an operation', { compare: [{}], success: [opWithNothing] }, emptyKey),
+  badTxn('with an empty key in a compare and in an operation', { compare: [{}], success: [emptyOp] }, emptyKey),
   badTxn(
     'with a duplicate key, and too large',
     { success: [putOp({ key, value: tooLargeValue }), putOp({ key })] },
@@ -416,7 +416,7 @@ const badRequests: readonly Bad[] = [
 describe('KV request validation', () => {
   it.each(badRequests)('rejects $name without executing it', async ({ path, bytes: message, refused }) => {
     expect(await refusalOf(fixture.raw(path, message))).toMatchObject(refused);
-    expect(fixture.member.asked).toEqual([]);
+    expect(fixture.member.calls).toEqual([]);
   });
 
   it('states the actual size and the limit in the error trailer', async () => {
@@ -434,33 +434,33 @@ describe('KV request validation', () => {
 describe('KV request limits', () => {
   it('allow a value of 1,570,000 bytes', async () => {
     await fixture.call(KVDefinition, put, PutRequest.fromPartial({ key, value: Buffer.alloc(1_570_000) }));
-    expect(fixture.member.asked).toHaveLength(1);
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('allow a request of exactly max-request-bytes', async () => {
     const request = PutRequest.fromPartial({ key, value: Buffer.alloc(maxRequestBytes - 7) });
     expect(encodeMessage(PutRequest, request)).toHaveLength(maxRequestBytes);
     await fixture.call(KVDefinition, put, request);
-    expect(fixture.member.asked).toHaveLength(1);
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('allow a read above max-request-bytes, which limits only writes', async () => {
     await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key, rangeEnd: tooLargeValue }));
     const request = TxnRequest.fromPartial({ success: [rangeOp({ key, rangeEnd: tooLargeValue })] });
     await fixture.call(KVDefinition, txn, request);
-    expect(fixture.member.asked.map(({ method }) => method)).toEqual(['range', 'txn']);
+    expect(fixture.member.calls.map(({ method }) => method)).toEqual(['range', 'txn']);
   });
 
   it('allow 128 compares and 128 operations in each branch of a Txn', async () => {
     const compare = Array.from({ length: 128 }, () => ({ key }));
     const request = TxnRequest.fromPartial({ compare, success: puts(128), failure: puts(128) });
     await fixture.call(KVDefinition, txn, request);
-    expect(fixture.member.asked).toHaveLength(1);
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('allow 16 levels of nested transactions', async () => {
     await fixture.call(KVDefinition, txn, nested(16));
-    expect(fixture.member.asked).toHaveLength(1);
+    expect(fixture.member.calls).toHaveLength(1);
   });
 
   it('allow exactly the configured max-txn-ops', async () => {
@@ -468,7 +468,7 @@ describe('KV request limits', () => {
     await wide.call(KVDefinition, txn, TxnRequest.fromPartial({ success: puts(1000) }));
     const refused = await refusalOf(wide.call(KVDefinition, txn, TxnRequest.fromPartial({ success: puts(1001) })));
     expect(refused).toMatchObject(tooManyOps);
-    expect(wide.member.asked).toHaveLength(1);
+    expect(wide.member.calls).toHaveLength(1);
     await wide.close();
   });
 });
@@ -500,8 +500,8 @@ const wireKv = {
 describe('KV response encoding', () => {
   it('converts a Range response', async () => {
     fixture.member.onRange = { header, kvs: [kv, { ...kv, value: '' }], more: true, count: 5_000_000_000 };
-    const answer = await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
-    expect(answer).toEqual({
+    const response = await fixture.call(KVDefinition, range, RangeRequest.fromPartial({ key }));
+    expect(response).toEqual({
       header: wireHeader,
       kvs: [wireKv, { ...wireKv, value: Buffer.alloc(0) }],
       more: true,
@@ -524,14 +524,14 @@ describe('KV response encoding', () => {
   it('converts DeleteRange and Compact responses', async () => {
     fixture.member.onDeleteRange = { header, deleted: 2, prevKvs: [kv] };
     const request = DeleteRangeRequest.fromPartial({ key });
-    const answer = await fixture.call(KVDefinition, deleteRange, request);
-    expect(answer).toEqual({ header: wireHeader, deleted: 2n, prevKvs: [wireKv] });
+    const response = await fixture.call(KVDefinition, deleteRange, request);
+    expect(response).toEqual({ header: wireHeader, deleted: 2n, prevKvs: [wireKv] });
     expect(await fixture.call(KVDefinition, compact, CompactionRequest.fromPartial({}))).toEqual({
       header: wireHeader,
     });
   });
 
-  const txnAnswer = (kvs: readonly KeyValue[]) => ({
+  const txnReply = (kvs: readonly KeyValue[]) => ({
     header,
     succeeded: false,
     results: [
@@ -542,7 +542,7 @@ describe('KV response encoding', () => {
       { kind: 'txn', succeeded: true, results: [{ kind: 'range', revision: 9, kvs, more: false, count: 0 }] },
     ] as const,
   });
-  const wireTxnAnswer = (kvs: (typeof wireKv)[]): TxnResponse => ({
+  const wireTxnReply = (kvs: (typeof wireKv)[]): TxnResponse => ({
     header: wireHeader,
     succeeded: false,
     responses: [
@@ -566,9 +566,9 @@ describe('KV response encoding', () => {
   });
 
   it('gives Txn operations a header with only the revision, and a nested Txn an empty header', async () => {
-    fixture.member.onTxn = txnAnswer([kv]);
-    const answer = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
-    expect(answer).toEqual(wireTxnAnswer([wireKv]));
+    fixture.member.onTxn = txnReply([kv]);
+    const response = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
+    expect(response).toEqual(wireTxnReply([wireKv]));
   });
 
   it('encodes large responses incrementally, with the same result', async () => {
@@ -592,10 +592,10 @@ describe('KV response encoding', () => {
       true,
     );
 
-    fixture.member.onTxn = txnAnswer(kvs);
-    const answer = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
-    const expected = encodeMessage(TxnResponse, wireTxnAnswer(wireKvs));
-    expect(encodeMessage(TxnResponse, answer).equals(expected)).toBe(true);
+    fixture.member.onTxn = txnReply(kvs);
+    const response = await fixture.call(KVDefinition, txn, TxnRequest.fromPartial({}));
+    const expected = encodeMessage(TxnResponse, wireTxnReply(wireKvs));
+    expect(encodeMessage(TxnResponse, response).equals(expected)).toBe(true);
   });
 
   it('stops encoding a large response when the client disconnects', async () => {
@@ -618,7 +618,7 @@ describe('KV response encoding', () => {
 
   it('reports OUTCOME_UNKNOWN if the response of an applied write is oversized', async () => {
     const kvs = Array.from({ length: 128 }, () => ({ ...kv, value: 'x'.repeat(1024 * 1024) }));
-    fixture.member.onTxn = txnAnswer(kvs);
+    fixture.member.onTxn = txnReply(kvs);
     fixture.member.onDeleteRange = { header, deleted: 128, prevKvs: kvs };
     const writing = { success: [{ request: { $case: 'requestPut' as const, value: { key } } }] };
     const lost = [
@@ -631,7 +631,7 @@ describe('KV response encoding', () => {
     }
     const read = await refusalOf(fixture.call(KVDefinition, txn, TxnRequest.fromPartial({})));
     expect(read).toMatchObject({ code: 8, quorateCode: 'RESPONSE_TOO_LARGE' });
-    fixture.member.onTxn = txnAnswer([kv]);
+    fixture.member.onTxn = txnReply([kv]);
     fixture.member.onDeleteRange = { header, deleted: 0, prevKvs: [] };
   });
 });

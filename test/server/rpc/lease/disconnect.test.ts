@@ -52,7 +52,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
       fixture.leases.changeLeader?.();
       await expect.poll(() => ids[1]).toBe(REBIND_ID);
       stream.cancel();
-      await expect.poll(() => fixture.leases.asked[1]).toEqual(['close', { isDisconnect: false }]);
+      await expect.poll(() => fixture.leases.calls[1]).toEqual(['close', { isDisconnect: false }]);
     });
 
     it.each(CASES)('counts %s as a disconnect: %s', async (_, isDisconnect, end) => {
@@ -74,10 +74,10 @@ describe.each(['builtin', 'grpc-js'] as const)(
       // The pending renewal keeps the stream open after a half-close.
       fixture.leases.onKeepAlive = () => new Promise(ignore);
       stream.write(RENEWAL);
-      await expect.poll(() => fixture.leases.asked.length).toBe(1);
+      await expect.poll(() => fixture.leases.calls.length).toBe(1);
       await end({ fixture, client, member });
-      await expect.poll(() => fixture.leases.asked.length).toBe(2);
-      expect(fixture.leases.asked[1]).toEqual(['close', { isDisconnect }]);
+      await expect.poll(() => fixture.leases.calls.length).toBe(2);
+      expect(fixture.leases.calls[1]).toEqual(['close', { isDisconnect }]);
     });
   },
 );

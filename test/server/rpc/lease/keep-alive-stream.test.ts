@@ -27,7 +27,7 @@ class FakeCall implements MessageStream {
   resume(): void {}
   end(): void {}
 
-  ask(id: bigint): void {
+  renew(id: bigint): void {
     this.reader.message(encodeMessage(LeaseKeepAliveRequest, { ID: id }));
   }
 }
@@ -50,7 +50,7 @@ const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resol
 it('LeaseKeepAlive batches its responses into one write, in request order', async () => {
   const [first, second] = [createDeferred<bigint>(), createDeferred<bigint>()];
   const call = start((id) => (id <= 3n ? first : second).promise);
-  for (let id = 1n; id <= 5n; id += 1n) call.ask(id);
+  for (let id = 1n; id <= 5n; id += 1n) call.renew(id);
   second.resolve(60n);
   await settled();
   expect(call.writes).toEqual([]);
@@ -66,7 +66,7 @@ it('LeaseKeepAlive sends the responses that precede a failed renewal', async () 
     if (id === 3n) throw new QuorateError('NO_LEADER');
     return 60n;
   });
-  for (let id = 1n; id <= 4n; id += 1n) call.ask(id);
+  for (let id = 1n; id <= 4n; id += 1n) call.renew(id);
   held.resolve();
   await settled();
   expect(call.writes).toEqual([[1n, 2n]]);
@@ -75,9 +75,9 @@ it('LeaseKeepAlive sends the responses that precede a failed renewal', async () 
 it('LeaseKeepAlive stops writing under backpressure, and resumes on drain', async () => {
   const call = start(async () => 60n);
   call.isBlocking = true;
-  call.ask(1n);
+  call.renew(1n);
   await settled();
-  for (const id of [2n, 3n]) call.ask(id);
+  for (const id of [2n, 3n]) call.renew(id);
   await settled();
   expect(call.writes).toEqual([[1n]]);
   call.reader.drained();

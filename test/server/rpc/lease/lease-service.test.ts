@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => fixture.close());
 beforeEach(() => {
-  fixture.leases.asked.length = 0;
+  fixture.leases.calls.length = 0;
   fixture.leases.failure = undefined;
   fixture.leases.onKeepAlive = new FakeLeases().onKeepAlive;
   if (!fixture.member.isReady) fixture.member.setReady(true);
@@ -42,13 +42,13 @@ describe('unary Lease RPCs', () => {
       { ID: INT64_MAX, TTL: INT64_MAX },
       { ID: INT64_MAX, TTL: INT64_MAX },
     ],
-  ])('LeaseGrant converts the ID and TTL of %o without loss', async (request, answer) => {
+  ])('LeaseGrant converts the ID and TTL of %o without loss', async (request, response) => {
     expect(await fixture.call(LeaseDefinition, leaseGrant, request)).toEqual({
       header: wireHeader,
-      ...answer,
+      ...response,
       error: '',
     });
-    expect(fixture.leases.asked).toEqual([['grant', { id: request.ID, ttl: request.TTL }]]);
+    expect(fixture.leases.calls).toEqual([['grant', { id: request.ID, ttl: request.TTL }]]);
   });
 
   it('LeaseRevoke, LeaseTimeToLive and LeaseLeases convert their requests and responses', async () => {
@@ -65,7 +65,7 @@ describe('unary Lease RPCs', () => {
       header: wireHeader,
       leases: [{ ID: 3n }, { ID: INT64_MIN }],
     });
-    expect(fixture.leases.asked).toEqual([
+    expect(fixture.leases.calls).toEqual([
       ['revoke', -3n],
       ['timeToLive', { id: 4n, keys: true }],
       ['leases', undefined],
@@ -91,9 +91,9 @@ describe('unary Lease RPCs', () => {
 });
 
 /** The client's side of one stream. */
-class Renewals {
+class KeepAliveClient {
   readonly call: ClientDuplexStream<Buffer, Buffer>;
-  readonly answers: [id: bigint, ttl: bigint][] = [];
+  readonly responses: [id: bigint, ttl: bigint][] = [];
   /** The status with which it ended. */
   readonly ended: Promise<Pick<ServiceError, 'code' | 'details'>>;
 
@@ -105,7 +105,7 @@ class Renewals {
     this.call.on('data', (bytes: Buffer) => {
       const { header: got, ID, TTL } = decodeMessage(LeaseKeepAliveResponse, bytes);
       expect(got).toEqual(wireHeader);
-      this.answers.push([ID, TTL]);
+      this.responses.push([ID, TTL]);
     });
     this.call.on('error', () => undefined);
     this.ended = new Promise((resolve) => {
@@ -113,7 +113,7 @@ class Renewals {
     });
   }
 
-  ask(id: bigint): void {
+  renew(id: bigint): void {
     this.call.write(encodeMessage(LeaseKeepAliveRequest, { ID: id }));
   }
 }
@@ -122,14 +122,14 @@ describe('a LeaseKeepAlive stream', () => {
   it('responds in request order, and ends with OK after a half-close', async () => {
     const held = createDeferred<bigint>();
     fixture.leases.onKeepAlive = (id) => (id === 1n ? held.promise : Promise.resolve(id * 10n));
-    const renewals = new Renewals();
-    for (const id of [1n, -2n, 0n, INT64_MAX / 10n]) renewals.ask(id);
+    const renewals = new KeepAliveClient();
+    for (const id of [1n, -2n, 0n, INT64_MAX / 10n]) renewals.renew(id);
     renewals.call.end();
-    await expect.poll(() => fixture.leases.asked.length).toBe(4);
-    expect(renewals.answers).toEqual([]);
+    await expect.poll(() => fixture.leases.calls.length).toBe(4);
+    expect(renewals.responses).toEqual([]);
     held.resolve(5n);
     expect(await renewals.ended).toMatchObject({ code: 0 });
-    expect(renewals.answers).toEqual([
+    expect(renewals.responses).toEqual([
       [1n, 5n],
       [-2n, -20n],
       [0n, 0n],
@@ -142,14 +142,14 @@ describe('a LeaseKeepAlive stream', () => {
       if (id === 2n) throw new QuorateError('NO_LEADER');
       return 9n;
     };
-    const renewals = new Renewals();
-    for (const id of [1n, 2n, 3n]) renewals.ask(id);
+    const renewals = new KeepAliveClient();
+    for (const id of [1n, 2n, 3n]) renewals.renew(id);
     expect(await renewals.ended).toEqual({ code: 14, details: 'etcdserver: no leader' });
-    expect(renewals.answers).toEqual([[1n, 9n]]);
+    expect(renewals.responses).toEqual([[1n, 9n]]);
   });
 
   it('ends with INTERNAL on a malformed message', async () => {
-    const renewals = new Renewals();
+    const renewals = new KeepAliveClient();
     renewals.call.write(Buffer.from([0xff]));
     expect(await renewals.ended).toMatchObject({ code: 13 });
   });
@@ -157,31 +157,31 @@ describe('a LeaseKeepAlive stream', () => {
   it(`stops reading at ${renewalsPerStreamMax} pending renewals`, async () => {
     const held = createDeferred<bigint>();
     fixture.leases.onKeepAlive = () => held.promise;
-    const renewals = new Renewals();
+    const renewals = new KeepAliveClient();
     const count = renewalsPerStreamMax * 5;
-    for (let id = 0; id < count; id += 1) renewals.ask(BigInt(id));
+    for (let id = 0; id < count; id += 1) renewals.renew(BigInt(id));
     renewals.call.end();
-    // Another call is through: whatever could be read of the stream was.
-    await expect.poll(() => fixture.leases.asked.length).toBeGreaterThanOrEqual(renewalsPerStreamMax);
+    // Round trips on the same connection give the server time to read as much of the stream as it will.
+    await expect.poll(() => fixture.leases.calls.length).toBeGreaterThanOrEqual(renewalsPerStreamMax);
     for (let round = 0; round < 5; round += 1) await fixture.call(LeaseDefinition, leaseRevoke, { ID: 1n });
-    const asked = fixture.leases.asked.filter(([method]) => method === 'keepAlive').length;
+    const calls = fixture.leases.calls.filter(([method]) => method === 'keepAlive').length;
     // One message may be on its way out of the parser when reading stops.
-    expect(asked).toBeLessThanOrEqual(renewalsPerStreamMax + 1);
+    expect(calls).toBeLessThanOrEqual(renewalsPerStreamMax + 1);
     held.resolve(1n);
     expect(await renewals.ended).toMatchObject({ code: 0 });
-    expect(renewals.answers.map(([id]) => id)).toEqual(Array.from({ length: count }, (_, id) => BigInt(id)));
+    expect(renewals.responses.map(([id]) => id)).toEqual(Array.from({ length: count }, (_, id) => BigInt(id)));
   });
 
   it('with hasleader=true is rejected without a leader, and ends some time after the leader is lost', async () => {
     const noLeader = { code: 14, details: 'etcdserver: no leader' };
-    const renewals = new Renewals({ hasleader: 'true' });
-    const other = new Renewals();
-    renewals.ask(1n);
-    other.ask(2n);
-    await expect.poll(() => renewals.answers.length + other.answers.length).toBe(2);
+    const renewals = new KeepAliveClient({ hasleader: 'true' });
+    const other = new KeepAliveClient();
+    renewals.renew(1n);
+    other.renew(2n);
+    await expect.poll(() => renewals.responses.length + other.responses.length).toBe(2);
     const from = performance.now();
     fixture.member.setReady(false);
-    expect(await new Renewals({ hasleader: 'true' }).ended).toEqual(noLeader);
+    expect(await new KeepAliveClient({ hasleader: 'true' }).ended).toEqual(noLeader);
     expect(await renewals.ended).toEqual(noLeader);
     expect(performance.now() - from).toBeGreaterThan(290);
     other.call.end();
@@ -189,23 +189,23 @@ describe('a LeaseKeepAlive stream', () => {
   });
 
   it('with hasleader=true survives a brief leader loss', async () => {
-    const renewals = new Renewals({ hasleader: 'true' });
-    renewals.ask(1n);
-    await expect.poll(() => renewals.answers.length).toBe(1);
+    const renewals = new KeepAliveClient({ hasleader: 'true' });
+    renewals.renew(1n);
+    await expect.poll(() => renewals.responses.length).toBe(1);
     fixture.member.setReady(false);
     fixture.member.setReady(true);
-    renewals.ask(2n);
+    renewals.renew(2n);
     renewals.call.end();
     expect(await renewals.ended).toMatchObject({ code: 0 });
-    expect(renewals.answers).toHaveLength(2);
+    expect(renewals.responses).toHaveLength(2);
   });
 
   it('can be canceled while a renewal is pending', async () => {
     const held = createDeferred<bigint>();
     fixture.leases.onKeepAlive = () => held.promise;
-    const renewals = new Renewals();
-    renewals.ask(1n);
-    await expect.poll(() => fixture.leases.asked.length).toBe(1);
+    const renewals = new KeepAliveClient();
+    renewals.renew(1n);
+    await expect.poll(() => fixture.leases.calls.length).toBe(1);
     renewals.call.cancel();
     expect(await renewals.ended).toMatchObject({ code: 1 });
     held.resolve(1n);

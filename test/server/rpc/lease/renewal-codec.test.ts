@@ -52,9 +52,9 @@ it('the fast keepalive encoder matches the generated encoder as the response hea
     revision: fc.constantFrom(1, 2, Number.MAX_SAFE_INTEGER),
     raftTerm: fc.constantFrom(1, 2),
   });
-  const answer = fc.record({ header, id: int64, ttl: int64 });
+  const response = fc.record({ header, id: int64, ttl: int64 });
   fc.assert(
-    fc.property(fc.array(answer), (answers) => {
+    fc.property(fc.array(response), (answers) => {
       const encoder = new RenewalEncoder();
       const encoded = answers.map((each) => encoder.encode(each));
       for (const [at, { header: shown, id, ttl }] of answers.entries()) {

@@ -22,7 +22,7 @@ const NAME = 'two.quorate.test';
 const OTHER_IP = '127.0.0.2';
 /** The fake resolver's record for NAME. Undefined means NXDOMAIN. */
 let record: string | undefined;
-const ends: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 
 async function resolve(host: string): Promise<dns.LookupAddress[]> {
   const address = host === NAME ? record : host;
@@ -42,7 +42,7 @@ beforeEach(() => {
   vi.spyOn(dns.promises, 'resolveTxt').mockResolvedValue([]);
 });
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
   vi.restoreAllMocks();
 });
 
@@ -62,13 +62,13 @@ async function proxy(port: number): Promise<{ freeze(): void }> {
     target.on('data', (data) => isFrozen || socket.write(data));
   });
   await once(server.listen(port, OTHER_IP), 'listening');
-  ends.push(() => [server.close(), ...sockets.map((socket) => socket.destroy())]);
+  cleanups.push(() => [server.close(), ...sockets.map((socket) => socket.destroy())]);
   return { freeze: () => void (isFrozen = true) };
 }
 
 async function dataDir(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'quorate-peer-addresses-'));
-  ends.push(() => rm(folder, { recursive: true, maxRetries: 3 }));
+  cleanups.push(() => rm(folder, { recursive: true, maxRetries: 3 }));
   return folder;
 }
 
@@ -102,7 +102,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
         ...{ grpcServer, clock, identity: { memberId, clusterId: 7n }, listen: [endpointUrl('127.0.0.1', 0)] },
         ...{ peers: new Map(), logger: { debug: log, info: log, warn, error: warn }, ...parts },
       });
-      ends.push(() => transport.stop());
+      cleanups.push(() => transport.stop());
       await transport.listen();
       await transport.start({
         receive: () => undefined,
@@ -271,7 +271,7 @@ describe.each(['builtin', 'grpc-js'] as const)(
           'peer-trusted-ca-file': authority.certFile,
         };
         const certificates = new Certificates({ settings: createConfig(files).peerTls, clock, logger: silentLogger });
-        ends.push(() => certificates.close());
+        cleanups.push(() => certificates.close());
         return { certificates, listen: [endpointUrl('127.0.0.1', port, 'https')] };
       };
       const port = await freePort();

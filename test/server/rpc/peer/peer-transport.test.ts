@@ -16,7 +16,7 @@ import { grpcServer } from '../server-under-test.js';
 
 interface Peer {
   readonly transport: GrpcPeerTransport;
-  readonly heard: string[];
+  readonly received: string[];
   readonly logged: string[];
   readonly url: string;
   readonly stats: PeerStatsTable;
@@ -46,7 +46,7 @@ async function listen(
   const transport = new GrpcPeerTransport({ grpcServer, ...parts, clock, logger: loggerTo(logged), stats });
   running.push(transport);
   await transport.listen();
-  return { transport, heard: [], logged, url: transport.listening[0]?.url ?? '', stats };
+  return { transport, received: [], logged, url: transport.listening[0]?.url ?? '', stats };
 }
 
 function describeMessage(message: PeerMessage): string {
@@ -61,11 +61,11 @@ async function pair(clusters: readonly [bigint, bigint]): Promise<readonly [Peer
   const two = await listen(2n, clusters[1], peersOfTwo);
   peersOfOne.set(2n, [two.url]);
   peersOfTwo.set(1n, [one.url]);
-  for (const { transport, heard } of [one, two]) {
+  for (const { transport, received } of [one, two]) {
     await transport.start({
-      receive: (from, message) => void heard.push(`${from}: ${describeMessage(message)}`),
+      receive: (from, message) => void received.push(`${from}: ${describeMessage(message)}`),
       async receiveSnapshot({ from, chunks }) {
-        for await (const chunk of chunks) heard.push(`${from}: chunk ${chunk.toString()}`);
+        for await (const chunk of chunks) received.push(`${from}: chunk ${chunk.toString()}`);
         return 9;
       },
       exited: () => undefined,
@@ -84,7 +84,7 @@ const heartbeat = (from: bigint, to: bigint, term: number): Message => ({
   readToken: 0,
 });
 
-const deaf = {
+const ignoringReceiver = {
   receive: () => undefined,
   receiveSnapshot: async () => 0,
   exited: () => undefined,
@@ -100,40 +100,40 @@ describe('GrpcPeerTransport', () => {
       one.transport.send(2n, { kind: 'raft', message: heartbeat(9n, 2n, term) });
     }
     two.transport.send(1n, { kind: 'raft', message: heartbeat(2n, 1n, 4) });
-    await expect.poll(() => two.heard).toEqual(['1: heartbeat 1', '1: heartbeat 2', '1: heartbeat 3']);
-    await expect.poll(() => one.heard).toEqual(['2: heartbeat 4']);
+    await expect.poll(() => two.received).toEqual(['1: heartbeat 1', '1: heartbeat 2', '1: heartbeat 3']);
+    await expect.poll(() => one.received).toEqual(['2: heartbeat 4']);
   });
 
   it('delivers a backlog of large and small appends intact and in order', async () => {
     const [one] = await pair([7n, 7n]);
     const reader = await listen(3n, 7n, new Map());
-    const heard: string[] = [];
+    const received: string[] = [];
     let isOpen = false;
     const receive = (_from: bigint, message: PeerMessage): void => {
       if (message.kind !== 'raft' || message.message.type !== 'appendRequest') return;
       isOpen = true;
       for (const { index, data } of message.message.entries) {
         const isWhole = Buffer.alloc(data.length, index).equals(data);
-        heard.push(`${index}: ${data.length} ${isWhole ? 'whole' : 'damaged'}`);
+        received.push(`${index}: ${data.length} ${isWhole ? 'whole' : 'damaged'}`);
       }
     };
-    await reader.transport.start({ ...deaf, receive });
+    await reader.transport.start({ ...ignoringReceiver, receive });
     one.transport.update(new Map([[3n, [reader.url]]]), new Set());
     const append = (entries: readonly Entry[]): void => {
       const request = { type: 'appendRequest', from: 1n, to: 3n, term: 1, prevIndex: 0, prevTerm: 0 } as const;
       one.transport.send(3n, { kind: 'raft', message: { ...request, commit: 0, entries } });
     };
-    const isHeard = (): boolean => {
+    const isConnected = (): boolean => {
       append([]);
       return isOpen;
     };
-    await expect.poll(isHeard).toBe(true);
+    await expect.poll(isConnected).toBe(true);
     const sizes = Array.from({ length: 100 }, (_, at) => [150_000, 100, 1_000_000, 30_000][at % 4] ?? 0);
     for (const [index, bytes] of sizes.entries()) {
       append([{ term: 1, index, kind: 'normal', data: Buffer.alloc(bytes, index) }]);
     }
-    await expect.poll(() => heard.length).toBe(sizes.length);
-    expect(heard).toEqual(sizes.map((bytes, index) => `${index}: ${bytes} whole`));
+    await expect.poll(() => received.length).toBe(sizes.length);
+    expect(received).toEqual(sizes.map((bytes, index) => `${index}: ${bytes} whole`));
   });
 
   it('does not queue peer messages behind pending client work', async () => {
@@ -142,7 +142,7 @@ describe('GrpcPeerTransport', () => {
     const turns: number[] = [];
     let turn = 0;
     await busy.transport.start({
-      ...deaf,
+      ...ignoringReceiver,
       receive() {
         turns.push(turn);
         if (turns.length > 1) return;
@@ -173,7 +173,7 @@ describe('GrpcPeerTransport', () => {
       exited: () => undefined,
       unreachable: () => undefined,
     };
-    // Of its own accord this one never tries again.
+    // This clock delays the periodic reconnect by a minute.
     const onlyOnce: typeof systemClock = {
       ...systemClock,
       setTimer: (call, ms) => systemClock.setTimer(call, ms === 150 ? 60_000 : ms),
@@ -206,38 +206,38 @@ describe('GrpcPeerTransport', () => {
   it('accepts messages from an unknown peer that advertises no URL', async () => {
     const [one] = await pair([7n, 7n]);
     const stranger = await listen(9n, 7n, new Map([[1n, [one.url]]]));
-    await stranger.transport.start(deaf);
+    await stranger.transport.start(ignoringReceiver);
     await expect.poll(() => stranger.transport.levelOf(1n)).toBe(FEATURE_LEVEL);
     stranger.transport.send(1n, { kind: 'raft', message: heartbeat(9n, 1n, 1) });
-    await expect.poll(() => one.heard).toEqual(['9: heartbeat 1']);
+    await expect.poll(() => one.received).toEqual(['9: heartbeat 1']);
     expect(one.logged.join()).not.toContain('peer refused');
   });
 
   it('stops dialing an unknown peer that reconnects without a URL, but accepts its messages', async () => {
     const [one] = await pair([7n, 7n]);
     const peers = new Map([[1n, [one.url]]]);
-    const nobodyThere = `http://127.0.0.1:${await freePort()}`;
-    const before = await listen(9n, 7n, peers, { peerUrls: [nobodyThere] });
-    await before.transport.start(deaf);
+    const unusedUrl = `http://127.0.0.1:${await freePort()}`;
+    const before = await listen(9n, 7n, peers, { peerUrls: [unusedUrl] });
+    await before.transport.start(ignoringReceiver);
     const tries = (): number => one.logged.filter((line) => line.startsWith('peer not reached 9')).length;
     await expect.poll(tries).toBeGreaterThan(0);
     const after = await listen(9n, 7n, peers);
-    await after.transport.start(deaf);
+    await after.transport.start(ignoringReceiver);
     await expect.poll(() => after.transport.levelOf(1n)).toBe(FEATURE_LEVEL);
     const last = tries();
-    // Longer than it takes to try again.
+    // Wait longer than the reconnect interval.
     await delay(500);
     expect(tries()).toBeLessThanOrEqual(last + 2);
     after.transport.send(1n, { kind: 'raft', message: heartbeat(9n, 1n, 1) });
-    await expect.poll(() => one.heard).toEqual(['9: heartbeat 1']);
+    await expect.poll(() => one.received).toEqual(['9: heartbeat 1']);
   });
 
   it('stops dialing a non-member after it disconnects', async () => {
     const [one] = await pair([7n, 7n]);
-    const nobodyThere = `http://127.0.0.1:${await freePort()}`;
-    const stranger = await listen(9n, 7n, new Map([[1n, [one.url]]]), { peerUrls: [nobodyThere] });
-    await stranger.transport.start(deaf);
-    // It may have been added a moment ago.
+    const unusedUrl = `http://127.0.0.1:${await freePort()}`;
+    const stranger = await listen(9n, 7n, new Map([[1n, [one.url]]]), { peerUrls: [unusedUrl] });
+    await stranger.transport.start(ignoringReceiver);
+    // An unknown peer is dialed, because it could be a newly added member.
     await expect.poll(() => one.logged.join()).toContain('peer not reached 9');
     await stranger.transport.stop();
     const tries = (): number => one.logged.filter((line) => line.startsWith('peer not reached 9')).length;
@@ -255,7 +255,7 @@ describe('GrpcPeerTransport', () => {
     const [one, two] = await pair([7n, 7n]);
     const chunks = ['a', 'b'].map((text) => Buffer.from(text));
     const index = await one.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => chunks.shift() });
-    expect([index, two.heard]).toEqual([9, ['1: chunk a', '1: chunk b']]);
+    expect([index, two.received]).toEqual([9, ['1: chunk a', '1: chunk b']]);
   });
 
   it('sends a large snapshot with backpressure, without leaking event listeners', async () => {
@@ -266,7 +266,7 @@ describe('GrpcPeerTransport', () => {
     const slow = await listen(3n, 7n, new Map());
     let taken = 0;
     await slow.transport.start({
-      ...deaf,
+      ...ignoringReceiver,
       async receiveSnapshot({ chunks }) {
         for await (const { length } of chunks) {
           taken += length;
@@ -326,6 +326,6 @@ describe('GrpcPeerTransport', () => {
     await expect.poll(() => two.logged.join()).toContain("cluster id mismatch: 7, this member's is 8");
     await expect.poll(() => one.logged.join()).toContain("cluster id mismatch: 7, this member's is 8");
     one.transport.send(2n, { kind: 'raft', message: heartbeat(1n, 2n, 1) });
-    expect([one.heard, two.heard]).toEqual([[], []]);
+    expect([one.received, two.received]).toEqual([[], []]);
   });
 });

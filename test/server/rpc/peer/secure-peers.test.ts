@@ -14,7 +14,7 @@ let authority: Authority;
 let other: Authority;
 let good: Issued;
 let revoked: Issued;
-const ends: (() => unknown)[] = [];
+const cleanups: (() => unknown)[] = [];
 
 beforeAll(() => {
   [authority, other] = [new Authority('ours'), new Authority('theirs')];
@@ -22,25 +22,28 @@ beforeAll(() => {
   authority.revoke(revoked);
 });
 afterEach(async () => {
-  for (const end of ends.splice(0).reverse()) await end();
+  for (const end of cleanups.splice(0).reverse()) await end();
 });
 
 type Options = Partial<Record<OptionName, unknown>>;
 
-const showing = ({ certFile, keyFile }: Issued): Options => ({ 'peer-cert-file': certFile, 'peer-key-file': keyFile });
-const issued = (options: IssueOptions): Options => showing(authority.issue('bad', options));
+const withCertificate = ({ certFile, keyFile }: Issued): Options => ({
+  'peer-cert-file': certFile,
+  'peer-key-file': keyFile,
+});
+const issued = (options: IssueOptions): Options => withCertificate(authority.issue('bad', options));
 const TRUSTED = (): Options => ({ 'peer-trusted-ca-file': authority.certFile });
 
 interface Side {
   readonly transport: GrpcPeerTransport;
-  readonly said: string[];
+  readonly logged: string[];
 }
 
 async function member(memberId: bigint, options: Options, scheme: Scheme, callee?: string): Promise<Side> {
-  const said: string[] = [];
-  const say = (text: string, facts?: object): void =>
-    void said.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
-  const logger: Logger = { debug: () => undefined, info: say, warn: say, error: say };
+  const logged: string[] = [];
+  const log = (text: string, facts?: object): void =>
+    void logged.push(`${text}: ${Object.values(facts ?? {}).join(' ')}`);
+  const logger: Logger = { debug: () => undefined, info: log, warn: log, error: log };
   const { peerTls } = createConfig(options);
   const certificates = new Certificates({ settings: peerTls, clock: systemClock, logger });
   const transport = new GrpcPeerTransport({
@@ -52,19 +55,19 @@ async function member(memberId: bigint, options: Options, scheme: Scheme, callee
     clock: systemClock,
     logger,
   });
-  ends.push(
+  cleanups.push(
     () => certificates.close(),
     () => transport.stop(),
   );
   await transport.listen();
-  const deaf = {
+  const ignoringReceiver = {
     receive: () => undefined,
     receiveSnapshot: async () => 9,
     exited: () => undefined,
     unreachable: () => undefined,
   };
-  await transport.start(deaf);
-  return { transport, said };
+  await transport.start(ignoringReceiver);
+  return { transport, logged };
 }
 
 /** A member that only sees the other one disconnect logs nothing, because healthy members drop connections too. */
@@ -80,7 +83,7 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
   ],
   [
     'the client certificate is from another CA',
-    () => showing(other.issue('x')),
+    () => withCertificate(other.issue('x')),
     () => ({}),
     'the client certificate is signed by an untrusted CA',
     'the client certificate is signed by an untrusted CA',
@@ -94,7 +97,7 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
   ],
   [
     'the client certificate was revoked',
-    () => showing(revoked),
+    () => withCertificate(revoked),
     () => ({ 'peer-crl-file': authority.crlFile }),
     'the client certificate was revoked',
     'the client certificate was revoked',
@@ -108,73 +111,73 @@ it.each<[name: string, caller: () => Options, callee: () => Options, atCaller: s
   ],
   [
     'the server certificate is from another CA',
-    () => showing(good),
-    () => showing(other.issue('x')),
+    () => withCertificate(good),
+    () => withCertificate(other.issue('x')),
     'the remote certificate is signed by an untrusted CA',
     NOT_LOGGED,
   ],
   [
     'the server certificate has expired',
-    () => showing(good),
+    () => withCertificate(good),
     () => issued({ fromDays: -9, toDays: -1 }),
     'the remote certificate has expired',
     NOT_LOGGED,
   ],
   [
     'the server certificate is not yet valid',
-    () => showing(good),
+    () => withCertificate(good),
     () => issued({ fromDays: 1 }),
     'the remote certificate is not valid yet',
     NOT_LOGGED,
   ],
   [
     'the server certificate was revoked',
-    () => ({ ...showing(good), 'peer-crl-file': authority.crlFile }),
-    () => showing(revoked),
+    () => ({ ...withCertificate(good), 'peer-crl-file': authority.crlFile }),
+    () => withCertificate(revoked),
     'the remote certificate was revoked',
     NOT_LOGGED,
   ],
   [
     'the server certificate is for another host',
-    () => showing(good),
+    () => withCertificate(good),
     () => issued({ san: 'DNS:elsewhere.test' }),
     'the remote certificate does not match the host name',
     NOT_LOGGED,
   ],
   [
     'the common name of the server is not allowed',
-    () => ({ ...showing(good), 'peer-cert-allowed-cn': 'good' }),
+    () => ({ ...withCertificate(good), 'peer-cert-allowed-cn': 'good' }),
     () => issued({ cn: 'stranger' }),
     'has the common name "stranger", which is not allowed here',
     NOT_LOGGED,
   ],
 ])('a peer TLS connection fails and logs the reason if %s', async (_, caller, callee, atCaller, atCallee) => {
-  const called = await member(2n, { ...TRUSTED(), ...showing(good), ...callee() }, 'https');
+  const called = await member(2n, { ...TRUSTED(), ...withCertificate(good), ...callee() }, 'https');
   const url = called.transport.listening[0]?.url;
   const calling = await member(1n, { ...TRUSTED(), ...caller() }, 'http', url);
-  await expect.poll(() => calling.said.join('\n')).toContain(atCaller);
+  await expect.poll(() => calling.logged.join('\n')).toContain(atCaller);
   const snapshot = calling.transport.sendSnapshot(2n, { term: 1, nextChunk: async () => undefined });
   await expect(snapshot).rejects.toThrow(atCaller);
   expect(calling.transport.levelOf(2n)).toBeUndefined();
-  expect(calling.said.filter((line) => line.includes(atCaller))).toHaveLength(1);
-  const refusals = (): string[] => called.said.filter((line) => line.includes('caller refused'));
+  expect(calling.logged.filter((line) => line.includes(atCaller))).toHaveLength(1);
+  const refusals = (): string[] => called.logged.filter((line) => line.includes('caller refused'));
   await expect.poll(refusals).toEqual(atCallee === NOT_LOGGED ? [] : [expect.stringContaining(atCallee)]);
 });
 
-it.each<[name: string, spoken: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
+it.each<[name: string, served: Scheme, dialled: Scheme, atCaller: string, atCallee: string]>([
   ['a plaintext port with TLS', 'http', 'https', 'the other side speaks plain text, not TLS', 'use http://'],
   ['a TLS port in plaintext', 'https', 'http', 'use https://', 'use https://'],
-])('both peers log the mismatch when one dials %s', async (_, spoken, dialled, atCaller, atCallee) => {
-  const options = { ...TRUSTED(), ...showing(good) };
-  const called = await member(2n, options, spoken);
+])('both peers log the mismatch when one dials %s', async (_, served, dialled, atCaller, atCallee) => {
+  const options = { ...TRUSTED(), ...withCertificate(good) };
+  const called = await member(2n, options, served);
   const url = called.transport.listening[0]?.url.replace(/^https?/, dialled);
   const calling = await member(1n, options, 'http', url);
-  await expect.poll(() => calling.said.join('\n')).toContain(atCaller);
-  await expect.poll(() => called.said.join('\n')).toContain(atCallee);
+  await expect.poll(() => calling.logged.join('\n')).toContain(atCaller);
+  await expect.poll(() => called.logged.join('\n')).toContain(atCallee);
 });
 
 it('peers with valid certificates connect and transfer a snapshot over TLS', async () => {
-  const options = { ...TRUSTED(), ...showing(good), 'peer-cert-allowed-hostname': 'localhost' };
+  const options = { ...TRUSTED(), ...withCertificate(good), 'peer-cert-allowed-hostname': 'localhost' };
   const called = await member(2n, options, 'https');
   const calling = await member(1n, options, 'http', called.transport.listening[0]?.url);
   await expect.poll(() => calling.transport.levelOf(2n)).toBeDefined();

@@ -17,7 +17,7 @@ afterEach(async () => {
   closed = 0;
 });
 
-/** Member 1 gives `count` chunks of 100 kB; member 2 is the other one. */
+/** Starts member 1 with a snapshot of `count` chunks of 100 kB. Its only peer is member 2. */
 async function listen(count: number, problem?: string): Promise<string> {
   let given = 0;
   leader = new GrpcPeerTransport({

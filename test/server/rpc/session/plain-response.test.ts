@@ -20,13 +20,13 @@ const numbers = { createRevision: number, modRevision: number, version: number }
 const kv = fc.record({ key: byteString, value: byteString, ...numbers, lease: fc.constant(0n) });
 const range = fc.record({ header, kvs: fc.array(kv, { maxLength: 3 }), more: fc.boolean(), count: number });
 
-/** As it is written by hand, and as the generated code is to write it. */
+/** Each reply as input for the fast encoder (`framed`) and for the generated encoder (`wire`). */
 const reply = fc.oneof(
-  fc.record({ number, header }).map(({ number: of, header: said }) => ({
-    framed: { number: of, plain: { kind: 'put', header: said } } satisfies FramedReply,
+  fc.record({ number, header }).map(({ number: of, header: putHeader }) => ({
+    framed: { number: of, plain: { kind: 'put', header: putHeader } } satisfies FramedReply,
     wire: {
       number: BigInt(of),
-      reply: { $case: 'put', value: putToWire({ header: said, prevKv: undefined }) } as const,
+      reply: { $case: 'put', value: putToWire({ header: putHeader, prevKv: undefined }) } as const,
     },
   })),
   fc.record({ number, range }).map(({ number: of, range: answer }) => ({

@@ -25,7 +25,7 @@ import { FakeMember, header } from '../fake-member.js';
 import { FakeSessions, LEADERSHIP, sessionInfo } from '../fake-sessions.js';
 import {
   type Asked,
-  describe as told,
+  formatFailure,
   MemoryClient,
   openFrame,
   putting,
@@ -59,7 +59,7 @@ beforeEach(() => {
   source = new MemberSessions({ member, sessions, leases, grants, limiter, longCalls, clock, logger, limits, stats });
 });
 
-/** Promises have had their say. */
+/** Runs the pending promise callbacks. */
 async function settle(): Promise<void> {
   for (let turn = 0; turn < 20; turn += 1) await Promise.resolve();
 }
@@ -71,8 +71,8 @@ async function opened(): Promise<MemoryClient> {
   return client;
 }
 
-function goodbye({ heard }: MemoryClient): string | undefined {
-  return heard.goodbye?.failure && told(heard.goodbye.failure);
+function goodbye({ received }: MemoryClient): string | undefined {
+  return received.goodbye?.failure && formatFailure(received.goodbye.failure);
 }
 
 function puts(from: number, count: number): Request[] {
@@ -83,15 +83,15 @@ function kv(bytes: number): KeyValue {
   return { key: 'k', value: 'x'.repeat(bytes), createRevision: 1, modRevision: 1, version: 1, lease: 0n };
 }
 
-function answer(read: number, ...kvs: readonly KeyValue[]): void {
+function completeRead(read: number, ...kvs: readonly KeyValue[]): void {
   sessions.reads[read]?.answer.resolve({ header, kvs, more: false, count: kvs.length });
 }
 
 describe('opening a session stream', () => {
   it('registers a new session, and returns its limits and the current leader', async () => {
-    const { heard } = await opened();
+    const { received } = await opened();
     expect(sessions.registered).toEqual(['test']);
-    expect(heard.welcome).toEqual({
+    expect(received.welcome).toEqual({
       protocolVersion: 1,
       sessionId: 7n,
       clusterId: header.clusterId,
@@ -111,7 +111,7 @@ describe('opening a session stream', () => {
     const client = new MemoryClient(source);
     client.open({ sessionId: 12n });
     await settle();
-    expect(client.heard.welcome).toMatchObject({ sessionId: 12n, appliedSequence: 41n, sessionTtlMs: 9n });
+    expect(client.received.welcome).toMatchObject({ sessionId: 12n, appliedSequence: 41n, sessionTtlMs: 9n });
     client.send(puts(42, 1));
     expect(sessions.writes[0]?.stamp).toEqual({ session: 12, sequence: 42, settled: 40 });
   });
@@ -170,7 +170,7 @@ describe('opening a session stream', () => {
     client.open(open());
     await settle();
     expect(goodbye(client)).toBe(code);
-    expect(client.heard.isEnded).toBe(true);
+    expect(client.received.isEnded).toBe(true);
     client.send(puts(1, 1));
     expect(sessions.writes).toHaveLength(0);
   });
@@ -189,12 +189,12 @@ describe('an invalid frame on a session stream', () => {
     client.send(puts(1, 1));
     client.exchange.receive(frame());
     expect(goodbye(client)).toBe('INVALID_FRAME NOT_APPLIED');
-    expect(client.heard.isEnded).toBe(true);
+    expect(client.received.isEnded).toBe(true);
     expect(sessions.writes[0]?.isAbandoned).toBe(true);
     expect(limiter.bytesHeld).toBe(0);
     sessions.answerWrites();
     await settle();
-    expect(client.heard.replies).toEqual([]);
+    expect(client.received.replies).toEqual([]);
   });
 
   it('ends the stream: a request before the Open frame, or an unknown frame type', async () => {
@@ -216,8 +216,11 @@ describe('requests on a session stream', () => {
     );
     sessions.answerWrites();
     await settle();
-    expect(client.heard.batches.map((batch) => batch.map(({ number }) => Number(number)))).toEqual([[1, 2, 3]]);
-    expect(client.heard.replyTo(2)).toMatchObject({ $case: 'put', value: { header: { revision: 9007199254740991n } } });
+    expect(client.received.batches.map((batch) => batch.map(({ number }) => Number(number)))).toEqual([[1, 2, 3]]);
+    expect(client.received.replyTo(2)).toMatchObject({
+      $case: 'put',
+      value: { header: { revision: 9007199254740991n } },
+    });
   });
 
   it('get their replies in order of completion', async () => {
@@ -225,9 +228,9 @@ describe('requests on a session stream', () => {
     client.send([request(1, reading('a')), ...puts(2, 1)]);
     sessions.answerWrites();
     await settle();
-    answer(0, kv(1));
+    completeRead(0, kv(1));
     await settle();
-    expect(client.heard.replies.map(({ number }) => Number(number))).toEqual([2, 1]);
+    expect(client.received.replies.map(({ number }) => Number(number))).toEqual([2, 1]);
   });
 
   it("carry the client's acknowledged sequence number, which never decreases", async () => {
@@ -250,7 +253,7 @@ describe('requests on a session stream', () => {
     const read = TxnRequest.fromPartial({
       success: [{ request: { $case: 'requestRange', value: { key: Buffer.from('k') } } }],
     });
-    const asked: readonly (readonly [Asked, number])[] = [
+    const calls: readonly (readonly [Asked, number])[] = [
       [putting('k', 'v', { lease: 5n, prevKv: true }), 1],
       [{ $case: 'deleteRange', value: DeleteRangeRequest.fromPartial({ key: Buffer.from('k') }) }, 2],
       [{ $case: 'txn', value: read }, 3],
@@ -263,7 +266,7 @@ describe('requests on a session stream', () => {
       [{ $case: 'leaseKeepAlive', value: { ID: 8n } }, 0],
       [{ $case: 'leaseTimeToLive', value: { ID: 8n, keys: true } }, 0],
     ];
-    client.send(asked.map(([each, sequence], at) => request(at + 1, each, sequence)));
+    client.send(calls.map(([each, sequence], at) => request(at + 1, each, sequence)));
     expect(sessions.writes.map(({ command, physical }) => [command.kind, physical])).toEqual([
       ['put', false],
       ['deleteRange', false],
@@ -288,15 +291,15 @@ describe('requests on a session stream', () => {
     ] as const;
     answers.forEach((each, at) => sessions.writes[at]?.answer.resolve(each));
     await settle();
-    const kinds = [...client.heard.replies]
+    const kinds = [...client.received.replies]
       .sort((a, b) => Number(a.number - b.number))
       .map(({ reply }) => reply?.$case);
     expect(kinds).toEqual([
       ...['put', 'deleteRange', 'txn', 'compact', 'leaseGrant', 'leaseRevoke', 'void', 'void'],
       ...['txn', 'leaseKeepAlive', 'leaseTimeToLive'],
     ]);
-    expect(member.asked).toMatchObject([{ method: 'txn' }]);
-    expect(leases.asked).toEqual([
+    expect(member.calls).toMatchObject([{ method: 'txn' }]);
+    expect(leases.calls).toEqual([
       ['keepAlive', 8n],
       ['timeToLive', { id: 8n, keys: true }],
     ]);
@@ -313,7 +316,7 @@ describe('requests on a session stream', () => {
     ]);
     sessions.writes[1]?.answer.resolve({ kind: 'void' });
     await settle();
-    expect(client.heard.replies.map(({ reply }) => reply)).toMatchObject([
+    expect(client.received.replies.map(({ reply }) => reply)).toMatchObject([
       { $case: 'failure', value: { code: 'UNIMPLEMENTED', detail: 'member 3 runs an older release' } },
     ]);
   });
@@ -347,12 +350,12 @@ describe('a rejected session request', () => {
       0,
       'INVALID_SORT_OPTION NOT_APPLIED',
     ],
-  ])('fails without being executed: %s', async (_, asked, sequence, code) => {
+  ])('fails without being executed: %s', async (_, calls, sequence, code) => {
     const client = await opened();
-    client.send([request(1, asked, sequence)]);
+    client.send([request(1, calls, sequence)]);
     await settle();
-    expect(client.heard.failureOf(1)).toBe(code);
-    expect([sessions.writes, sessions.reads, member.asked]).toEqual([[], [], []]);
+    expect(client.received.failureOf(1)).toBe(code);
+    expect([sessions.writes, sessions.reads, member.calls]).toEqual([[], [], []]);
   });
 
   it.each<[string, Asked | undefined, string]>([
@@ -368,16 +371,16 @@ describe('a rejected session request', () => {
     ],
     ['with an excessive lease TTL', { $case: 'leaseGrant', value: { ID: 1n, TTL: 101n } }, 'LEASE_TTL_TOO_LARGE'],
     ['of an unknown type', undefined, 'UNIMPLEMENTED'],
-  ])('still consumes its sequence number, so that later writes can proceed: a write %s', async (_, asked, code) => {
+  ])('still consumes its sequence number, so that later writes can proceed: a write %s', async (_, calls, code) => {
     const client = await opened();
-    client.send([request(1, asked, 1), request(2, putting('k'), 2)]);
+    client.send([request(1, calls, 1), request(2, putting('k'), 2)]);
     expect(sessions.writes.map(({ command, stamp }) => [command.kind, stamp.sequence])).toEqual([
       ['void', 1],
       ['put', 2],
     ]);
     sessions.writes[0]?.answer.resolve({ kind: 'void' });
     await settle();
-    expect(client.heard.failureOf(1)).toBe(`${code} NOT_APPLIED`);
+    expect(client.received.failureOf(1)).toBe(`${code} NOT_APPLIED`);
   });
 
   it('fails with SEQUENCE_SETTLED if it is retried after a no-op consumed its sequence number', async () => {
@@ -385,7 +388,7 @@ describe('a rejected session request', () => {
     client.send([request(1, putting('k'), 1)]);
     sessions.writes[0]?.answer.resolve({ kind: 'void' });
     await settle();
-    expect(client.heard.failureOf(1)).toBe('SEQUENCE_SETTLED NOT_APPLIED');
+    expect(client.received.failureOf(1)).toBe('SEQUENCE_SETTLED NOT_APPLIED');
   });
 
   it('returns the stored reply if its sequence number was already applied, or else the validation error', async () => {
@@ -394,8 +397,8 @@ describe('a rejected session request', () => {
     sessions.writes[0]?.answer.resolve({ kind: 'put', answer: { header, prevKv: undefined } });
     sessions.writes[1]?.answer.reject(new QuorateError('OUTCOME_UNKNOWN'));
     await settle();
-    expect(client.heard.replyTo(1)?.$case).toBe('put');
-    expect(client.heard.failureOf(2)).toBe('EMPTY_KEY NOT_APPLIED');
+    expect(client.received.replyTo(1)?.$case).toBe('put');
+    expect(client.received.failureOf(2)).toBe('EMPTY_KEY NOT_APPLIED');
   });
 
   it('reports whether it may have been applied and whether it is retryable', async () => {
@@ -407,14 +410,14 @@ describe('a rejected session request', () => {
     sessions.writes[2]?.answer.reject(new TypeError('secret'));
     sessions.reads[0]?.answer.reject(new TypeError('secret'));
     await settle();
-    expect([1, 2, 3, 4].map((number) => client.heard.failureOf(number))).toEqual([
+    expect([1, 2, 3, 4].map((number) => client.received.failureOf(number))).toEqual([
       'OUTCOME_UNKNOWN UNKNOWN again',
       'SEQUENCE_GAP NOT_APPLIED again',
       'OUTCOME_UNKNOWN UNKNOWN again',
       'OUTCOME_UNKNOWN NOT_APPLIED again',
     ]);
-    expect(client.heard.replyTo(2)).toMatchObject({ value: { detail: '2, the next one is 1' } });
-    expect(JSON.stringify(client.heard.frames, (_, value: unknown) => String(value))).not.toContain('secret');
+    expect(client.received.replyTo(2)).toMatchObject({ value: { detail: '2, the next one is 1' } });
+    expect(JSON.stringify(client.received.frames, (_, value: unknown) => String(value))).not.toContain('secret');
     expect(errors).toHaveLength(2);
   });
 });
@@ -430,21 +433,21 @@ describe('canceling a session request', () => {
     ]);
     expect(sessions.writes.map(({ isAbandoned }) => isAbandoned)).toEqual([true, false]);
     sessions.answerWrites();
-    answer(0);
+    completeRead(0);
     await settle();
-    expect(client.heard.replies.map(({ number }) => Number(number))).toEqual([2]);
+    expect(client.received.replies.map(({ number }) => Number(number))).toEqual([2]);
     expect(limiter.bytesHeld).toBe(0);
   });
 
   it('has no effect on an unknown or completed request', async () => {
     const client = await opened();
-    client.takesMore = false;
+    client.isWritable = false;
     client.send(puts(1, 1));
     sessions.answerWrites();
     client.send([request(2, { $case: 'cancel', value: { number: 99n } })]);
     await settle();
     client.send([request(3, { $case: 'cancel', value: { number: 1n } })]);
-    expect(client.heard.replies.map(({ number }) => Number(number))).toEqual([1]);
+    expect(client.received.replies.map(({ number }) => Number(number))).toEqual([1]);
   });
 });
 
@@ -464,36 +467,36 @@ describe('flow control on a session stream', () => {
     await settle();
     sessions.answerWrites();
     await settle();
-    expect(client.heard.replies).toHaveLength(requestsInFlightMax + 39);
+    expect(client.received.replies).toHaveLength(requestsInFlightMax + 39);
     expect(client.isPaused).toBe(false);
     expect(limiter.bytesHeld).toBe(0);
   });
 
   it('pauses reading while the client does not read its replies', async () => {
     const client = await opened();
-    client.takesMore = false;
+    client.isWritable = false;
     client.exchange.drained();
     client.send(puts(1, 1));
     sessions.answerWrites();
     await settle();
-    expect(client.heard.replies).toHaveLength(1);
+    expect(client.received.replies).toHaveLength(1);
     client.send(puts(2, requestsInFlightMax));
     sessions.answerWrites();
     await settle();
-    expect(client.heard.replies).toHaveLength(1);
+    expect(client.received.replies).toHaveLength(1);
     expect(client.isPaused).toBe(true);
-    client.takesMore = true;
+    client.isWritable = true;
     client.exchange.drained();
     await settle();
-    expect(client.heard.replies).toHaveLength(requestsInFlightMax + 1);
+    expect(client.received.replies).toHaveLength(requestsInFlightMax + 1);
     expect(client.isPaused).toBe(false);
   });
 
   it('cannot be bypassed by canceling requests whose replies are unread', async () => {
     const client = await opened();
-    client.takesMore = false;
+    client.isWritable = false;
     client.send([request(1, reading('k'))]);
-    answer(0);
+    completeRead(0);
     await settle();
     const each = 500;
     for (let round = 0; round < 4; round += 1) {
@@ -512,8 +515,8 @@ describe('flow control on a session stream', () => {
     const client = await opened();
     for (let number = 1; number <= requestsInFlightMax; number += 1) client.send([request(number, reading('k'))]);
     client.send([request(1, reading('k'))]);
-    answer(0);
-    answer(1);
+    completeRead(0);
+    completeRead(1);
     await settle();
     expect(goodbye(client)).toMatch(/^INVALID_FRAME/);
     expect(limiter.bytesHeld).toBe(0);
@@ -525,7 +528,7 @@ describe('flow control on a session stream', () => {
     limiter.hold(bytesHeldMax);
     client.send(puts(1, 2));
     await settle();
-    expect([1, 2].map((number) => client.heard.failureOf(number))).toEqual([
+    expect([1, 2].map((number) => client.received.failureOf(number))).toEqual([
       'TOO_MANY_REQUESTS NOT_APPLIED again',
       'TOO_MANY_REQUESTS NOT_APPLIED again',
     ]);
@@ -536,13 +539,13 @@ describe('flow control on a session stream', () => {
 
   it('counts a large reply against the memory limit until the client reads it', async () => {
     const client = await opened();
-    client.takesMore = false;
+    client.isWritable = false;
     client.send([request(1, reading('a')), request(2, reading('b'))]);
     const frame = limiter.bytesHeld;
-    answer(0, kv(100_000));
-    answer(1, kv(100_000));
+    completeRead(0, kv(100_000));
+    completeRead(1, kv(100_000));
     await settle();
-    expect(client.heard.replies).toHaveLength(1);
+    expect(client.received.replies).toHaveLength(1);
     expect(limiter.bytesHeld).toBeGreaterThan(200_000 + frame);
     client.exchange.drained();
     await settle();
@@ -558,8 +561,8 @@ describe('flow control on a session stream', () => {
 it('a large session reply counts against the memory limit until encoding ends, even after a disconnect', async () => {
   const client = await opened();
   client.send([request(1, reading('a')), request(2, reading('b'))]);
-  answer(0, kv(300_000), kv(300_000));
-  answer(1, kv(300_000));
+  completeRead(0, kv(300_000), kv(300_000));
+  completeRead(1, kv(300_000));
   await settle();
   expect(limiter.bytesHeld).toBeGreaterThan(900_000);
   client.exchange.close();
@@ -573,28 +576,28 @@ describe('replies on a session stream', () => {
     const client = await opened();
     const count = 200;
     client.send(Array.from({ length: count }, (_, at) => request(at + 1, reading('k'))));
-    for (let read = 0; read < count; read += 1) answer(read, kv(10_000));
+    for (let read = 0; read < count; read += 1) completeRead(read, kv(10_000));
     await settle();
-    expect(client.heard.batches.length).toBeGreaterThan(5);
-    expect(client.heard.replies.length).toBeLessThan(count);
-    expect(Math.max(...client.heard.batches.map((batch) => batch.length))).toBeLessThan(10);
+    expect(client.received.batches.length).toBeGreaterThan(5);
+    expect(client.received.replies.length).toBeLessThan(count);
+    expect(Math.max(...client.received.batches.map((batch) => batch.length))).toBeLessThan(10);
     await clock.settle();
-    expect(client.heard.replies).toHaveLength(count);
+    expect(client.received.replies).toHaveLength(count);
   });
 
   it('can overtake a large reply, which gets its own frame', async () => {
     const client = await opened();
     client.send([request(1, reading('a')), request(2, reading('b')), request(3, putting('k'), 1)]);
     const many = Array.from({ length: 300 }, () => kv(10_000));
-    answer(0, ...many);
-    answer(1, kv(1));
+    completeRead(0, ...many);
+    completeRead(1, kv(1));
     await settle();
     sessions.answerWrites();
     await settle();
-    expect(client.heard.batches.map((batch) => batch.map(({ number }) => Number(number)))).toEqual([[2], [3]]);
-    await expect.poll(() => client.heard.replies.length).toBe(3);
-    expect(client.heard.replyTo(1)).toMatchObject({ $case: 'range', value: { count: 300n } });
-    const large = client.heard.replyTo(1);
+    expect(client.received.batches.map((batch) => batch.map(({ number }) => Number(number)))).toEqual([[2], [3]]);
+    await expect.poll(() => client.received.replies.length).toBe(3);
+    expect(client.received.replyTo(1)).toMatchObject({ $case: 'range', value: { count: 300n } });
+    const large = client.received.replyTo(1);
     expect(large?.$case === 'range' && large.value.kvs.length).toBe(300);
     expect(limiter.bytesHeld).toBe(0);
   });
@@ -603,19 +606,19 @@ describe('replies on a session stream', () => {
     const start = 1_767_268_800_000;
     clock.wallTime = () => start + clock.now() + 0.9;
     const client = await opened();
-    client.takesMore = false;
+    client.isWritable = false;
     client.send([request(1, reading('a')), request(2, putting('k'), 1)]);
     const kvs = Array.from({ length: 300 }, () => kv(10_000));
-    answer(0, ...kvs);
+    completeRead(0, ...kvs);
     await settle();
     sessions.answerWrites();
     // The large reply is ready when another one like it is, and waits for the client.
     await encodeLargeRange({ header, kvs, more: false, count: kvs.length }, { isGone: false });
     await clock.advance(5_000);
-    expect(client.heard.times).toEqual([start]);
+    expect(client.received.times).toEqual([start]);
     client.exchange.drained();
     await settle();
-    expect(client.heard.times).toEqual([start, start + 5_000]);
+    expect(client.received.times).toEqual([start, start + 5_000]);
   });
 
   it('fail with RESPONSE_TOO_LARGE if oversized, and still mark a write as applied', async () => {
@@ -623,23 +626,23 @@ describe('replies on a session stream', () => {
     const value = 'x'.repeat(1024 * 1024);
     const huge = Array.from({ length: 130 }, () => ({ ...kv(0), value }));
     client.send([request(1, reading('a')), request(2, putting('k'), 1)]);
-    answer(0, ...huge);
+    completeRead(0, ...huge);
     sessions.writes[0]?.answer.resolve({ kind: 'deleteRange', answer: { header, deleted: 130, prevKvs: huge } });
     await settle();
-    expect(client.heard.failureOf(1)).toBe('RESPONSE_TOO_LARGE NOT_APPLIED');
-    expect(client.heard.failureOf(2)).toBe('RESPONSE_TOO_LARGE APPLIED');
+    expect(client.received.failureOf(1)).toBe('RESPONSE_TOO_LARGE NOT_APPLIED');
+    expect(client.received.failureOf(2)).toBe('RESPONSE_TOO_LARGE APPLIED');
   });
 });
 
 describe('leader and membership updates on a session stream', () => {
   it('are sent only when the leader or the member URLs change', async () => {
     const client = await opened();
-    const tell = (leadership: typeof LEADERSHIP): void =>
+    const notify = (leadership: typeof LEADERSHIP): void =>
       sessions.listeners.forEach((listener) => listener(leadership));
-    tell(LEADERSHIP);
-    tell({ ...LEADERSHIP, leader: 0n });
+    notify(LEADERSHIP);
+    notify({ ...LEADERSHIP, leader: 0n });
     await settle();
-    tell({ ...LEADERSHIP, leader: 3n, term: 6 });
+    notify({ ...LEADERSHIP, leader: 3n, term: 6 });
     await settle();
     const named = {
       ...LEADERSHIP,
@@ -647,12 +650,12 @@ describe('leader and membership updates on a session stream', () => {
       term: 6,
       members: [{ id: 3n, name: '', peerUrls: [], clientUrls: ['http://three'] }],
     };
-    tell(named);
+    notify(named);
     await settle();
-    // A client that knows one member must hear of the others before that one is gone.
-    tell({ ...named, members: [...named.members, { id: 4n, name: '', peerUrls: [], clientUrls: ['http://four'] }] });
+    // A client needs the URLs of the other members before its own member fails.
+    notify({ ...named, members: [...named.members, { id: 4n, name: '', peerUrls: [], clientUrls: ['http://four'] }] });
     await settle();
-    expect(client.heard.leaderships).toEqual([
+    expect(client.received.leaderships).toEqual([
       { leaderId: 0n, term: 5n, clientUrls: [], memberUrls: ['http://two'] },
       { leaderId: 3n, term: 6n, clientUrls: [], memberUrls: ['http://two'] },
       { leaderId: 3n, term: 6n, clientUrls: ['http://three'], memberUrls: ['http://three'] },
@@ -664,7 +667,7 @@ describe('leader and membership updates on a session stream', () => {
 
   it('are coalesced into the latest one under backpressure', async () => {
     const client = await opened();
-    client.takesMore = false;
+    client.isWritable = false;
     client.send(puts(1, 1));
     sessions.answerWrites();
     await settle();
@@ -672,7 +675,7 @@ describe('leader and membership updates on a session stream', () => {
     await settle();
     client.exchange.drained();
     await settle();
-    expect(client.heard.leaderships.map(({ term }) => Number(term))).toEqual([8]);
+    expect(client.received.leaderships.map(({ term }) => Number(term))).toEqual([8]);
   });
 });
 
@@ -685,16 +688,16 @@ describe('closing a session stream', () => {
     expect(client.isPaused).toBe(true);
     client.send(puts(3, 1));
     await settle();
-    expect(client.heard.goodbye).toBeUndefined();
+    expect(client.received.goodbye).toBeUndefined();
     sessions.answerWrites();
     await settle();
     await stopped;
-    expect(client.heard.replies.map(({ number, reply }) => [Number(number), reply?.$case])).toEqual([
+    expect(client.received.replies.map(({ number, reply }) => [Number(number), reply?.$case])).toEqual([
       [1, 'put'],
       [2, 'put'],
     ]);
     expect(goodbye(client)).toBe('STOPPED NOT_APPLIED again');
-    expect(client.heard.isEnded).toBe(true);
+    expect(client.received.isEnded).toBe(true);
   });
 
   it('shutdown rejects queued requests with a retryable STOPPED', async () => {
@@ -703,11 +706,11 @@ describe('closing a session stream', () => {
     void limiter.close();
     longCalls.stop();
     await settle();
-    expect(client.heard.failureOf(requestsInFlightMax + 2)).toBe('STOPPED NOT_APPLIED again');
+    expect(client.received.failureOf(requestsInFlightMax + 2)).toBe('STOPPED NOT_APPLIED again');
     sessions.answerWrites();
     await settle();
-    expect(client.heard.replies).toHaveLength(requestsInFlightMax + 2);
-    expect(client.heard.isEnded).toBe(true);
+    expect(client.received.replies).toHaveLength(requestsInFlightMax + 2);
+    expect(client.received.isEnded).toBe(true);
   });
 
   it('shutdown immediately ends streams that are new or still opening', async () => {
@@ -724,12 +727,12 @@ describe('closing a session stream', () => {
     client.send(puts(1, 1));
     client.exchange.halfClosed();
     await settle();
-    expect(client.heard.isEnded).toBe(false);
+    expect(client.received.isEnded).toBe(false);
     sessions.answerWrites();
     await settle();
-    expect(client.heard.replies).toHaveLength(1);
-    expect(client.heard.isEnded).toBe(true);
-    expect(client.heard.goodbye).toBeUndefined();
+    expect(client.received.replies).toHaveLength(1);
+    expect(client.received.isEnded).toBe(true);
+    expect(client.received.goodbye).toBeUndefined();
   });
 
   it('a disconnect abandons in-flight requests and drops queued ones', async () => {
@@ -741,9 +744,9 @@ describe('closing a session stream', () => {
     expect(sessions.writes.every(({ isAbandoned }) => isAbandoned)).toBe(true);
     expect(limiter.bytesHeld).toBe(0);
     await settle();
-    expect(client.heard.replies).toEqual([]);
+    expect(client.received.replies).toEqual([]);
     longCalls.stop();
-    expect(client.heard.goodbye).toBeUndefined();
+    expect(client.received.goodbye).toBeUndefined();
   });
 
   it('a disconnect during session registration executes nothing and leaks nothing', async () => {
@@ -752,7 +755,7 @@ describe('closing a session stream', () => {
     client.send(puts(1, 1));
     client.exchange.close();
     await settle();
-    expect(client.heard.frames).toEqual([]);
+    expect(client.received.frames).toEqual([]);
     expect([sessions.writes, sessions.listeners.size, limiter.bytesHeld]).toEqual([[], 0, 0]);
   });
 });

@@ -5,15 +5,7 @@ import { Reply } from '@quorate/proto/quorate/v1/session.js';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.js';
-import {
-  type Asked,
-  describe as told,
-  GrpcClient,
-  MemoryClient,
-  putting,
-  reading,
-  request,
-} from '../session-client.js';
+import { type Asked, formatFailure, GrpcClient, MemoryClient, putting, reading, request } from '../session-client.js';
 import { serveMember, type ServedMember } from '../served-member.js';
 
 let member: ServedMember;
@@ -28,7 +20,7 @@ async function opened(sessionId = 0n): Promise<{ session: GrpcClient; id: bigint
   const session = new GrpcClient(client);
   session.open({ sessionId });
   await session.until(({ welcome, isEnded }) => welcome !== undefined || isEnded);
-  return { session, id: session.heard.welcome?.sessionId ?? 0n };
+  return { session, id: session.received.welcome?.sessionId ?? 0n };
 }
 
 /** Records the flow control between the member's next session and its gRPC stream. */
@@ -84,16 +76,16 @@ describe('a session stream over gRPC', () => {
   it('returns identical replies to writes that are retried after a reconnect, and applies them once', async () => {
     const { session, id } = await opened();
     const writes = [putting('a', '1'), txn, { $case: 'void', value: {} } as const];
-    const send = (to: GrpcClient): void => to.send(writes.map((asked, at) => request(at + 1, asked, at + 1)));
+    const send = (to: GrpcClient): void => to.send(writes.map((write, at) => request(at + 1, write, at + 1)));
     send(session);
     await session.until(({ replies }) => replies.length === writes.length);
     session.call.cancel();
     const { session: again } = await opened(id);
-    expect(again.heard.welcome).toMatchObject({ sessionId: id, appliedSequence: 3n });
+    expect(again.received.welcome).toMatchObject({ sessionId: id, appliedSequence: 3n });
     send(again);
     await again.until(({ replies }) => replies.length === writes.length);
-    const bytesOf = ({ heard }: GrpcClient) =>
-      heard.replies.map((reply) => encodeMessage(Reply, reply).toString('hex'));
+    const bytesOf = ({ received }: GrpcClient) =>
+      received.replies.map((reply) => encodeMessage(Reply, reply).toString('hex'));
     expect(bytesOf(again)).toEqual(bytesOf(session));
     expect(member.node.machine.revision).toBe(3);
   });
@@ -105,16 +97,18 @@ describe('a session stream over gRPC', () => {
     const inside = new MemoryClient(member.server.sessions);
     inside.open({ sessionId: id });
     inside.send([request(1, putting('a', '1'), 1), request(2, reading('a'))]);
-    await expect.poll(() => inside.heard.replies.length).toBe(2);
-    const [reply] = session.heard.replies;
-    expect(inside.heard.replies.find(({ number }) => number === 1n)).toEqual(reply);
-    expect(inside.heard.replyTo(2)).toMatchObject({ $case: 'range', value: { kvs: [{ version: 1n }] } });
+    await expect.poll(() => inside.received.replies.length).toBe(2);
+    const [reply] = session.received.replies;
+    expect(inside.received.replies.find(({ number }) => number === 1n)).toEqual(reply);
+    expect(inside.received.replyTo(2)).toMatchObject({ $case: 'range', value: { kvs: [{ version: 1n }] } });
   });
 
   it('ends with a SESSION_EXPIRED frame, not a gRPC error, for an unknown session ID', async () => {
     const { session } = await opened(99n);
     await session.until(({ isEnded }) => isEnded);
-    expect(session.heard.goodbye?.failure && told(session.heard.goodbye.failure)).toBe('SESSION_EXPIRED NOT_APPLIED');
+    expect(session.received.goodbye?.failure && formatFailure(session.received.goodbye.failure)).toBe(
+      'SESSION_EXPIRED NOT_APPLIED',
+    );
     expect(session.error).toBeUndefined();
   });
 
@@ -126,10 +120,10 @@ describe('a session stream over gRPC', () => {
       session.send(batch, BigInt(Math.max(0, from - 900)));
     }
     await session.until(({ replies }) => replies.length === count);
-    expect(session.heard.replies.every(({ reply }) => reply?.$case === 'put')).toBe(true);
+    expect(session.received.replies.every(({ reply }) => reply?.$case === 'put')).toBe(true);
     session.send([request(count + 1, reading('k'))]);
     await session.until(({ replies }) => replies.length === count + 1);
-    const last = session.heard.replyTo(count + 1);
+    const last = session.received.replyTo(count + 1);
     const [kv] = last?.$case === 'range' ? last.value.kvs : [];
     expect([kv?.version, Buffer.from(kv?.value ?? []).toString()]).toEqual([BigInt(count), `${count}`]);
   });
@@ -160,6 +154,8 @@ describe('a session stream over gRPC', () => {
     // A shutdown that waits for this grace period exceeds the test timeout.
     await member.server.stop(3_600_000);
     await session.until(({ isEnded }) => isEnded);
-    expect(session.heard.goodbye?.failure && told(session.heard.goodbye.failure)).toBe('STOPPED NOT_APPLIED again');
+    expect(session.received.goodbye?.failure && formatFailure(session.received.goodbye.failure)).toBe(
+      'STOPPED NOT_APPLIED again',
+    );
   });
 });

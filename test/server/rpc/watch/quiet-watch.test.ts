@@ -12,9 +12,9 @@ it("progress notifications keep an idle watch ahead of Kubernetes' five-minute c
   const clock = new TestClock();
   const server = await startServer({ dataDir: ':memory:' }, { clock });
   const client = await connect(server, { clock });
-  let heardOf = 0;
+  let lastRevision = 0;
   const onMessage = (bytes: Uint8Array): void => {
-    heardOf = Number(WatchResponse.decode(bytes).header?.revision);
+    lastRevision = Number(WatchResponse.decode(bytes).header?.revision);
   };
   const watch = server.inProcess.stream('/etcdserverpb.Watch/Watch', {}, { onMessage, onEnd: () => undefined });
   const value = WatchCreateRequest.fromPartial({ key: Buffer.from('quiet'), progressNotify: true });
@@ -22,12 +22,12 @@ it("progress notifications keep an idle watch ahead of Kubernetes' five-minute c
 
   let before: Revision | undefined;
   for (let ms = STEP_MS; ms <= 4 * COMPACTION_MS; ms += STEP_MS) {
-    // Now and then there is an event after all, each time at another moment between two compactions.
+    // The watched key changes rarely, each time at a different point between two compactions.
     const { revision } = await client.kv.put(ms % 290_000 === 0 ? 'quiet' : 'busy', '');
     await clock.advance(STEP_MS);
     if (ms % COMPACTION_MS !== 0) continue;
     if (before !== undefined) await client.kv.compact(before);
-    expect(heardOf + 1).toBeGreaterThanOrEqual(Number(before ?? 0));
+    expect(lastRevision + 1).toBeGreaterThanOrEqual(Number(before ?? 0));
     before = revision;
   }
   watch.cancel();

@@ -17,8 +17,8 @@ const events = [2, 3, 4].map((main): Event => {
     prevKv: main === 2 ? undefined : kv(main, 'old'),
   };
 });
-const batch = (watchId: bigint, wishes: { prevKv?: boolean; fragment?: boolean } = {}): WatchBatch => {
-  return { kind: 'events', watchId, spec: spec('k', wishes), revision: 4, events };
+const batch = (watchId: bigint, options: { prevKv?: boolean; fragment?: boolean } = {}): WatchBatch => {
+  return { kind: 'events', watchId, spec: spec('k', options), revision: 4, events };
 };
 let raftTerm = 7;
 const headerAt = (revision: number) => ({ clusterId: (1n << 64n) - 1n, memberId: 5n, revision, raftTerm });
@@ -66,7 +66,7 @@ describe('WatchEncoder', () => {
 });
 
 it('WatchEncoder encodes created, rejected, progress and canceled responses as etcd does', () => {
-  const said: readonly WatchOutput[] = [
+  const outputs: readonly WatchOutput[] = [
     { kind: 'created', watchId: 3n, revision: 2 },
     { kind: 'refused', reason: 'emptyRange', revision: 2 },
     { kind: 'refused', reason: 'USER_EMPTY', revision: 2 },
@@ -74,7 +74,7 @@ it('WatchEncoder encodes created, rejected, progress and canceled responses as e
     { kind: 'canceled', watchId: 3n, revision: 2, compactRevision: 5 },
     { kind: 'canceled', watchId: 3n, revision: 2, compactRevision: 0, reason: 'PERMISSION_DENIED' },
   ];
-  expect(said.flatMap((output) => decoded(encoder().encode(output)))).toMatchObject([
+  expect(outputs.flatMap((output) => decoded(encoder().encode(output)))).toMatchObject([
     { header: { revision: 2n }, watchId: 3n, created: true, canceled: false },
     { watchId: -1n, created: true, canceled: true, cancelReason: 'mvcc: watcher range is empty' },
     { cancelReason: 'rpc error: code = InvalidArgument desc = etcdserver: user name is empty' },

@@ -107,16 +107,16 @@ describe('a watch stream', () => {
     await leases.revoke(2n);
     frozen.mockRestore();
     await live.until(() => live.responses.length >= forms.length * 5);
-    const told = ['delete a@6 by delete', 'delete b@7 by txn', 'delete d@8 by revoke', 'delete c@9 by expiry'];
+    const lines = ['delete a@6 by delete', 'delete b@7 by txn', 'delete d@8 by revoke', 'delete c@9 by expiry'];
     for (const watch of [live, await open(1n)]) {
       const events = (id: number): readonly string[] =>
         watch.responses
           .filter(({ watchId, created }) => watchId === BigInt(id) && !created)
           .flatMap((response) => response.events.map((event) => inWords({ ...response, events: [event] })))
           .map((line) => line.replace(/^\d @\d /, ''));
-      await watch.until(() => forms.every((_, id) => events(id).length === told.length));
+      await watch.until(() => forms.every((_, id) => events(id).length === lines.length));
       for (const [id, { prevKv }] of forms.entries()) {
-        expect(events(id)).toEqual(told.map((line) => (prevKv ? `${line} was 1` : line)));
+        expect(events(id)).toEqual(lines.map((line) => (prevKv ? `${line} was 1` : line)));
       }
     }
   });
@@ -130,9 +130,9 @@ describe('a watch stream', () => {
     const watch = new WatchClient(client);
     watch.create('a', { startRevision: 3n });
     watch.create('a', { startRevision: 4n });
-    const told = await watch.told(4);
-    expect(told).toContain('canceled 0 @0 compacted 4');
-    expect(told.some((line) => line.startsWith('1 @4 delete a@4 by delete'))).toBe(true);
+    const lines = await watch.told(4);
+    expect(lines).toContain('canceled 0 @0 compacted 4');
+    expect(lines.some((line) => line.startsWith('1 @4 delete a@4 by delete'))).toBe(true);
   });
 
   it('splits a large response only for a watcher that enabled fragments', async () => {
@@ -216,11 +216,11 @@ describe('watch progress notifications', () => {
     await watch.until(() =>
       watch.responses.some(({ header, events }) => events.length === 0 && header?.revision === 2n),
     );
-    const told = await watch.told(0);
-    expect(told.filter((line) => line.startsWith('progress')).every((line) => line.startsWith('progress 0 @'))).toBe(
+    const lines = await watch.told(0);
+    expect(lines.filter((line) => line.startsWith('progress')).every((line) => line.startsWith('progress 0 @'))).toBe(
       true,
     );
-    expect(told.indexOf('progress 0 @2')).toBeGreaterThan(told.indexOf('0 @2 put a=1@2'));
+    expect(lines.indexOf('progress 0 @2')).toBeGreaterThan(lines.indexOf('0 @2 put a=1@2'));
   });
 
   it('follow pending events when requested, and are withheld while a watcher starts in the future', async () => {
@@ -238,24 +238,24 @@ describe('watch progress notifications', () => {
     watch.progress();
     await watch.until(() => watch.responses.some(({ canceled }) => canceled));
     await watch.until(() => watch.responses.at(-1)?.watchId === -1n);
-    const told = (await watch.told(0)).filter((line) => !line.startsWith('0'));
-    expect(told).toEqual(['created 0 @1', 'progress -1 @52', 'created 1 @52', 'canceled 1 @52', 'progress -1 @52']);
+    const lines = (await watch.told(0)).filter((line) => !line.startsWith('0'));
+    expect(lines).toEqual(['created 0 @1', 'progress -1 @52', 'created 1 @52', 'canceled 1 @52', 'progress -1 @52']);
   });
 });
 
 describe('a watch stream with hasleader=true', () => {
   it('is rejected without a leader, while other watch streams are served', async () => {
     const { client } = await start({ voters: 3 });
-    const demanding = new WatchClient(client, { hasleader: 'true' });
-    expect(await demanding.failure()).toEqual({ code: 14, text: 'etcdserver: no leader' });
-    const content = new WatchClient(client);
-    content.create('a');
-    expect(await content.told(1)).toEqual(['created 0 @1']);
+    const requiringLeader = new WatchClient(client, { hasleader: 'true' });
+    expect(await requiringLeader.failure()).toEqual({ code: 14, text: 'etcdserver: no leader' });
+    const ordinary = new WatchClient(client);
+    ordinary.create('a');
+    expect(await ordinary.told(1)).toEqual(['created 0 @1']);
   });
 
   it('ends only three election timeouts after the leader is lost', async () => {
     const listeners: ((isReady: boolean) => void)[] = [];
-    const tell = (isReady: boolean): void => listeners.forEach((listener) => listener(isReady));
+    const setReady = (isReady: boolean): void => listeners.forEach((listener) => listener(isReady));
     const member = await serveMember();
     const server = await serveMember({
       member: Object.create(member.kv, {
@@ -266,16 +266,16 @@ describe('a watch stream with hasleader=true', () => {
       watches: member.kv,
     });
     const client = server.connect();
-    const [demanding, content] = [new WatchClient(client, { hasleader: 'true' }), new WatchClient(client)];
-    for (const watch of [demanding, content]) watch.create('a');
-    await Promise.all([demanding.told(1), content.told(1)]);
-    tell(false);
-    tell(true);
+    const [requiringLeader, ordinary] = [new WatchClient(client, { hasleader: 'true' }), new WatchClient(client)];
+    for (const watch of [requiringLeader, ordinary]) watch.create('a');
+    await Promise.all([requiringLeader.told(1), ordinary.told(1)]);
+    setReady(false);
+    setReady(true);
     const lostAt = performance.now();
-    tell(false);
-    expect(await demanding.failure()).toEqual({ code: 14, text: 'etcdserver: no leader' });
+    setReady(false);
+    expect(await requiringLeader.failure()).toEqual({ code: 14, text: 'etcdserver: no leader' });
     expect(performance.now() - lostAt).toBeGreaterThan(590);
-    expect(content.error).toBeUndefined();
+    expect(ordinary.error).toBeUndefined();
     await server.close();
     await member.close();
   });

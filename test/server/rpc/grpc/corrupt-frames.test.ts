@@ -35,10 +35,10 @@ const connections = new GrpcConnections(
   },
   (connection) => plain.emit('connection', connection),
 );
-/** Of what a client said. */
+/** The recorded frames of a valid client. */
 let frames: readonly Buffer[];
 
-function take(): Duplex {
+function openConnection(): Duplex {
   const [near, far] = duplexPair();
   near.on('error', () => undefined);
   far.on('error', () => undefined);
@@ -46,17 +46,17 @@ function take(): Duplex {
   return near;
 }
 
-/** Calls of each kind on one connection; returns what was said on it. */
+/** Makes calls of each kind on one connection, and returns the bytes that the client sent. */
 async function callAll(): Promise<Buffer> {
-  const said: Buffer[] = [];
-  const near = take();
+  const sent: Buffer[] = [];
+  const near = openConnection();
   const write = near.write.bind(near) as (bytes: Buffer, ...rest: unknown[]) => boolean;
   near.write = (bytes: Buffer, ...rest: unknown[]): boolean => {
-    said.push(Buffer.from(bytes));
+    sent.push(Buffer.from(bytes));
     return write(bytes, ...rest);
   };
   const session = connect('http://localhost', { createConnection: () => near });
-  const asked = ['/a/Same', '/a/Echo', '/a/Same', '/plain', '/a/Echo'].map(async (path, at) => {
+  const responses = ['/a/Same', '/a/Echo', '/a/Same', '/plain', '/a/Echo'].map(async (path, at) => {
     const stream = session.request({ ...HEADERS, ':path': path, [`x-${at}`]: `value ${at}` });
     for (const length of path === '/a/Echo' ? [0, 10, 20_000] : [at * 9_000]) writeFramed(stream, Buffer.alloc(length));
     stream.end();
@@ -65,9 +65,9 @@ async function callAll(): Promise<Buffer> {
     await once(stream, 'end');
     return bytes;
   });
-  expect(await Promise.all(asked)).toEqual([5, 20_025, 18_005, 5, 20_025]);
+  expect(await Promise.all(responses)).toEqual([5, 20_025, 18_005, 5, 20_025]);
   session.destroy();
-  return Buffer.concat(said);
+  return Buffer.concat(sent);
 }
 
 function framesIn(bytes: Buffer): Buffer[] {
@@ -77,17 +77,17 @@ function framesIn(bytes: Buffer): Buffer[] {
   return found;
 }
 
-function damaged(random: Random): Buffer {
+function corrupted(random: Random): Buffer {
   const all = frames.map((frame) => Buffer.from(frame));
   for (let count = 1 + random.below(6); count > 0; count -= 1) {
     const at = random.below(all.length);
     const frame = all[at] ?? PREFACE;
-    const damage = random.below(6);
-    // Most of what matters is at the beginning.
-    if (damage < 2) frame[random.below(Math.min(frame.length, damage === 0 ? 9 : 60))] = random.below(256);
-    else if (damage === 2) all.splice(at, 1);
-    else if (damage === 3) all.splice(random.below(all.length), 0, frame);
-    else if (damage === 4) all[at] = frame.subarray(0, random.below(frame.length));
+    const mutation = random.below(6);
+    // Corrupt mostly the frame header and the start of the payload.
+    if (mutation < 2) frame[random.below(Math.min(frame.length, mutation === 0 ? 9 : 60))] = random.below(256);
+    else if (mutation === 2) all.splice(at, 1);
+    else if (mutation === 3) all.splice(random.below(all.length), 0, frame);
+    else if (mutation === 4) all[at] = frame.subarray(0, random.below(frame.length));
     else all.push(...all.splice(at, 1 + random.below(3)));
     if (all.length === 0) all.push(PREFACE);
   }
@@ -111,10 +111,10 @@ afterAll(() => plain.close());
 it(`the gRPC server leaks no memory and keeps serving after ${SEEDS} connections with corrupt frames`, async () => {
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const random = seededRandom(seed);
-    const near = take();
-    let heard = 0;
-    near.on('data', (bytes: Buffer) => (heard += bytes.length));
-    const bytes = damaged(random);
+    const near = openConnection();
+    let received = 0;
+    near.on('data', (bytes: Buffer) => (received += bytes.length));
+    const bytes = corrupted(random);
     for (let at = 0; at < bytes.length && near.writable; ) {
       const length = 1 + random.below(random.below(4) === 0 ? 20 : 30_000);
       near.write(bytes.subarray(at, at + length));
@@ -122,7 +122,7 @@ it(`the gRPC server leaks no memory and keeps serving after ${SEEDS} connections
       if (random.below(3) === 0) await turn();
     }
     for (let turns = 0; turns < 5; turns += 1) await turn();
-    expect(heard, `seed ${seed}`).toBeLessThan(1_000_000);
+    expect(received, `seed ${seed}`).toBeLessThan(1_000_000);
     near.destroy();
     for (let turns = 0; turns < 3; turns += 1) await turn();
     expect(limiter.bytesHeld, `seed ${seed}`).toBe(0);
