@@ -5,7 +5,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { get as getSecurely, request as requestSecurely } from 'node:https';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { createConfig } from '../../../server/config/config.js';
 import { systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
@@ -14,44 +14,43 @@ import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { Certificates } from '../../../server/tls/certificates.js';
 import { Authority } from '../../harness/certificates.js';
 import { RawClient } from '../../harness/raw-client.js';
-import { type ClientPort, openPort } from './client-port.js';
+import { type ServedMember, serveMember } from '../rpc/served-member.js';
 
-let port: ClientPort;
+let member: ServedMember;
 
 beforeEach(async () => {
-  port = await openPort();
+  member = await serveMember();
 });
-afterEach(() => port.close());
 
 describe('HTTP on the client port', () => {
   it('serves /, /version and /livez, and returns 404 or 405 for other paths and methods', async () => {
-    const { status, headers, body } = await port.ask('/');
+    const { status, headers, body } = await member.http('/');
     expect([status, headers['content-type'], headers['x-content-type-options']]).toEqual([
       200,
       'text/plain; charset=utf-8',
       'nosniff',
     ]);
     expect(body).toContain('/version');
-    expect(JSON.parse((await port.ask('/version')).body)).toHaveProperty('etcdcluster');
-    expect((await port.ask('/livez')).status).toBe(200);
-    expect((await port.ask('/nothing')).status).toBe(404);
-    expect((await port.ask('/version', { method: 'POST' })).status).toBe(405);
+    expect(JSON.parse((await member.http('/version')).body)).toHaveProperty('etcdcluster');
+    expect((await member.http('/livez')).status).toBe(200);
+    expect((await member.http('/nothing')).status).toBe(404);
+    expect((await member.http('/version', { method: 'POST' })).status).toBe(405);
   });
 
   it('parses an HTTP/1.1 request that arrives byte by byte', async () => {
     const request = 'GET /livez HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n';
-    expect(await port.raw(...request.split(''))).toMatch(/^HTTP\/1\.1 200 [^]*livez check passed\n$/);
+    expect(await member.raw(...request.split(''))).toMatch(/^HTTP\/1\.1 200 [^]*livez check passed\n$/);
     // The request starts like the HTTP/2 preface.
-    expect(await port.raw('P', 'R', 'OPFIND / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')).toMatch(
+    expect(await member.raw('P', 'R', 'OPFIND / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')).toMatch(
       /^HTTP\/1\.1 405 /,
     );
   });
 
   it('coexists with gRPC, even if the HTTP/2 preface arrives byte by byte', async () => {
-    const client = new RawClient(`127.0.0.1:${port.port}`);
+    const client = new RawClient(`127.0.0.1:${member.port}`);
     await client.call('/etcdserverpb.KV/Range', Buffer.from('\x0a\x01k', 'latin1'));
     client.close();
-    const socket = connect(port.port, '127.0.0.1').setNoDelay(true);
+    const socket = connect(member.port, '127.0.0.1').setNoDelay(true);
     for (const letter of 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0') {
       await new Promise((resolve) => socket.write(Buffer.from(letter, 'latin1'), resolve));
       await new Promise((resolve) => setImmediate(resolve));
@@ -62,7 +61,7 @@ describe('HTTP on the client port', () => {
   });
 
   it('serves HTTP/2 requests, with the same Origin and Host checks', async () => {
-    const session = connectHttp2(port.url);
+    const session = connectHttp2(member.url);
     const send = async (headers: Record<string, string>): Promise<readonly [unknown, string]> => {
       const stream = session.request(headers);
       stream.end();
@@ -77,14 +76,14 @@ describe('HTTP on the client port', () => {
   });
 
   it('returns 431 for headers above 64 KiB', async () => {
-    expect((await port.ask('/livez', { headers: { x: 'x'.repeat(60_000) } })).status).toBe(200);
-    expect((await port.ask('/livez', { headers: { x: 'x'.repeat(66_000) } })).status).toBe(431);
+    expect((await member.http('/livez', { headers: { x: 'x'.repeat(60_000) } })).status).toBe(200);
+    expect((await member.http('/livez', { headers: { x: 'x'.repeat(66_000) } })).status).toBe(431);
   });
 
   it('closes idle keep-alive connections at shutdown', async () => {
     const agent = new Agent({ keepAlive: true });
     const idle = await new Promise<{ readonly destroyed: boolean }>((resolve, reject) => {
-      get(`${port.url}/livez`, { agent }, (response) => {
+      get(`${member.url}/livez`, { agent }, (response) => {
         const { socket } = response;
         response.resume();
         response.on('end', () => resolve(socket));
@@ -92,7 +91,7 @@ describe('HTTP on the client port', () => {
     });
     expect(idle.destroyed).toBe(false);
     const startedAt = performance.now();
-    await port.server.stop(60_000);
+    await member.server.stop(60_000);
     await expect.poll(() => idle.destroyed).toBe(true);
     expect(performance.now() - startedAt).toBeLessThan(30_000);
     agent.destroy();
@@ -105,20 +104,20 @@ describe('the Origin and Host check', () => {
   it('returns 403 for a cross-origin request, for any method and path', async () => {
     for (const method of ['GET', 'POST', 'OPTIONS'])
       for (const path of ['/', '/version', '/v3/kv/put'])
-        expect((await port.ask(path, { method, headers: { origin } })).status).toBe(403);
-    expect((await port.ask('/', { headers: { origin: 'null' } })).status).toBe(403);
-    expect((await port.ask('/', { headers: { origin: port.url } })).status).toBe(200);
+        expect((await member.http(path, { method, headers: { origin } })).status).toBe(403);
+    expect((await member.http('/', { headers: { origin: 'null' } })).status).toBe(403);
+    expect((await member.http('/', { headers: { origin: member.url } })).status).toBe(200);
   });
 
   it('returns 421 for an unknown Host (DNS rebinding), except on /livez', async () => {
     const host = 'elsewhere.example:2379';
-    const refused = await port.ask('/', { headers: { host, origin: `http://${host}` } });
+    const refused = await member.http('/', { headers: { host, origin: `http://${host}` } });
     expect([refused.status, refused.body]).toEqual([
       421,
       expect.stringContaining('--host-whitelist=elsewhere.example'),
     ]);
     // Health probes expose no data, so they accept any Host.
-    expect((await port.ask('/livez', { headers: { host } })).status).toBe(200);
+    expect((await member.http('/livez', { headers: { host } })).status).toBe(200);
   });
 
   it.each([
@@ -130,33 +129,31 @@ describe('the Origin and Host check', () => {
     'q-0.q.default.svc.cluster.local.',
     'Q.svc',
   ])('accepts the local or cluster-internal Host %s', async (host) => {
-    expect((await port.ask('/', { headers: { host } })).status).toBe(200);
+    expect((await member.http('/', { headers: { host } })).status).toBe(200);
   });
 
   it('accepts allowlisted CORS origins and Host headers', async () => {
-    const open = await openPort({ originCheck: { origins: [origin], hosts: ['Etcd.Example'] } });
-    const { status, headers } = await open.ask('/v3/kv/put', { method: 'OPTIONS', headers: { origin } });
+    const open = await serveMember({ originCheck: { origins: [origin], hosts: ['Etcd.Example'] } });
+    const { status, headers } = await open.http('/v3/kv/put', { method: 'OPTIONS', headers: { origin } });
     expect(status).toBe(200);
     expect(headers).toMatchObject({
       'access-control-allow-origin': origin,
       'access-control-allow-methods': 'POST, GET, OPTIONS, PUT, DELETE',
       vary: 'origin',
     });
-    expect((await open.ask('/', { headers: { origin: 'https://third.example' } })).status).toBe(403);
-    expect((await open.ask('/', { headers: { host: 'etcd.example:2379' } })).status).toBe(200);
-    expect((await open.ask('/')).headers).not.toHaveProperty('access-control-allow-origin');
-    await open.close();
+    expect((await open.http('/', { headers: { origin: 'https://third.example' } })).status).toBe(403);
+    expect((await open.http('/', { headers: { host: 'etcd.example:2379' } })).status).toBe(200);
+    expect((await open.http('/')).headers).not.toHaveProperty('access-control-allow-origin');
   });
 
   it('accepts any origin and host if the allowlists contain *', async () => {
-    const open = await openPort({ originCheck: { origins: ['*'], hosts: ['*'] } });
-    const { status, headers } = await open.ask('/', { headers: { origin, host: 'elsewhere.example' } });
+    const open = await serveMember({ originCheck: { origins: ['*'], hosts: ['*'] } });
+    const { status, headers } = await open.http('/', { headers: { origin, host: 'elsewhere.example' } });
     expect([status, headers['access-control-allow-origin']]).toEqual([200, '*']);
-    await open.close();
   });
 
   it('does not echo a malformed Origin in the response', async () => {
-    const refused = await port.ask('/', { headers: { origin: 'http://a;reboot' } });
+    const refused = await member.http('/', { headers: { origin: 'http://a;reboot' } });
     expect([refused.status, refused.body]).toEqual([403, expect.not.stringContaining('reboot')]);
     expect(refused.headers['x-content-type-options']).toBe('nosniff');
   });
@@ -165,17 +162,16 @@ describe('the Origin and Host check', () => {
     const logged: unknown[] = [];
     const ignore = (): void => undefined;
     const warn = (message: string, fields?: object): void => void logged.push({ message, ...fields });
-    const open = await openPort({ logger: { debug: ignore, info: ignore, error: ignore, warn } });
-    for (let time = 0; time < 3; time += 1) await open.ask('/', { headers: { origin } });
+    const open = await serveMember({ logger: { debug: ignore, info: ignore, error: ignore, warn } });
+    for (let time = 0; time < 3; time += 1) await open.http('/', { headers: { origin } });
     expect(logged).toEqual([
       { message: 'caller refused', caller: '127.0.0.1', reason: expect.stringContaining(`--cors=${origin}`) },
     ]);
-    await open.close();
   });
 });
 
 describe('HTTPS on the client port', () => {
-  async function open(options: object, hasUsers = false): Promise<ClientPort> {
+  async function open(options: object, hasUsers = false): Promise<ServedMember> {
     const own = authority.issue('own');
     const { clientTls: settings } = createConfig({
       'listen-client-urls': 'https://127.0.0.1:0',
@@ -184,14 +180,8 @@ describe('HTTPS on the client port', () => {
       ...options,
     });
     const certificates = new Certificates({ settings, clock: systemClock, logger: silentLogger });
-    const secure = await openPort({ hasUsers, certificates, listen: [endpointUrl('127.0.0.1', 0, 'https')] });
-    return {
-      ...secure,
-      close: async () => {
-        certificates.close();
-        await secure.close();
-      },
-    };
+    onTestFinished(() => certificates.close());
+    return serveMember({ hasUsers, certificates, listen: [endpointUrl('127.0.0.1', 0, 'https')] });
   }
 
   /** Returns the status and body of GET /livez over the given HTTP version. */
@@ -217,7 +207,6 @@ describe('HTTPS on the client port', () => {
     const secure = await open({});
     for (const version of ['http/1.1', 'h2'] as const)
       expect(await getLivez(secure.port, version)).toEqual([200, expect.stringContaining('passed')]);
-    await secure.close();
   });
 
   it('explains in the response that a required client certificate is missing', async () => {
@@ -225,7 +214,6 @@ describe('HTTPS on the client port', () => {
     const refusal = expect.stringContaining('the client certificate is missing');
     expect(await getLivez(secure.port, 'http/1.1')).toEqual([400, refusal]);
     expect(await getLivez(secure.port, 'h2')).toEqual([403, refusal]);
-    await secure.close();
   });
 
   it('authenticates the user by the common name of the client certificate', async () => {
@@ -245,14 +233,13 @@ describe('HTTPS on the client port', () => {
     expect(await send('root', '/v3/auth/enable', {})).toEqual([200, expect.any(String)]);
     expect((await send('root', '/v3/auth/user/list', {}))[0]).toBe(200);
     expect(await send('alice', '/v3/auth/user/list', {})).toEqual([400, expect.stringContaining('user name is empty')]);
-    await secure.close();
   });
 });
 
 it("a write with an unknown outcome returns 504 from the REST API, and etcd's 503 from the gateway", async () => {
-  port.kv.put = () => Promise.reject(new QuorateError('OUTCOME_UNKNOWN', 'not decided in time'));
-  const gateway = await port.ask('/v3/kv/put', { method: 'POST', body: '{"key": "YQ=="}' });
-  const plain = await port.ask('/kv/a', { method: 'PUT', body: 'x' });
+  member.kv.put = () => Promise.reject(new QuorateError('OUTCOME_UNKNOWN', 'not decided in time'));
+  const gateway = await member.http('/v3/kv/put', { method: 'POST', body: '{"key": "YQ=="}' });
+  const plain = await member.http('/kv/a', { method: 'PUT', body: 'x' });
   expect([gateway.status, plain.status]).toEqual([503, 504]);
   expect(JSON.parse(gateway.body)).toMatchObject({ error: 'etcdserver: request timed out', code: 14 });
 });

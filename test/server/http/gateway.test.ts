@@ -10,20 +10,23 @@ import { connect as connectClient } from '../../../client/index.js';
 import { JsonText } from '../../../server/http/gateway/json-text.js';
 import { gatewayMethods } from '../../../server/http/gateway/methods.js';
 import { CallStats } from '../../../server/stats/call-stats.js';
-import { type Answered, type ClientPort, openPort } from './client-port.js';
+import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.js';
 
-let port: ClientPort;
+let member: ServedMember;
 
 beforeEach(async () => {
-  port = await openPort({ hasUsers: true });
+  member = await serveMember({ hasUsers: true });
 });
-afterEach(() => port.close());
 
 const base64 = (plain: string): string => Buffer.from(plain).toString('base64');
 
-async function call(path: string, body: unknown = {}, headers = {}): Promise<Answered & { readonly json: unknown }> {
-  const answer = await port.ask(path, { method: 'POST', body: JSON.stringify(body), headers });
-  return { ...answer, json: JSON.parse(answer.body) };
+async function call(
+  path: string,
+  body: unknown = {},
+  headers = {},
+): Promise<HttpResponse & { readonly json: unknown }> {
+  const response = await member.http(path, { method: 'POST', body: JSON.stringify(body), headers });
+  return { ...response, json: JSON.parse(response.body) };
 }
 
 function put(key: string, value: string): Promise<{ readonly json: unknown }> {
@@ -41,7 +44,7 @@ it('POST /v3/kv/txn returns the results of add and append operations', async () 
 });
 
 it('POST /v3/kv/txn releases a lock in a transaction, and rejects a second release', async () => {
-  const client = await connectClient(`127.0.0.1:${port.port}`);
+  const client = await connectClient(`127.0.0.1:${member.port}`);
   try {
     const { attempt } = await client.mutex('x').acquire();
     const success = [{ request_release: { name: base64('mutex/x'), attempt } }];
@@ -68,19 +71,19 @@ it('the JSON gateway can encode every response message type', () => {
 class StreamingCall {
   readonly chunks: string[] = [];
   readonly #outgoing: ClientRequest;
-  readonly answer: Promise<IncomingMessage>;
+  readonly response: Promise<IncomingMessage>;
 
   constructor(path: string, headers = {}) {
-    this.#outgoing = request(port.url + path, { method: 'POST', agent: false, headers });
+    this.#outgoing = request(member.url + path, { method: 'POST', agent: false, headers });
     this.#outgoing.on('error', () => undefined);
-    this.answer = once(this.#outgoing, 'response').then(([answer]: unknown[]) => {
-      const incoming = answer as IncomingMessage;
+    this.response = once(this.#outgoing, 'response').then(([response]: unknown[]) => {
+      const incoming = response as IncomingMessage;
       incoming.on('data', (chunk: Buffer) => this.chunks.push(chunk.toString()));
       incoming.on('error', () => undefined);
       return incoming;
     });
     // Some tests disconnect before the response arrives.
-    this.answer.catch(() => undefined);
+    this.response.catch(() => undefined);
   }
 
   send(body: unknown): this {
@@ -123,10 +126,9 @@ describe('a unary call through the JSON gateway', () => {
     const stats = new CallStats();
     const traces: unknown[] = [];
     stats.onSlow(0, ({ name, origin }) => traces.push([name, origin.traceparent?.()]));
-    const traced = await openPort({ stats });
+    const traced = await serveMember({ stats });
     const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01';
-    await traced.ask('/v3/kv/range', { method: 'POST', headers: { traceparent }, body: '{"key":"aw=="}' });
-    await traced.close();
+    await traced.http('/v3/kv/range', { method: 'POST', headers: { traceparent }, body: '{"key":"aw=="}' });
     expect(traces).toContainEqual(['/etcdserverpb.KV/Range', traceparent]);
   });
 
@@ -144,16 +146,16 @@ describe('a unary call through the JSON gateway', () => {
     'rejects a transaction nested %i levels deep, and states the limit',
     async (depth) => {
       const body = `${'{"success":[{"request_txn":'.repeat(depth)}{}${'}]}'.repeat(depth)}`;
-      const refused = await port.ask('/v3/kv/txn', { method: 'POST', body });
+      const refused = await member.http('/v3/kv/txn', { method: 'POST', body });
       expect(refused.headers['grpc-metadata-quorate-code']).toBe('TXN_TOO_DEEP');
       expect(refused.body).toContain('deeper than 16 levels');
     },
   );
 
   it('rejects GET, unknown paths and bodies above 4 MiB', async () => {
-    expect((await port.ask('/v3/kv/range')).status).toBe(405);
-    expect((await port.ask('/v3/kv/ranges', { method: 'POST' })).status).toBe(404);
-    const long = await port.ask('/v3/kv/put', { method: 'POST', body: `{"value":"${'A'.repeat(5_000_000)}"}` });
+    expect((await member.http('/v3/kv/range')).status).toBe(405);
+    expect((await member.http('/v3/kv/ranges', { method: 'POST' })).status).toBe(404);
+    const long = await member.http('/v3/kv/put', { method: 'POST', body: `{"value":"${'A'.repeat(5_000_000)}"}` });
     expect([long.status, long.body]).toEqual([429, expect.stringContaining('4194304')]);
   });
 
@@ -177,11 +179,11 @@ describe('a unary call through the JSON gateway', () => {
   it('ignores an h2c Upgrade header and responds over HTTP/1.1', async () => {
     const body = JSON.stringify({ key: base64('a') });
     const headers = `Host: a\r\nConnection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQAAP__\r\n`;
-    const socket = connect(port.port, '127.0.0.1');
+    const socket = connect(member.port, '127.0.0.1');
     socket.write(`POST /v3/kv/range HTTP/1.1\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body.slice(0, 5)}`);
     socket.write(body.slice(5));
-    const [answer] = (await once(socket, 'data')) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 200 [^]*"revision":"1"/);
+    const [response] = (await once(socket, 'data')) as [Buffer];
+    expect(response.toString()).toMatch(/^HTTP\/1\.1 200 [^]*"revision":"1"/);
     socket.destroy();
   });
 
@@ -212,7 +214,7 @@ describe('a unary call through the JSON gateway', () => {
 describe('a streaming call through the JSON gateway', () => {
   it('sends one HTTP chunk per message, and continues after the request body ends', async () => {
     const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } }).end();
-    await watch.answer;
+    await watch.response;
     await put('a', '1');
     await put('a', '2');
     await expect.poll(() => watch.chunks.length).toBe(3);
@@ -227,7 +229,7 @@ describe('a streaming call through the JSON gateway', () => {
 
   it('accepts further request messages while it streams responses', async () => {
     const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } });
-    await watch.answer;
+    await watch.response;
     watch.send('{"create_request":{"key":"').send('Yg=="}} {"cancel_request":{"watch_id":0}}');
     await expect
       .poll(() => watch.results)
@@ -241,7 +243,7 @@ describe('a streaming call through the JSON gateway', () => {
 
   it('ends a lease keepalive stream after the response to the last request', async () => {
     await call('/v3/lease/grant', { ID: 5, TTL: 60 });
-    const { status, body } = await port.ask('/v3/lease/keepalive', { method: 'POST', body: '{"ID":5}{"ID":"6"}' });
+    const { status, body } = await member.http('/v3/lease/keepalive', { method: 'POST', body: '{"ID":5}{"ID":"6"}' });
     expect(status).toBe(200);
     const [held, lost] = body
       .trim()
@@ -253,7 +255,7 @@ describe('a streaming call through the JSON gateway', () => {
   });
 
   it('serves the server-streaming RPCs Snapshot and Observe', async () => {
-    const backup = await port.ask('/v3/maintenance/snapshot', { method: 'POST', body: '' });
+    const backup = await member.http('/v3/maintenance/snapshot', { method: 'POST', body: '' });
     const blobs = backup.body
       .trim()
       .split('\n')
@@ -261,27 +263,26 @@ describe('a streaming call through the JSON gateway', () => {
     expect(Buffer.concat(blobs.map((blob) => Buffer.from(blob, 'base64'))).length).toBeGreaterThan(4_096);
     const observer = new StreamingCall('/v3/election/observe').send({ name: base64('e') }).end();
     await call('/v3/election/campaign', { name: base64('e'), value: base64('me') });
-    await observer.answer;
+    await observer.response;
     await expect.poll(() => observer.results).toMatchObject([{ result: { kv: { value: base64('me') } } }]);
     observer.disconnect();
   });
 
   it('reports malformed JSON and a missing leader as errors', async () => {
-    expect((await port.ask('/v3/watch', { method: 'POST', body: 'x' })).status).toBe(400);
-    expect((await port.ask('/v3/watch', { method: 'POST', body: '{"create_request":' })).status).toBe(400);
+    expect((await member.http('/v3/watch', { method: 'POST', body: 'x' })).status).toBe(400);
+    expect((await member.http('/v3/watch', { method: 'POST', body: '{"create_request":' })).status).toBe(400);
     const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } });
-    await watch.answer;
+    await watch.response;
     watch.send('nonsense');
     await expect
       .poll(() => watch.results.at(-1))
       .toEqual({
         error: { grpc_code: 3, code: 3, http_code: 400, http_status: 'Bad Request', message: expect.any(String) },
       });
-    const leaderless = await openPort({ voters: 3 });
+    const leaderless = await serveMember({ voters: 3 });
     const headers = { 'grpc-metadata-hasleader': 'true' };
-    const { status, body } = await leaderless.ask('/v3/watch', { method: 'POST', body: '{}', headers });
+    const { status, body } = await leaderless.http('/v3/watch', { method: 'POST', body: '{}', headers });
     expect([status, JSON.parse(body)]).toMatchObject([503, { error: { code: 14, message: 'etcdserver: no leader' } }]);
-    await leaderless.close();
   });
 
   it('removes a lock waiter when its client disconnects', async () => {
@@ -297,8 +298,8 @@ describe('a streaming call through the JSON gateway', () => {
 
   it('ends with UNAVAILABLE when the member shuts down', async () => {
     const watch = new StreamingCall('/v3/watch').send({ create_request: { key: base64('a') } }).end();
-    await watch.answer;
-    await port.server.stop(5_000);
+    await watch.response;
+    await member.server.stop(5_000);
     expect(watch.results.at(-1)).toMatchObject({ error: { code: 14, http_code: 503 } });
   });
 });
@@ -310,7 +311,7 @@ describe('a WebSocket to the JSON gateway', () => {
   });
 
   function open(path: string, protocols: string[] = [], options = {}): { socket: WebSocket; received: unknown[] } {
-    const socket = new WebSocket(`ws://127.0.0.1:${port.port}${path}`, protocols, options);
+    const socket = new WebSocket(`ws://127.0.0.1:${member.port}${path}`, protocols, options);
     opened.push(socket);
     const received: unknown[] = [];
     socket.on('message', (data: Buffer) => received.push(JSON.parse(data.toString())));
@@ -351,7 +352,7 @@ describe('a WebSocket to the JSON gateway', () => {
 });
 
 it('the JSON gateway sends a 1 MB response completely before it honors Connection: close', async () => {
-  const socket = connect(port.port, '127.0.0.1');
+  const socket = connect(member.port, '127.0.0.1');
   await put('a', 'x'.repeat(1_000_000));
   const body = JSON.stringify({ key: base64('a') });
   socket.write(

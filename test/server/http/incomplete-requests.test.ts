@@ -9,7 +9,7 @@ import { WebSocket } from 'ws';
 import { flag, frameType } from '../../../server/rpc/http2/frames.js';
 import { type Fields, GRPC, grpcMessage, GZIP, requestFrame } from '../rpc/grpc/raw-calls.js';
 import { frame, NOTHING, number32, RawClient } from '../rpc/http2/loopback.js';
-import { type ClientPort, openPort } from './client-port.js';
+import { serveMember } from '../rpc/served-member.js';
 
 interface Request {
   /** Method and path. LEASE stands for the lease of a held lock. */
@@ -42,7 +42,6 @@ const grpcRequests = Object.entries({ direct: GRPC, gzip: GZIP }).flatMap(([name
   ],
 ]);
 
-let member: ClientPort;
 let lease = '';
 /** Names of the state-changing methods that were called. */
 const effects: string[] = [];
@@ -57,15 +56,12 @@ function recordCalls(target: object, ...names: readonly string[]): void {
   }
 }
 
-beforeAll(async () => {
-  member = await openPort();
-  recordCalls(member.kv, 'put', 'deleteRange');
-  recordCalls(member.leases, 'grant', 'keepAlive', 'revoke');
-});
-afterAll(() => member.close());
+const member = await serveMember({}, afterAll);
+recordCalls(member.kv, 'put', 'deleteRange');
+recordCalls(member.leases, 'grant', 'keepAlive', 'revoke');
 
 async function holdLock(): Promise<void> {
-  const { body: json } = await member.ask('/locks/held?ttl=3600', { method: 'POST' });
+  const { body: json } = await member.http('/locks/held?ttl=3600', { method: 'POST' });
   ({ lease } = JSON.parse(json) as { lease: string });
 }
 

@@ -1,16 +1,15 @@
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { put } from '../state/commands.js';
-import { openPort } from './client-port.js';
+import { serveMember } from '../rpc/served-member.js';
 
 it('GET /kv/?list loads only the values of the requested page, at the current and at an old revision', async () => {
-  const port = await openPort();
-  onTestFinished(() => port.close());
+  const member = await serveMember();
   const keys = Array.from({ length: 9 }, (_, place) => `k${place}`);
-  for (const key of keys) await port.kv.put(put(key, 'v'.repeat(1024 * 1024)));
-  const { revision } = port.node.machine;
-  const reads = vi.spyOn(port.kv, 'range');
+  for (const key of keys) await member.kv.put(put(key, 'v'.repeat(1024 * 1024)));
+  const { revision } = member.node.machine;
+  const reads = vi.spyOn(member.kv, 'range');
   const list = async (query: string): Promise<unknown> => {
-    const { next, entries } = JSON.parse((await port.ask(`/kv/k?list${query}`)).body) as {
+    const { next, entries } = JSON.parse((await member.http(`/kv/k?list${query}`)).body) as {
       next?: string;
       entries: unknown[];
     };
@@ -19,7 +18,7 @@ it('GET /kv/?list loads only the values of the requested page, at the current an
   expect(await list('')).toEqual([4, 'k3']);
   expect(await list('&after=k4')).toEqual([4, undefined]);
   expect(await list('&keys=only')).toEqual([9, undefined]);
-  for (const key of keys) await port.kv.put(put(key, ''));
+  for (const key of keys) await member.kv.put(put(key, ''));
   expect(await list(`&rev=${revision}`)).toEqual([4, 'k3']);
   expect(await list(`&rev=${revision}&limit=2`)).toEqual([2, 'k1']);
   expect(reads.mock.settledResults.map((read) => read.type === 'fulfilled' && read.value.kvs.length)).toEqual([

@@ -11,7 +11,7 @@ import { openJsonStream } from '../../../server/http/gateway/json-stream.js';
 import { type GatewayMethod, gatewayMethods } from '../../../server/http/gateway/methods.js';
 import type { LocalStreamHandler } from '../../../server/rpc/call/in-process.js';
 import { del, put, txn } from '../node/requests.js';
-import { type ClientPort, openPort } from './client-port.js';
+import { serveMember } from '../rpc/served-member.js';
 
 const VALUE_BYTES = 1_000_000;
 const KEYS = Array.from({ length: 17 }, (_, at) => `k${at}`);
@@ -19,16 +19,14 @@ const CREATE = JSON.stringify({
   create_request: { key: btoa('k'), range_end: btoa('l'), start_revision: 3, prev_kv: true },
 });
 
-let port: ClientPort;
+const member = await serveMember({}, afterAll);
 beforeAll(async () => {
-  port = await openPort();
-  await port.kv.txn(txn({ success: KEYS.map((key) => put(key, 'x'.repeat(VALUE_BYTES))) }));
-  await port.kv.deleteRange(del('k', 'l'));
+  await member.kv.txn(txn({ success: KEYS.map((key) => put(key, 'x'.repeat(VALUE_BYTES))) }));
+  await member.kv.deleteRange(del('k', 'l'));
 });
-afterAll(() => port.close());
 
 async function linesOf(path: string, body?: string): Promise<AsyncIterable<string>> {
-  const sent = request(port.url + path, { method: body === undefined ? 'GET' : 'POST', agent: false }).end(body);
+  const sent = request(member.url + path, { method: body === undefined ? 'GET' : 'POST', agent: false }).end(body);
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   onTestFinished(() => void sent.destroy());
   return createInterface(response).on('error', () => undefined);
@@ -75,7 +73,7 @@ it('the gateway sends a large response as one line', async () => {
 });
 
 it('the gateway sends each response as one HTTP chunk', async () => {
-  const socket = connect(port.port, '127.0.0.1').setEncoding('latin1');
+  const socket = connect(member.port, '127.0.0.1').setEncoding('latin1');
   onTestFinished(() => void socket.destroy());
   socket.write(`POST /v3/watch HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${CREATE.length}\r\n\r\n${CREATE}`);
   let [received, tail] = ['', ''];
@@ -91,7 +89,7 @@ it('the gateway sends each response as one HTTP chunk', async () => {
 });
 
 it('the gateway closes the connection if a bad request interrupts a large response', async () => {
-  const sent = request(`${port.url}/v3/watch`, { method: 'POST' }).on('error', () => undefined);
+  const sent = request(`${member.url}/v3/watch`, { method: 'POST' }).on('error', () => undefined);
   sent.write(CREATE);
   const [response] = (await once(sent, 'response')) as [IncomingMessage];
   response.on('data', (piece: Buffer) => piece.includes('"events"') && sent.write('not JSON'));
@@ -99,7 +97,7 @@ it('the gateway closes the connection if a bad request interrupts a large respon
 });
 
 it('a WebSocket sends a large response as one text message', async () => {
-  const socket = new WebSocket(`ws://127.0.0.1:${port.port}/v3/watch`);
+  const socket = new WebSocket(`ws://127.0.0.1:${member.port}/v3/watch`);
   onTestFinished(() => socket.terminate());
   await once(socket, 'open');
   socket.send(CREATE);

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { type AddressInfo, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { ProbeServer } from '../../../server/http/probe-server.js';
 import { logLimitCloses } from '../../../server/http/limit-closes.js';
@@ -14,27 +14,27 @@ import { type LogFields, silentLogger } from '../../../server/lib/logger.js';
 import { unusedGraceMs, unusedMs } from '../../../server/rpc/grpc/connections.js';
 import { CloseLog } from '../../../server/rpc/listener/close-log.js';
 import { arrivalMs } from '../../../server/rpc/listener/accept.js';
-import { type ClientPort, openPort } from './client-port.js';
+import { type ServedMember, serveMember } from '../rpc/served-member.js';
 
 const warnings: [string, LogFields | undefined][] = [];
 const logger = { ...silentLogger, warn: (message: string, fields?: LogFields) => warnings.push([message, fields]) };
 const cleanups: (() => unknown)[] = [];
 
+beforeEach(() => {
+  warnings.length = 0;
+});
 afterEach(async () => {
   vi.useRealTimers();
   for (const cleanup of cleanups.splice(0)) await cleanup();
-  warnings.length = 0;
 });
 
 /** Timers of the durations in `shortenedMs` fire at once. */
-async function open(...shortenedMs: readonly number[]): Promise<ClientPort> {
+async function open(...shortenedMs: readonly number[]): Promise<ServedMember> {
   const clock: Clock = {
     ...systemClock,
     setTimer: (callback, ms) => systemClock.setTimer(callback, shortenedMs.includes(ms) ? 1 : ms),
   };
-  const member = await openPort({ logger, clock });
-  cleanups.push(() => member.close());
-  return member;
+  return serveMember({ logger, clock });
 }
 
 async function expectOneWarning(reason: string, message = 'connection closed'): Promise<void> {
@@ -44,7 +44,7 @@ async function expectOneWarning(reason: string, message = 'connection closed'): 
 
 it('the client port logs oversized HTTP/1.1 headers, and still responds with 431', async () => {
   const member = await open();
-  for (const _ of [1, 2]) expect((await member.ask('/', { headers: { x: 'x'.repeat(66_000) } })).status).toBe(431);
+  for (const _ of [1, 2]) expect((await member.http('/', { headers: { x: 'x'.repeat(66_000) } })).status).toBe(431);
   await expectOneWarning('the request headers exceed 65536 bytes');
 });
 

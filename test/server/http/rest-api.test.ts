@@ -2,37 +2,36 @@
 import { once } from 'node:events';
 import { type ClientRequest, get, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { connect as connectClient } from '../../../client/index.js';
 import { systemClock } from '../../../server/lib/clock.js';
 import { QuorateError } from '../../../server/lib/quorate-error.js';
 import { NodeGrantMember } from '../../../server/member/grant-member.js';
 import { CLUSTER_TIME_PERIOD_MS } from '../../../server/state/session/session-limits.js';
 import { acquire } from '../state/grant-commands.js';
-import { type Answered, type ClientPort, openPort } from './client-port.js';
+import { type HttpResponse, type ServedMember, serveMember } from '../rpc/served-member.js';
 
-let port: ClientPort;
+let member: ServedMember;
 
 beforeEach(async () => {
-  port = await openPort({ hasUsers: true });
+  member = await serveMember({ hasUsers: true });
 });
-afterEach(() => port.close());
 
-function put(path: string, body: string | Buffer, headers = {}): Promise<Answered> {
-  return port.ask(path, { method: 'PUT', body, headers });
+function put(path: string, body: string | Buffer, headers = {}): Promise<HttpResponse> {
+  return member.http(path, { method: 'PUT', body, headers });
 }
 
 const ACCEPT_JSON = { accept: 'application/json' };
 
 async function json(path: string, method = 'GET'): Promise<unknown> {
-  const { status, body } = await port.ask(path, { method, headers: ACCEPT_JSON });
+  const { status, body } = await member.http(path, { method, headers: ACCEPT_JSON });
   expect([status, body]).toEqual([200, expect.any(String)]);
   return JSON.parse(body);
 }
 
 describe('POST /kv/{key}', () => {
-  const post = (path: string, body = '', headers = {}): Promise<Answered> =>
-    port.ask(path, { method: 'POST', body, headers });
+  const post = (path: string, body = '', headers = {}): Promise<HttpResponse> =>
+    member.http(path, { method: 'POST', body, headers });
 
   it('?add increments a counter within bounds, and applies ?ttl only to a new key', async () => {
     expect(await post('/kv/n?add=5&ttl=600')).toMatchObject({ status: 200, body: '5\n', headers: { etag: '"2"' } });
@@ -53,7 +52,7 @@ describe('POST /kv/{key}', () => {
   it('?append stores the body under a new sequential key', async () => {
     const { status, body } = await post('/kv/log/?append', 'line');
     expect([status, JSON.parse(body)]).toEqual([201, { key: 'log/0000000000000002-000000' }]);
-    expect((await port.ask('/kv/log/0000000000000002-000000')).body).toBe('line');
+    expect((await member.http('/kv/log/0000000000000002-000000')).body).toBe('line');
   });
 
   it.each([
@@ -67,7 +66,7 @@ describe('POST /kv/{key}', () => {
     ['/kv/n?add=1', '', { 'if-match': '"2"' }],
   ] as [string, string?, object?][])('rejects %s %s %o', async (...request) => {
     expect((await post(...request)).status).toBe(400);
-    expect((await port.ask('/kv/n')).headers['quorate-revision']).toBe('1');
+    expect((await member.http('/kv/n')).headers['quorate-revision']).toBe('1');
   });
 });
 
@@ -75,25 +74,27 @@ describe('the REST API at /kv/{key}', () => {
   it('writes, reads and deletes a raw value, with the revision as ETag', async () => {
     const written = await put('/kv/app%2Fname', 'a value\n');
     expect([written.status, written.headers.etag]).toEqual([204, '"2"']);
-    const { status, headers, body } = await port.ask('/kv/app/name');
+    const { status, headers, body } = await member.http('/kv/app/name');
     expect([status, body, headers.etag, headers['quorate-revision']]).toEqual([200, 'a value\n', '"2"', '2']);
     expect([headers['content-type'], headers['x-content-type-options']]).toEqual([
       'application/octet-stream',
       'nosniff',
     ]);
-    expect((await port.ask('/kv/app/name', { headers: { 'if-none-match': '"2"' } })).status).toBe(304);
-    expect((await port.ask('/kv/app/name', { method: 'HEAD' })).headers['content-length']).toBe('8');
-    expect((await port.ask('/kv/app/name', { method: 'DELETE' })).status).toBe(204);
-    expect((await port.ask('/kv/app/name', { method: 'DELETE' })).status).toBe(404);
-    expect((await port.ask('/kv/app/name')).status).toBe(404);
-    expect((await port.ask('/kv/app/name?rev=2')).body).toBe('a value\n');
+    expect((await member.http('/kv/app/name', { headers: { 'if-none-match': '"2"' } })).status).toBe(304);
+    expect((await member.http('/kv/app/name', { method: 'HEAD' })).headers['content-length']).toBe('8');
+    expect((await member.http('/kv/app/name', { method: 'DELETE' })).status).toBe(204);
+    expect((await member.http('/kv/app/name', { method: 'DELETE' })).status).toBe(404);
+    expect((await member.http('/kv/app/name')).status).toBe(404);
+    expect((await member.http('/kv/app/name?rev=2')).body).toBe('a value\n');
   });
 
   it('returns 413 for an oversized body, even if the client reads only after sending all of it', async () => {
-    const socket = connect(port.port, '127.0.0.1').pause();
+    const socket = connect(member.port, '127.0.0.1').pause();
     const half = Buffer.alloc(2_500_000);
     const write = (bytes: string | Buffer): Promise<unknown> => new Promise((done) => socket.write(bytes, done));
-    await write(`PUT /kv/a HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\ncontent-length: ${2 * half.length}\r\n\r\n`);
+    await write(
+      `PUT /kv/a HTTP/1.1\r\nhost: ${new URL(member.url).host}\r\ncontent-length: ${2 * half.length}\r\n\r\n`,
+    );
     await write(half);
     await new Promise((done) => setTimeout(done, 200));
     await write(half);
@@ -103,7 +104,7 @@ describe('the REST API at /kv/{key}', () => {
   });
 
   it('reports the size and the limit for a value above --max-request-bytes', async () => {
-    const { status, body } = await port.ask('/kv/a', { method: 'PUT', body: Buffer.alloc(1_600_000) });
+    const { status, body } = await member.http('/kv/a', { method: 'PUT', body: Buffer.alloc(1_600_000) });
     expect(status).toBe(400);
     expect(body).toMatch(/^etcdserver: request is too large: 16\d{5} bytes, at most 1572864\n$/);
   });
@@ -112,7 +113,7 @@ describe('the REST API at /kv/{key}', () => {
     await put('/kv/a', 'whole');
     const { status, body } = await put('/kv/a', 'le', { 'content-range': 'bytes 3-4/5' });
     expect([status, body]).toEqual([400, 'Content-Range: a value is written as a whole, not in parts\n']);
-    expect((await port.ask('/kv/a')).body).toBe('whole');
+    expect((await member.http('/kv/a')).body).toBe('whole');
   });
 
   it('accepts binary keys and values, and returns them as base64 in JSON', async () => {
@@ -140,14 +141,14 @@ describe('the REST API at /kv/{key}', () => {
     expect((await put('/kv/a', '2', { 'if-match': '"2"' })).headers.etag).toBe('"3"');
     for (const tag of ['"2"', 'W/"2"', '2']) expect((await put('/kv/a', '3', { 'if-match': tag })).status).toBe(412);
     expect((await put('/kv/b', '3', { 'if-match': '*' })).status).toBe(412);
-    expect((await port.ask('/kv/a', { method: 'DELETE', headers: { 'if-match': '"2"' } })).status).toBe(412);
-    expect((await port.ask('/kv/a', { method: 'DELETE', headers: { 'if-match': 'W/"3"' } })).status).toBe(204);
+    expect((await member.http('/kv/a', { method: 'DELETE', headers: { 'if-match': '"2"' } })).status).toBe(412);
+    expect((await member.http('/kv/a', { method: 'DELETE', headers: { 'if-match': 'W/"3"' } })).status).toBe(204);
   });
 
   it('executes pipelined requests in order', async () => {
-    const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n`;
+    const head = `HTTP/1.1\r\nhost: ${new URL(member.url).host}\r\n`;
     const puts = Array.from({ length: 300 }, (_, at) => `PUT /kv/a?ttl=60 ${head}content-length: 3\r\n\r\n${100 + at}`);
-    const responses = await port.raw(`${puts.join('')}GET /kv/a ${head}connection: close\r\n\r\n`);
+    const responses = await member.raw(`${puts.join('')}GET /kv/a ${head}connection: close\r\n\r\n`);
     expect(responses.match(/^HTTP\/1.1 204/gm)).toHaveLength(300);
     expect(responses).toMatch(/\r\n\r\n399$/);
   });
@@ -156,7 +157,7 @@ describe('the REST API at /kv/{key}', () => {
     await put('/kv/a', '1');
     expect((await put('/kv/a?ttl=60', '1', { 'if-none-match': '*' })).status).toBe(412);
     expect((await put('/kv/a?ttl=3600', 'x'.repeat(1_600_000))).status).toBe(400);
-    await expect.poll(async () => (await port.leases.leases()).ids).toEqual([]);
+    await expect.poll(async () => (await member.leases.leases()).ids).toEqual([]);
   });
 
   it.each([
@@ -173,15 +174,15 @@ describe('the REST API at /kv/{key}', () => {
     ['DELETE', '/locks/a', 'lease: required'],
     ['POST', '/locks/a?wait=-1', 'wait: "-1" is not an integer'],
   ])('returns 400 with an explanation for %s %s', async (method, path, why) => {
-    const { status, body } = await port.ask(path, { method });
+    const { status, body } = await member.http(path, { method });
     expect([status, body]).toEqual([400, expect.stringContaining(why)]);
   });
 
   it('maps an unknown lease, a future revision and other errors to HTTP responses', async () => {
     expect((await put('/kv/a?lease=5', '1')).status).toBe(404);
-    const future = await port.ask('/kv/a?rev=99');
+    const future = await member.http('/kv/a?rev=99');
     expect([future.status, future.headers['quorate-code']]).toEqual([400, 'FUTURE_REVISION']);
-    expect((await port.ask('/kv/a', { method: 'PATCH' })).headers.allow).toBe('GET, HEAD, PUT, POST, DELETE');
+    expect((await member.http('/kv/a', { method: 'PATCH' })).headers.allow).toBe('GET, HEAD, PUT, POST, DELETE');
     expect((await put('/kv/a', 'x'.repeat(1_600_000))).status).toBe(400);
   });
 });
@@ -192,7 +193,7 @@ describe('GET /kv/{prefix}?list', () => {
   });
 
   it('returns the keys with the prefix, one per line', async () => {
-    const { body } = await port.ask('/kv/b/?list&keys=only');
+    const { body } = await member.http('/kv/b/?list&keys=only');
     expect(body.split('\n')).toEqual([
       '{"revision":7,"entries":[',
       '{"key":"b/1","create_revision":3,"mod_revision":3,"version":1},',
@@ -227,7 +228,7 @@ describe('GET /kv/{prefix}?list', () => {
       const success = Array.from({ length: 100 }, (_, at) => ({
         request_put: { key: Buffer.from(`b/3/${first + at}`).toString('base64') },
       }));
-      await port.ask('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success }) });
+      await member.http('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success }) });
     }
     expect(await json('/kv/b/?list&delimiter=/&limit=3&keys=only')).toMatchObject({
       entries: [{ key: 'b/1' }, { key: 'b/2' }, { folder: 'b/3/', count: 1_201 }],
@@ -242,7 +243,7 @@ class Events {
   #text = '';
 
   constructor(path: string, headers = {}) {
-    this.#outgoing = get(port.url + path, { headers, agent: false });
+    this.#outgoing = get(member.url + path, { headers, agent: false });
     this.#outgoing.on('error', () => undefined);
     this.response = once(this.#outgoing, 'response').then(([response]: unknown[]) => {
       const incoming = response as IncomingMessage;
@@ -288,7 +289,7 @@ describe('GET /watch/{key}', () => {
     expect((await events.response).headers['content-type']).toBe('text/event-stream');
     await put('/kv/a', '2');
     await put('/kv/ab', '3');
-    await port.ask('/kv/a', { method: 'DELETE' });
+    await member.http('/kv/a', { method: 'DELETE' });
     await expect
       .poll(() => events.summaries)
       .toEqual(['id: 2', 'event: put id: 3 a 2', 'event: put id: 4 ab 3', 'event: delete id: 5 a']);
@@ -300,7 +301,7 @@ describe('GET /watch/{key}', () => {
 
   it('sends the SSE id only with the last event of a revision', async () => {
     const puts = ['x', 'y'].map((key) => ({ request_put: { key: Buffer.from(key).toString('base64') } }));
-    await port.ask('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success: puts }) });
+    await member.http('/v3/kv/txn', { method: 'POST', body: JSON.stringify({ success: puts }) });
     const events = new Events('/watch/?prefix&rev=1');
     await expect.poll(() => events.summaries).toEqual(['id: 0', 'event: put x ', 'event: put id: 2 y ']);
     events.end();
@@ -308,7 +309,7 @@ describe('GET /watch/{key}', () => {
 
   it('sends a compacted event if the start revision is compacted, and then continues', async () => {
     for (const value of ['1', '2', '3']) await put('/kv/a', value);
-    await port.ask('/v3/kv/compaction', { method: 'POST', body: '{"revision":4}' });
+    await member.http('/v3/kv/compaction', { method: 'POST', body: '{"revision":4}' });
     const events = new Events('/watch/a', { 'last-event-id': '1' });
     await expect.poll(() => events.summaries.slice(-2)).toEqual(['event: compacted id: 3 4', 'event: put id: 4 a 3']);
     events.end();
@@ -335,7 +336,7 @@ describe('the REST API at /locks/{name}', () => {
     readonly lease: string;
   }
   const acquireLock = async (path: string): Promise<Lock> => (await json(path, 'POST')) as Lock;
-  const send = (path: string, method: string): Promise<Answered> => port.ask(path, { method });
+  const send = (path: string, method: string): Promise<HttpResponse> => member.http(path, { method });
 
   it('grants a lock to one client at a time, with increasing fencing tokens', async () => {
     const first = await acquireLock('/locks/a%2Fjob?ttl=60');
@@ -358,7 +359,7 @@ describe('the REST API at /locks/{name}', () => {
   });
 
   it('excludes an SDK mutex of the same name, and vice versa', async () => {
-    const client = await connectClient(port.url);
+    const client = await connectClient(member.url);
     const mutex = client.mutex('a/job');
     const { token, lease } = await acquireLock('/locks/a/job');
     expect(await mutex.tryAcquire()).toBeNull();
@@ -371,8 +372,8 @@ describe('the REST API at /locks/{name}', () => {
   });
 
   it('honors, renews and releases a lock that was acquired through an earlier release', async () => {
-    const { id } = await port.leases.grant({ id: 0n, ttl: 60n });
-    const grants = new NodeGrantMember({ node: port.node, clock: systemClock, clusterId: 0xc1n });
+    const { id } = await member.leases.grant({ id: 0n, ttl: 60n });
+    const grants = new NodeGrantMember({ node: member.node, clock: systemClock, clusterId: 0xc1n });
     await grants.acquire(acquire('former', id, { names: ['a'] }));
     const lease = id.toString(16);
     expect((await send('/locks/a', 'POST')).status).toBe(409);
@@ -383,22 +384,22 @@ describe('the REST API at /locks/{name}', () => {
   });
 
   it('returns 405 for a PUT without /renew', async () => {
-    const { status, headers } = await port.ask('/locks/a', { method: 'PUT' });
+    const { status, headers } = await member.http('/locks/a', { method: 'PUT' });
     expect([status, headers.allow]).toEqual([405, 'GET, HEAD, POST, DELETE']);
   });
 
   it('rejects parameters in a form body instead of the query string', async () => {
     const headers = { 'content-type': 'application/x-www-form-urlencoded' };
-    const { status, body } = await port.ask('/locks/a', { method: 'POST', headers, body: 'ttl=5' });
+    const { status, body } = await member.http('/locks/a', { method: 'POST', headers, body: 'ttl=5' });
     expect([status, body]).toEqual([400, expect.stringContaining('?ttl=60')]);
     expect(await json('/locks/a')).toMatchObject({ holders: [] });
-    expect((await port.ask('/locks/a', { method: 'POST', headers, body: '' })).status).toBe(200);
+    expect((await member.http('/locks/a', { method: 'POST', headers, body: '' })).status).toBe(200);
   });
 
   it('queues 1,024 pipelined requests behind a lock wait, and returns 503 for the next one', async () => {
     await acquireLock('/locks/a');
-    const head = `HTTP/1.1\r\nhost: ${new URL(port.url).host}\r\n\r\n`;
-    const responses = await port.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);
+    const head = `HTTP/1.1\r\nhost: ${new URL(member.url).host}\r\n\r\n`;
+    const responses = await member.raw(`POST /locks/a?wait=1 ${head}${`GET /livez ${head}`.repeat(1_100)}`);
     const statuses = Array.from(responses.matchAll(/^HTTP\/1.1 (\d+)/gm), ([, status]) => status);
     expect(statuses).toEqual(['409', ...Array<string>(1_024).fill('200'), '503']);
     expect(responses).toMatch(/too many pipelined requests on this connection: the limit is 1024\n$/);
@@ -408,37 +409,37 @@ describe('the REST API at /locks/{name}', () => {
     const { lease } = await acquireLock('/locks/a');
     expect((await send('/locks/a', 'POST')).status).toBe(409);
     expect((await send('/locks/a?wait=1', 'POST')).status).toBe(409);
-    const abandoned = request(`${port.url}/locks/a?wait=60`, { method: 'POST', agent: false });
+    const abandoned = request(`${member.url}/locks/a?wait=60`, { method: 'POST', agent: false });
     abandoned.on('error', () => undefined);
     abandoned.end();
     await expect.poll(() => json('/locks/a')).toMatchObject({ waiting: 1 });
     abandoned.destroy();
     await expect.poll(() => json('/locks/a')).toMatchObject({ waiting: 0 });
-    await expect.poll(async () => (await port.leases.leases()).ids.map((id) => id.toString(16))).toEqual([lease]);
+    await expect.poll(async () => (await member.leases.leases()).ids.map((id) => id.toString(16))).toEqual([lease]);
   });
 
   /** Acquires the lock, and returns a second request that waits for it. */
   async function waitFor(name: string): Promise<ClientRequest> {
     await acquireLock(`/locks/${name}`);
-    const waiting = request(`${port.url}/locks/${name}?wait=60&ttl=3600`, { method: 'POST', agent: false });
+    const waiting = request(`${member.url}/locks/${name}?wait=60&ttl=3600`, { method: 'POST', agent: false });
     waiting.on('error', () => undefined);
     waiting.end();
     await expect.poll(() => waitingFor(name)).toBe(1);
     return waiting;
   }
-  const waitingFor = (name: string): number => port.node.machine.grants.queue(name)?.waiting.length ?? 0;
+  const waitingFor = (name: string): number => member.node.machine.grants.queue(name)?.waiting.length ?? 0;
 
   it('removes a waiter when the member shuts down', async () => {
     await waitFor('a');
-    await port.server.stop(1_000);
+    await member.server.stop(1_000);
     await expect.poll(() => waitingFor('a')).toBe(0);
   });
 
   it('retries the removal of a disconnected waiter if revoking its lease times out', async () => {
     const waiting = await waitFor('a');
-    const revoke = port.leases.revoke.bind(port.leases);
+    const revoke = member.leases.revoke.bind(member.leases);
     let refusals = 2;
-    port.leases.revoke = (...args) => {
+    member.leases.revoke = (...args) => {
       refusals -= 1;
       return refusals < 0 ? revoke(...args) : Promise.reject(new QuorateError('DEADLINE_EXCEEDED'));
     };
@@ -455,11 +456,11 @@ describe('the REST API with authentication enabled', () => {
       ['user/grant', { user: 'root', role: 'root' }],
       ['enable', {}],
     ] as const)
-      await port.ask(`/v3/auth/${path}`, { method: 'POST', body: JSON.stringify(body) });
+      await member.http(`/v3/auth/${path}`, { method: 'POST', body: JSON.stringify(body) });
   });
 
   async function login(): Promise<{ readonly authorization: string }> {
-    const { body } = await port.ask('/v3/auth/authenticate', {
+    const { body } = await member.http('/v3/auth/authenticate', {
       method: 'POST',
       body: '{"name":"root","password":"r"}',
     });
@@ -468,7 +469,7 @@ describe('the REST API with authentication enabled', () => {
 
   /** Advances the replicated clock just past the TTL of an idle token. */
   async function passTokenTtl(): Promise<void> {
-    const { node } = port;
+    const { node } = member;
     for (let elapsedMs = 0; elapsedMs <= 300_000; elapsedMs += CLUSTER_TIME_PERIOD_MS) {
       const ms = node.machine.sessions.timeMs + CLUSTER_TIME_PERIOD_MS;
       await new Promise((applied, failed) => {
@@ -478,18 +479,18 @@ describe('the REST API with authentication enabled', () => {
   }
 
   it('returns 401 without a token', async () => {
-    const refused = await port.ask('/kv/a');
+    const refused = await member.http('/kv/a');
     expect([refused.status, refused.body]).toEqual([401, expect.stringContaining('/v3/auth/authenticate')]);
-    const watch = await port.ask('/watch/a');
+    const watch = await member.http('/watch/a');
     expect([watch.status, watch.body]).toEqual([401, expect.any(String)]);
-    expect((await port.ask('/kv/a', { headers: await login() })).status).toBe(404);
+    expect((await member.http('/kv/a', { headers: await login() })).status).toBe(404);
   });
 
   it.each(['/kv/a', '/watch/a', '/locks/a'])('returns 403 for %s if the user lacks permission', async (path) => {
     const body = '{"name":"bob","password":"b"}';
-    await port.ask('/v3/auth/user/add', { method: 'POST', headers: await login(), body });
-    const { token } = JSON.parse((await port.ask('/v3/auth/authenticate', { method: 'POST', body })).body);
-    const refused = await port.ask(path, { headers: { authorization: token } });
+    await member.http('/v3/auth/user/add', { method: 'POST', headers: await login(), body });
+    const { token } = JSON.parse((await member.http('/v3/auth/authenticate', { method: 'POST', body })).body);
+    const refused = await member.http(path, { headers: { authorization: token } });
     expect([refused.status, refused.body, refused.headers['quorate-code']]).toEqual([
       403,
       expect.stringMatching(/^etcdserver: permission denied/),
@@ -506,34 +507,37 @@ describe('the REST API with authentication enabled', () => {
       ['role/grant', { name: 'jobs', perm: permission }],
       ['user/grant', { user: 'eve', role: 'jobs' }],
     ] as const)
-      expect((await port.ask(`/v3/auth/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })).status).toBe(
-        200,
-      );
-    const loggedIn = await port.ask('/v3/auth/authenticate', { method: 'POST', body: '{"name":"eve","password":"e"}' });
+      expect(
+        (await member.http(`/v3/auth/${path}`, { method: 'POST', headers, body: JSON.stringify(body) })).status,
+      ).toBe(200);
+    const loggedIn = await member.http('/v3/auth/authenticate', {
+      method: 'POST',
+      body: '{"name":"eve","password":"e"}',
+    });
     const authorization = JSON.parse(loggedIn.body).token;
-    const taken = await port.ask('/locks/a', { method: 'POST', headers: { authorization } });
+    const taken = await member.http('/locks/a', { method: 'POST', headers: { authorization } });
     expect(taken.status).toBe(200);
     const { lease } = JSON.parse(taken.body) as { readonly lease: string };
-    const released = await port.ask(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: { authorization } });
+    const released = await member.http(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: { authorization } });
     expect(released.status).toBe(204);
-    expect((await port.ask('/locks/b', { method: 'POST', headers: { authorization } })).status).toBe(403);
+    expect((await member.http('/locks/b', { method: 'POST', headers: { authorization } })).status).toBe(403);
   });
 
   it('grants a lock, or removes a disconnected waiter, even if the auth token expired during the wait', async () => {
-    const taken = await port.ask('/locks/a?ttl=3600', { method: 'POST', headers: await login() });
+    const taken = await member.http('/locks/a?ttl=3600', { method: 'POST', headers: await login() });
     const { lease } = JSON.parse(taken.body) as { readonly lease: string };
     const path = '/locks/a?ttl=3600&wait=3600';
-    const waiting = port.ask(path, { method: 'POST', headers: await login() });
-    const abandoned = request(port.url + path, { method: 'POST', agent: false, headers: await login() });
+    const waiting = member.http(path, { method: 'POST', headers: await login() });
+    const abandoned = request(member.url + path, { method: 'POST', agent: false, headers: await login() });
     abandoned.on('error', () => undefined);
     abandoned.end();
     const queue = async (): Promise<unknown> =>
-      JSON.parse((await port.ask('/locks/a', { headers: await login() })).body);
+      JSON.parse((await member.http('/locks/a', { headers: await login() })).body);
     await expect.poll(queue).toMatchObject({ waiting: 2 });
     await passTokenTtl();
     abandoned.destroy();
     await expect.poll(queue).toMatchObject({ waiting: 1 });
-    await port.ask(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: await login() });
+    await member.http(`/locks/a?lease=${lease}`, { method: 'DELETE', headers: await login() });
     expect((await waiting).status).toBe(200);
   });
 });

@@ -3,21 +3,19 @@ import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import type { TxnOp } from '../../../server/state/model/command.js';
 import { KeyHistory } from '../../../server/state/mvcc/key-history.js';
 import { StateMachine } from '../../../server/state/state-machine.js';
-import { type ServedMember, serveMember } from '../rpc/served-member.js';
+import { serveMember } from '../rpc/served-member.js';
 import { del, put, range, txn } from '../state/commands.js';
 
 const KEYS = 10_000;
 const keyOf = (number: number): string => `k${String(number).padStart(5, '0')}`;
 const repeated = (length: number, op: TxnOp) => txn(Array.from({ length }, () => ({ ...op })));
 
-let member: ServedMember;
+const member = await serveMember({}, afterAll);
 
 beforeAll(async () => {
-  member = await serveMember();
   await member.kv.txn(txn(Array.from({ length: KEYS }, (_, number) => put(keyOf(number)))));
 });
 afterEach(() => vi.restoreAllMocks());
-afterAll(() => member.close());
 
 it('a transaction whose nested ranges cover too many keys is rejected before it is proposed', async () => {
   const ranges = repeated(40, repeated(40, repeated(40, range('k', 'l', { countOnly: true }))));

@@ -1,6 +1,6 @@
 /** Requests with numbers and lengths far over their limits each get a response, and the connection survives. */
 import { once } from 'node:events';
-import { type ClientHttp2Session, connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
+import { connect, type IncomingHttpHeaders, type OutgoingHttpHeaders } from 'node:http2';
 import { status } from '@grpc/grpc-js';
 import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
@@ -9,22 +9,14 @@ import {
   GrantProclaimRequest,
   GrantReleaseRequest,
 } from '@quorate/proto/quorate/v1/coordination.js';
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { encodeMessage } from '../../../server/rpc/framing/codec.js';
 import { writeFramed } from '../../../server/rpc/framing/message-frame.js';
-import { serveMember, type ServedMember } from './served-member.js';
+import { serveMember } from './served-member.js';
 
-let member: ServedMember;
-let session: ClientHttp2Session;
-
-beforeAll(async () => {
-  member = await serveMember();
-  session = connect(`http://127.0.0.1:${member.port}`);
-});
-afterAll(async () => {
-  session.destroy();
-  await member.close();
-});
+const member = await serveMember({}, afterAll);
+const session = connect(`http://127.0.0.1:${member.port}`);
+afterAll(() => session.destroy());
 
 interface Status {
   readonly code: number;

@@ -4,27 +4,26 @@ import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { HeapAccount } from '../../../server/lib/heap-account.js';
-import { type ClientPort, openPort } from '../http/client-port.js';
+import { type ServedMember, serveMember } from './served-member.js';
 
 const WAIT_MS = 10_000;
 const GRPC = { ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' };
 
 let heap: HeapAccount;
-let port: ClientPort;
+let member: ServedMember;
 let clients: (Socket | ClientHttp2Session)[];
 
 beforeEach(async () => {
   heap = new HeapAccount(2 * 1024 * 1024);
   // The heap holds no code, so that only clients fill it.
   heap.expectCode = () => () => undefined;
-  port = await openPort({ heap });
+  member = await serveMember({ heap });
   clients = [];
 });
 
 afterEach(async () => {
   for (const client of clients) client.destroy();
   await vi.waitFor(() => expect([heap.retainedBytes, heap.reservedBytes]).toEqual([heap.budget.baseBytes, 0]), WAIT_MS);
-  await port.close();
 });
 
 function tracked<Client extends Socket | ClientHttp2Session>(client: Client): Client {
@@ -34,7 +33,7 @@ function tracked<Client extends Socket | ClientHttp2Session>(client: Client): Cl
 }
 
 async function get(path: string, times = 1): Promise<Socket> {
-  const socket = tracked(connect(port.port, '127.0.0.1'));
+  const socket = tracked(connect(member.port, '127.0.0.1'));
   socket.write(`GET ${path} HTTP/1.1\r\nhost: localhost\r\n\r\n`.repeat(times));
   await new Promise((resolve) => socket.on('data', resolve).on('close', resolve));
   return socket;
@@ -44,13 +43,13 @@ it('when connections exhaust the heap budget, the oldest and newest stay open an
   for (let count = 0; count < 250; count += 1) await get('/');
   await vi.waitFor(() => expect(clients[150]?.destroyed).toBe(true), WAIT_MS);
   expect([...clients.slice(0, 100), ...clients.slice(-64)].some(({ destroyed }) => destroyed)).toBe(false);
-  expect(await port.ask('/kv/a', { method: 'PUT', body: 'v' })).toMatchObject({ status: 204 });
-  const renewal = await port.ask('/v3/lease/keepalive', { method: 'POST', body: '{"ID":1}' });
+  expect(await member.http('/kv/a', { method: 'PUT', body: 'v' })).toMatchObject({ status: 204 });
+  const renewal = await member.http('/v3/lease/keepalive', { method: 'POST', body: '{"ID":1}' });
   expect(JSON.parse(renewal.body)).toHaveProperty('result');
 });
 
 it('the internal relay connection of a plain HTTP/2 request counts against the heap budget', async () => {
-  const session = tracked(connectHttp2(port.url));
+  const session = tracked(connectHttp2(member.url));
   await once(session, 'remoteSettings');
   const { retainedBytes } = heap;
   await once(session.request({ ':path': '/' }).resume(), 'close');
@@ -60,7 +59,7 @@ it('the internal relay connection of a plain HTTP/2 request counts against the h
 it.each(['/etcdserverpb.KV/Range', '/grpc.health.v1.Health/Watch'])(
   'idle %s calls beyond the heap budget fail with TOO_MANY_REQUESTS',
   async (path) => {
-    const session = tracked(connectHttp2(port.url));
+    const session = tracked(connectHttp2(member.url));
     const codes = new Set<unknown>();
     const keep = (headers: Record<string, unknown>): void => void codes.add(headers['quorate-code']);
     for (let count = 0; count < 1_000; count += 1)

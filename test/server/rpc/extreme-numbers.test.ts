@@ -1,5 +1,5 @@
 /** Sets each integer field of each unary request to its extreme values. No call may fail with an internal error. */
-import { type Client, status } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import { KVDefinition } from '@quorate/proto/etcd/kv.js';
 import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
@@ -7,10 +7,10 @@ import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
 import { DiagnosisDefinition } from '@quorate/proto/quorate/v1/diagnosis.js';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import type { UnaryMethod } from '../../../server/rpc/call/unary-calls.js';
 import { callOn } from './call-on.js';
-import { serveMember, type ServedMember } from './served-member.js';
+import { serveMember } from './served-member.js';
 
 type Fields = Record<string, unknown>;
 type Method = UnaryMethod<Fields, unknown> & { readonly requestType: { fromPartial(fields: Fields): Fields } };
@@ -34,14 +34,9 @@ const methods = services.flatMap((service) =>
     .map((method) => ({ name: method.name, service, method: method as unknown as Method })),
 );
 
-let member: ServedMember;
-let client: Client;
-beforeAll(async () => {
-  member = await serveMember();
-  client = member.connect();
-  await member.leases.grant({ id: LEASE, ttl: 600n });
-});
-afterAll(() => member.close());
+const member = await serveMember({}, afterAll);
+const client = member.connect();
+await member.leases.grant({ id: LEASE, ttl: 600n });
 
 /** Names a key, a lease and an attempt, so that more than the first check is reached. */
 function plain({ requestType }: Method): Fields {

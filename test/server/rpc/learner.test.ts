@@ -1,5 +1,5 @@
 /** A learner serves only its status and serializable reads, as in etcd. */
-import { type Client, Metadata } from '@grpc/grpc-js';
+import { Metadata } from '@grpc/grpc-js';
 import { AuthDefinition } from '@quorate/proto/etcd/auth.js';
 import { ClusterDefinition } from '@quorate/proto/etcd/cluster.js';
 import { ElectionDefinition } from '@quorate/proto/etcd/election.js';
@@ -8,18 +8,13 @@ import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { WatchDefinition } from '@quorate/proto/etcd/watch.js';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
 import { callOn, OpenStream } from './call-on.js';
 import { refusalOf } from './test-server.js';
-import { serveMember, type ServedMember } from './served-member.js';
+import { serveMember } from './served-member.js';
 
-let member: ServedMember;
-let client: Client;
-beforeAll(async () => {
-  member = await serveMember({ voters: 3, isLearner: true });
-  client = member.connect();
-});
-afterAll(() => member.close());
+const member = await serveMember({ voters: 3, isLearner: true }, afterAll);
+const client = member.connect();
 
 const emptyMessage = Buffer.alloc(0);
 const refused = { code: 9, text: 'etcdserver: rpc not supported for learner', quorateCode: 'NOT_ON_LEARNER' };

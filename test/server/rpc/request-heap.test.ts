@@ -7,7 +7,7 @@ import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { RequestMemory } from '../../../server/lib/request-memory.js';
 import { meteredTransport } from '../../../server/http/console/metered-transport.js';
 import { putOf } from '../../../server/member/concurrency/key-queue.js';
-import { type ClientPort, openPort } from '../http/client-port.js';
+import { type ServedMember, serveMember } from './served-member.js';
 import { MemoryClient, openFrame, putting, reading, request, requestsFrame } from './session-client.js';
 
 /** Large requests may reserve about 1.8 MB of this heap together. */
@@ -15,33 +15,32 @@ const HEAP_BYTES = 4 * 1024 * 1024;
 const ALL = { key: btoa('k'), range_end: btoa('l') };
 
 let heap: HeapAccount;
-let port: ClientPort;
+let member: ServedMember;
 
 beforeEach(async () => {
   heap = new HeapAccount(HEAP_BYTES);
-  port = await openPort({ heap });
+  member = await serveMember({ heap });
 });
 
 afterEach(async () => {
   await vi.waitFor(() => expect(heap.reservedBytes).toBe(0), 10_000);
-  await port.close();
 });
 
 /** Writes keys without a reservation, and returns the revision. */
 async function fill(keys: number, value: string, lease = 0n): Promise<number> {
   const success = Array.from({ length: keys }, (_, place) => putOf(`k${place}`, value, lease));
-  return (await port.kv.txn({ kind: 'txn', compares: [], success, failure: [] })).header.revision;
+  return (await member.kv.txn({ kind: 'txn', compares: [], success, failure: [] })).header.revision;
 }
 
 /** Calls the JSON gateway. Returns the error code, or the response. */
 async function post(path: string, body: object): Promise<unknown> {
-  const response = await port.ask(`/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
+  const response = await member.http(`/v3/${path}`, { method: 'POST', body: JSON.stringify(body) });
   return response.headers['grpc-metadata-quorate-code'] ?? JSON.parse(response.body);
 }
 
 function call(path: string, message: Uint8Array): Promise<string | undefined> {
   return new Promise((resolve) =>
-    port.server.inProcess.unary(path, message, {}, ({ quorateCode }) => resolve(quorateCode)),
+    member.server.inProcess.unary(path, message, {}, ({ quorateCode }) => resolve(quorateCode)),
   );
 }
 
@@ -68,7 +67,7 @@ describe('the heap budget for ranges', () => {
     const op = { request_range: { ...ALL, keys_only: true } };
     expect(await post('kv/txn', { success: times(2, op) })).toHaveProperty('responses.length', 2);
     expect(await post('kv/txn', { success: times(100, op) })).toMatch(/RESPONSE_TOO_LARGE|TOO_MANY_REQUESTS/);
-    await vi.waitFor(() => expect(port.kv.openReads).toBe(0), 10_000);
+    await vi.waitFor(() => expect(member.kv.openReads).toBe(0), 10_000);
   });
 
   it('reports an applied write whose ranges do not fit as OUTCOME_UNKNOWN', async () => {
@@ -102,7 +101,7 @@ describe('the heap budget for requests', () => {
 
   it('refuses a large body, and serves a small one, while other requests use the heap', async () => {
     const others = occupy();
-    const put = (body: string) => port.ask('/kv/a', { method: 'PUT', body });
+    const put = (body: string) => member.http('/kv/a', { method: 'PUT', body });
     expect(await put('v'.repeat(500_000))).toMatchObject({ status: 429 });
     expect(await put('v')).toMatchObject({ status: 204 });
     others.close();
@@ -111,7 +110,7 @@ describe('the heap budget for requests', () => {
 
   it('refuses a request over HTTP/2 when not even small requests fit', async () => {
     const others = occupy(true);
-    const session = connect(port.url);
+    const session = connect(member.url);
     const headers = await new Promise((resolve) => session.request({ ':path': '/kv/a' }).on('response', resolve));
     expect(headers).toMatchObject({ ':status': 429, 'quorate-code': 'TOO_MANY_REQUESTS' });
     session.destroy();
@@ -126,7 +125,7 @@ describe('the heap budget for requests', () => {
       onEnd: (end: { quorateCode?: string | undefined }) => codes.push(end.quorateCode),
     };
     const streams = times(1_000, 0).map(() =>
-      port.server.inProcess.stream('/etcdserverpb.Lease/LeaseKeepAlive', {}, handler),
+      member.server.inProcess.stream('/etcdserverpb.Lease/LeaseKeepAlive', {}, handler),
     );
     await vi.waitFor(() => expect(codes).toContain('TOO_MANY_REQUESTS'), 10_000);
     for (const stream of streams) stream.cancel();
@@ -136,7 +135,7 @@ describe('the heap budget for requests', () => {
 
 describe('list requests on a member with a small heap', () => {
   it('reserve heap for the keys of a lease and for the list of leases', async () => {
-    await Promise.all(times(400, 0).map((_, id) => port.leases.grant({ id: BigInt(id + 1), ttl: 600n })));
+    await Promise.all(times(400, 0).map((_, id) => member.leases.grant({ id: BigInt(id + 1), ttl: 600n })));
     await fill(5_000, '', 1n);
     const lists = () => Promise.all([post('lease/timetolive', { ID: 1, keys: true }), post('lease/leases', {})]);
     const others = occupy();
@@ -147,13 +146,13 @@ describe('list requests on a member with a small heap', () => {
 
   it('return a value whose bytes look like many protobuf fields', async () => {
     await fill(1, '\n\0'.repeat(50_000));
-    expect([(await port.ask('/kv/k0')).status, (await port.ask('/kv/?list')).status]).toEqual([200, 200]);
+    expect([(await member.http('/kv/k0')).status, (await member.http('/kv/?list')).status]).toEqual([200, 200]);
   });
 
   it('escape a long value correctly if a multi-byte character spans two chunks', async () => {
     const value = `\u0001${'😀'.repeat(40_000)}"`;
-    await port.ask('/kv/a', { method: 'PUT', body: value });
-    expect(JSON.parse((await port.ask('/kv/?list')).body)).toMatchObject({
+    await member.http('/kv/a', { method: 'PUT', body: value });
+    expect(JSON.parse((await member.http('/kv/?list')).body)).toMatchObject({
       entries: [{ key: 'a', value, version: 1 }],
     });
   });
@@ -161,7 +160,7 @@ describe('list requests on a member with a small heap', () => {
 
 describe('the heap budget for session streams', () => {
   async function exchange(frame: Buffer, isDone: (client: MemoryClient) => boolean): Promise<MemoryClient> {
-    const client = new MemoryClient(port.server.sessions);
+    const client = new MemoryClient(member.server.sessions);
     client.exchange.receive(openFrame());
     await vi.waitFor(() => expect(client.received.welcome).toBeDefined(), 10_000);
     client.exchange.receive(frame);
@@ -188,7 +187,7 @@ describe('the heap budget for session streams', () => {
 
   it('releases the heap of a batch while one of its requests waits for a lock', async () => {
     const name = Buffer.from('n');
-    await port.leases.grant({ id: 1n, ttl: 600n });
+    await member.leases.grant({ id: 1n, ttl: 600n });
     const acquire = GrantAcquireRequest.fromPartial({ attempt: 'a', lease: 1n, names: [name] });
     await call('/quorate.v1.Coordination/Acquire', GrantAcquireRequest.encode(acquire).finish());
     const value = GrantAwaitRequest.fromPartial({ attempt: 'a', name, untilLost: true });
@@ -200,11 +199,11 @@ describe('the heap budget for session streams', () => {
   });
 
   it('applies the write that follows a transaction rejected with TOO_MANY_OPS', async () => {
-    vi.spyOn(port.node.machine, 'rangedKeys').mockReturnValue(Infinity);
+    vi.spyOn(member.node.machine, 'rangedKeys').mockReturnValue(Infinity);
     const value = TxnRequest.fromPartial({
       success: [{ request: { $case: 'requestPut', value: { key: Buffer.from('a') } } }],
     });
-    const client = new MemoryClient(port.server.sessions);
+    const client = new MemoryClient(member.server.sessions);
     client.exchange.receive(openFrame());
     for (const next of [request(1, { $case: 'txn', value }, 1), request(2, putting('k', 'v'), 2)]) {
       client.exchange.receive(requestsFrame([next]));
@@ -217,7 +216,7 @@ describe('the heap budget for session streams', () => {
   it('counts replies that are buffered for a client that does not read', async () => {
     await fill(1_000, '');
     const read = reading('k', undefined, { rangeEnd: Buffer.from('l'), keysOnly: true });
-    const client = new MemoryClient(port.server.sessions);
+    const client = new MemoryClient(member.server.sessions);
     client.isWritable = false;
     client.exchange.receive(openFrame());
     client.exchange.receive(requestsFrame(times(100, 0).map((_, place) => request(place + 1, read))));
@@ -230,7 +229,7 @@ describe('the heap budget for session streams', () => {
 it('a web console request reserves heap for its largest response, and fails if that exceeds the budget', async () => {
   await fill(5_000, '\n\0'.repeat(50));
   const memory = new RequestMemory(heap);
-  const transport = meteredTransport(port.server.inProcess, memory);
+  const transport = meteredTransport(member.server.inProcess, memory);
   const read = (limit: bigint): Promise<unknown> => {
     const range = RangeRequest.fromPartial({ key: Buffer.from('k'), rangeEnd: Buffer.from('l'), limit });
     const bytes = RangeRequest.encode(range).finish();

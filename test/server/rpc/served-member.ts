@@ -1,8 +1,16 @@
 /**
- * Starts a real member with in-memory storage and the system clock behind a client port, for tests that need more than
- * a fake.
+ * The in-process member fixture: a real member with in-memory storage and the system clock, which serves gRPC and HTTP
+ * on a free loopback port. To script a member's results instead, use `TestServer` in test-server.ts.
  */
+import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { Client, credentials } from '@grpc/grpc-js';
+import { onTestFinished } from 'vitest';
+import { ClientHttp } from '../../../server/http/client-http.js';
+import { OriginCheck, type OriginCheckOptions } from '../../../server/http/origin-check.js';
+import { ProbeServer } from '../../../server/http/probe-server.js';
+import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { systemClock } from '../../../server/lib/clock.js';
 import { endpointUrl } from '../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../server/lib/logger.js';
@@ -28,13 +36,35 @@ import { plainSecrets } from '../../../testing/virtual/plain-secrets.js';
 import { openAuth } from './open-auth.js';
 import { grpcServer } from './server-under-test.js';
 
+export interface HttpRequest {
+  /** Default: GET. */
+  readonly method?: string;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Buffer;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: string;
+}
+
 export interface ServedMember {
+  /** Reads and writes keys without the network. */
   readonly kv: KvMember;
   readonly leases: NodeLeaseMember;
   readonly node: RaftNode;
   readonly server: ClientServer;
   readonly port: number;
+  /** `http://127.0.0.1:PORT`. The SDK's `connect` accepts it too. */
+  readonly url: string;
+  /** Opens a grpc-js client with its own connection, which closes with the member. See `callOn` for typed calls. */
   connect(): Client;
+  /** Sends an HTTP/1.1 request. Unlike `fetch`, it allows every header, including Host. */
+  http(path: string, request?: HttpRequest): Promise<HttpResponse>;
+  /** Writes the chunks one by one to a new TCP connection, and returns all that the server sends until it closes. */
+  raw(...chunks: readonly string[]): Promise<string>;
+  /** Stops the member before the automatic cleanup does. */
   close(): Promise<void>;
 }
 
@@ -45,6 +75,8 @@ export interface ServedOptions extends Partial<ClientServerOptions> {
   readonly isLearner?: boolean;
   /** Uses the real auth implementation, so that users can be added and enforced. Default: every call is allowed. */
   readonly hasUsers?: boolean;
+  /** The allowlists of `--cors` and `--host-whitelist`. Default: empty. */
+  readonly originCheck?: OriginCheckOptions;
 }
 
 const electionMs = 200;
@@ -54,40 +86,60 @@ const plainAuth = {
   logger: silentLogger,
 };
 
-export async function serveMember({
+/**
+ * Starts a member, and stops it when the current test has finished. A single voter is the leader when this resolves.
+ *
+ * @param registerCleanup The default works in a test and in `beforeEach`. To share a member between tests, call this
+ * function at the top level of a file or suite with `afterAll`. A concurrent test passes its context's `onTestFinished`.
+ * @example
+ * const member = await serveMember();
+ * await member.http('/kv/a', { method: 'PUT', body: '1' });
+ * const status = await callOn(member.connect(), MaintenanceDefinition, MaintenanceDefinition.methods.status, {});
+ */
+export async function serveMember(
+  options: ServedOptions = {},
+  registerCleanup: (cleanup: () => Promise<void>) => void = onTestFinished,
+): Promise<ServedMember> {
+  const { kv, leases, node, server } = await startMember(options);
+  const port = server.addresses[0]?.port ?? 0;
+  const clients: Client[] = [];
+  const url = `http://127.0.0.1:${port}`;
+  const member: ServedMember = {
+    kv,
+    leases,
+    node,
+    server,
+    port,
+    url,
+    http: (path, init) => sendHttp(url + path, init),
+    raw: (...chunks) => sendRaw(port, chunks),
+    connect() {
+      const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+        'grpc.max_receive_message_length': -1,
+        'grpc.max_send_message_length': -1,
+        'grpc.use_local_subchannel_pool': 1,
+      });
+      clients.push(client);
+      return client;
+    },
+    async close() {
+      for (const client of clients) client.close();
+      await server.stop(100);
+      await node.stop();
+    },
+  };
+  registerCleanup(() => member.close());
+  return member;
+}
+
+async function startMember({
   voters = 1,
   isLearner = false,
   hasUsers = false,
+  originCheck = { origins: [], hosts: [] },
   ...options
-}: ServedOptions = {}): Promise<ServedMember> {
-  const ids = Array.from({ length: voters }, (_, at) => BigInt(at + 1));
-  const store = await openMemberStore({
-    engine: new MemoryEngine(new MemoryDisk()),
-    identityFile: new MemoryIdentityFile(),
-    identity: { clusterId: 0xc1n, memberId: 1n },
-    bootstrap: {
-      conf: isLearner ? { voters: ids.slice(1), learners: [1n] } : { voters: ids, learners: [] },
-      members: ids.map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] })),
-    },
-  });
-  const transport = new TransportTap({
-    start: async () => undefined,
-    send: () => undefined,
-    levelOf: () => undefined,
-    sendSnapshot: () => Promise.reject(new Error('nobody is there')),
-    stop: async () => undefined,
-  });
-  const node = new RaftNode({
-    store,
-    loaded: await store.load(),
-    machine: await rebuildState(store),
-    rebuild: () => rebuildState(store),
-    transport,
-    clock: systemClock,
-    random: seededRandom(1),
-    logger: silentLogger,
-    options: { ...TEST_OPTIONS, heartbeatMs: 20, electionMs, checkInvariants: false },
-  });
+}: ServedOptions) {
+  const { node, store, transport } = await createNode(voters, isLearner);
   const stats = new Stats(systemClock);
   const kv = new KvMember(node, store, systemClock, 0xc1n, options.heap && { heap: options.heap });
   const leases = new NodeLeaseMember({
@@ -125,31 +177,70 @@ export async function serveMember({
     enableReflection: false,
     electionMs,
     watchProgressIntervalMs: 600_000,
+    plainHttp: (inProcess, leaseMember) =>
+      new ClientHttp({
+        heap: options.heap ?? new HeapAccount(),
+        routes: new ProbeServer(() => 0).routes,
+        originCheck: new OriginCheck(originCheck),
+        inProcess,
+        leases: leaseMember,
+        messageBytesMax: 2_097_152,
+        clock: systemClock,
+        logger: options.logger ?? silentLogger,
+      }),
     ...options,
   });
   await node.start();
   if (voters === 1) await new Promise<void>((resolve) => node.onReadyChange((isReady) => isReady && resolve()));
-  const port = server.addresses[0]?.port ?? 0;
-  const clients: Client[] = [];
-  return {
-    kv,
-    leases,
-    node,
-    server,
-    port,
-    connect() {
-      const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
-        'grpc.max_receive_message_length': -1,
-        'grpc.max_send_message_length': -1,
-        'grpc.use_local_subchannel_pool': 1,
-      });
-      clients.push(client);
-      return client;
+  return { kv, leases, node, server };
+}
+
+async function createNode(voters: number, isLearner: boolean) {
+  const ids = Array.from({ length: voters }, (_, at) => BigInt(at + 1));
+  const store = await openMemberStore({
+    engine: new MemoryEngine(new MemoryDisk()),
+    identityFile: new MemoryIdentityFile(),
+    identity: { clusterId: 0xc1n, memberId: 1n },
+    bootstrap: {
+      conf: isLearner ? { voters: ids.slice(1), learners: [1n] } : { voters: ids, learners: [] },
+      members: ids.map((id) => ({ id, name: `m${id}`, peerUrls: [], clientUrls: [] })),
     },
-    async close() {
-      for (const client of clients) client.close();
-      await server.stop(100);
-      await node.stop();
-    },
-  };
+  });
+  const transport = new TransportTap({
+    start: async () => undefined,
+    send: () => undefined,
+    levelOf: () => undefined,
+    sendSnapshot: () => Promise.reject(new Error('this member has no peers')),
+    stop: async () => undefined,
+  });
+  const node = new RaftNode({
+    store,
+    loaded: await store.load(),
+    machine: await rebuildState(store),
+    rebuild: () => rebuildState(store),
+    transport,
+    clock: systemClock,
+    random: seededRandom(1),
+    logger: silentLogger,
+    options: { ...TEST_OPTIONS, heartbeatMs: 20, electionMs, checkInvariants: false },
+  });
+  return { node, store, transport };
+}
+
+async function sendHttp(url: string, { method = 'GET', headers = {}, body }: HttpRequest = {}): Promise<HttpResponse> {
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(url, { method, headers, agent: false }, resolve).on('error', reject).end(body);
+  });
+  return { status: response.statusCode ?? 0, headers: response.headers, body: await text(response) };
+}
+
+async function sendRaw(port: number, chunks: readonly string[]): Promise<string> {
+  const socket = connect(port, '127.0.0.1').setNoDelay(true);
+  const response = text(socket);
+  for (const chunk of chunks) {
+    await new Promise((resolve) => socket.write(chunk, resolve));
+    // Yield, so that the chunks arrive separately.
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  return response;
 }

@@ -7,7 +7,7 @@ import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import { it } from 'vitest';
 import { HeapAccount } from '../../../server/lib/heap-account.js';
 import { writeFramed } from '../../../server/rpc/framing/message-frame.js';
-import { openPort } from '../http/client-port.js';
+import { serveMember } from './served-member.js';
 import { del, put } from '../node/requests.js';
 
 /** The values exceed a pool of large responses, and the buffers of a TCP connection. */
@@ -38,13 +38,12 @@ it.concurrent.for([
   'a stalled $name watch is reset when another watch needs its memory',
   { timeout: 60_000 },
   async ({ open, error }, { expect, onTestFinished }) => {
-    const port = await openPort({ heap: new HeapAccount(HEAP_BYTES) });
-    onTestFinished(() => port.close());
-    for (let at = 0; at < KEYS; at += 1) await port.kv.put(put(`k${at}`, 'x'.repeat(VALUE_BYTES)));
-    const stalled = await open(port.url);
+    const member = await serveMember({ heap: new HeapAccount(HEAP_BYTES) }, onTestFinished);
+    for (let at = 0; at < KEYS; at += 1) await member.kv.put(put(`k${at}`, 'x'.repeat(VALUE_BYTES)));
+    const stalled = await open(member.url);
     const ended = once(stalled, 'error').then(String);
-    const reading = await open(port.url);
-    await port.kv.deleteRange(del('k', 'l'));
+    const reading = await open(member.url);
+    await member.kv.deleteRange(del('k', 'l'));
     let bytes = 0;
     for await (const piece of reading as AsyncIterable<Buffer>) {
       bytes += piece.length;

@@ -8,7 +8,7 @@ import { LeaseDefinition, LeaseKeepAliveRequest } from '@quorate/proto/etcd/leas
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
 import { WatchRequest } from '@quorate/proto/etcd/watch.js';
 import { CoordinationDefinition } from '@quorate/proto/quorate/v1/coordination.js';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { encodeMessage } from '../../../server/rpc/framing/codec.js';
 import { keyQuery } from '../../../server/state/key-query.js';
 import { callOn, OpenStream } from './call-on.js';
@@ -29,7 +29,6 @@ beforeEach(async () => {
     await callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID: id, TTL: 60n });
   }
 });
-afterEach(() => member.close());
 
 const keys = async (): Promise<readonly string[]> => {
   const range = { ...keyQuery('\0'), rangeEnd: '\0', serializable: true, keysOnly: true };

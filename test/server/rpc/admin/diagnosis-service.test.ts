@@ -1,5 +1,5 @@
 /** The Diagnosis service works where other services fail: without a leader, and on a learner. */
-import { afterEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { KVDefinition, PutRequest } from '@quorate/proto/etcd/kv.js';
 import { MaintenanceDefinition } from '@quorate/proto/etcd/maintenance.js';
 import { DiagnosisDefinition, type LookResponse, MemberRole } from '@quorate/proto/quorate/v1/diagnosis.js';
@@ -10,7 +10,6 @@ import { serveMember, type ServedMember, type ServedOptions } from '../served-me
 const { look, events, renewals } = DiagnosisDefinition.methods;
 
 let member: ServedMember;
-afterEach(() => member.close());
 
 async function serve(options: ServedOptions): Promise<() => Promise<LookResponse>> {
   member = await serveMember(options);

@@ -105,5 +105,4 @@ it('a Lock call that is reset immediately does not block the next client', async
   await sendAndReset(member.port, NGHTTP2_CANCEL, '/v3lockpb.Lock/Lock', body);
   const { key } = await callOn(client, LockDefinition, LockDefinition.methods.lock, { name, lease: 2n }, 5_000);
   expect(key.toString()).toBe('n/2');
-  await member.close();
 });

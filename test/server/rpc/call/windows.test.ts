@@ -31,7 +31,6 @@ function dialled(port: number | undefined): ClientHttp2Session {
 describe('the HTTP/2 receive window', () => {
   it('is 2 MiB on the client port', async () => {
     const member: ServedMember = await serveMember();
-    cleanups.push(() => member.close());
     await expectWindows(dialled(member.port), 2 * MEBIBYTE);
   });
 

@@ -10,7 +10,7 @@ import {
   GrantObserveRequest,
   GrantObserveResponse,
 } from '@quorate/proto/quorate/v1/coordination.js';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.js';
 import { callOn } from '../call-on.js';
@@ -29,7 +29,6 @@ beforeEach(async () => {
   for (const ID of [1n, 2n, 3n])
     await callOn(client, LeaseDefinition, LeaseDefinition.methods.leaseGrant, { ID, TTL: 60n });
 });
-afterEach(() => member.close());
 
 const call = <Request, Response>(method: UnaryMethod<Request, Response>, message: Request, timeoutMs?: number) =>
   callOn(client, CoordinationDefinition, method, message, timeoutMs);

@@ -3,7 +3,7 @@ import { type Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import { ElectionDefinition, LeaderRequest, LeaderResponse } from '@quorate/proto/etcd/election.js';
 import { LeaseDefinition } from '@quorate/proto/etcd/lease.js';
 import { LockDefinition } from '@quorate/proto/etcd/lock.js';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { decodeMessage, encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { keyQuery } from '../../../../server/state/key-query.js';
 import type { UnaryMethod } from '../../../../server/rpc/call/unary-calls.js';
@@ -21,7 +21,6 @@ beforeEach(async () => {
   member = await serveMember();
   client = member.connect();
 });
-afterEach(() => member.close());
 
 const call = <Request, Response>(
   service: { readonly fullName: string },
@@ -202,6 +201,5 @@ describe('Election.Observe without a Raft leader', () => {
     expect(await requiringLeader.ended).toEqual({ code: 14, text: 'etcdserver: no leader', quorateCode: 'NO_LEADER' });
     await leaderless.server.stop(5_000);
     expect(await ordinary.ended).toMatchObject({ quorateCode: 'STOPPED' });
-    await leaderless.close();
   });
 });

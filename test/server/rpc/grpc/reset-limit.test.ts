@@ -1,12 +1,12 @@
 /** Only resets of unanswered calls count against the reset limit, whether a call is served directly or relayed. */
 import { constants } from 'node:http2';
 import { LeaseKeepAliveRequest } from '@quorate/proto/etcd/lease.js';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { type LogFields, silentLogger } from '../../../../server/lib/logger.js';
 import { flag, frameType } from '../../../../server/rpc/http2/frames.js';
 import { RESET_BURST_MAX } from '../../../../server/rpc/http2/reset-limit.js';
-import { type ClientPort, openPort } from '../../http/client-port.js';
+import { type ServedMember, serveMember } from '../served-member.js';
 import { frame, number32, RawClient } from '../http2/loopback.js';
 import { type Fields, GRPC, grpcMessage, GZIP, requestFrame } from './raw-calls.js';
 
@@ -17,16 +17,15 @@ const streamIds = (first: number, count: number): number[] => Array.from({ lengt
 const renewal = (id: number, fields: Fields): Buffer =>
   frame('data', id, grpcMessage(LeaseKeepAliveRequest.encode({ ID: 7n }).finish(), fields));
 
-let member: ClientPort;
+let member: ServedMember;
 let warnings: [string, LogFields | undefined][];
 
 beforeEach(async () => {
   warnings = [];
   const logger = { ...silentLogger, warn: (message: string, fields?: LogFields) => warnings.push([message, fields]) };
   // The clock stands still, so the limit does not recover on a slow machine.
-  member = await openPort({ logger, clock: { ...systemClock, now: () => 0 } });
+  member = await serveMember({ logger, clock: { ...systemClock, now: () => 0 } });
 });
-afterEach(() => member.close());
 
 /** Resolves with whether every stream received DATA, rather than a reset or the end of the connection. */
 async function areAnswered(client: RawClient, ids: readonly number[]): Promise<boolean> {
@@ -56,7 +55,7 @@ it.each<[path: string, count: number, call: (id: number) => readonly Buffer[]]>(
       expect(await areAnswered(client, ids), `after ${done} resets`).toBe(true);
       client.send(...ids.map(cancel));
     }
-    await member.ask('/kv/key', { method: 'PUT', body: 'v' });
+    await member.http('/kv/key', { method: 'PUT', body: 'v' });
     expect(await areAnswered(client, [1])).toBe(true);
     expect(warnings).toEqual([]);
     client.socket.destroy();

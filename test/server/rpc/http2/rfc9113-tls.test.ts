@@ -4,45 +4,38 @@ import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, expect, it } from 'vitest';
 import { createConfig } from '../../../../server/config/config.js';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { endpointUrl } from '../../../../server/lib/endpoint-url.js';
 import { silentLogger } from '../../../../server/lib/logger.js';
 import { flag } from '../../../../server/rpc/http2/frames.js';
 import { Certificates } from '../../../../server/tls/certificates.js';
-import { Authority, type Issued } from '../../../harness/certificates.js';
-import { type ClientPort, openPort } from '../../http/client-port.js';
+import { Authority } from '../../../harness/certificates.js';
+import { serveMember } from '../served-member.js';
 import { requestFrame } from '../grpc/raw-calls.js';
 import { frame, PREFACE } from './loopback.js';
 
-let authority: Authority;
-let client: Issued;
-let certificates: Certificates;
-let member: ClientPort;
-
-beforeAll(async () => {
-  authority = new Authority();
-  client = authority.issue('client');
-  // The cipher suite that section 9.2.2 requires needs an RSA key.
-  const { certFile, keyFile } = authority.issue('server', { isRsa: true });
-  const config = createConfig({
-    'listen-client-urls': 'https://127.0.0.1:0',
-    'cert-file': certFile,
-    'key-file': keyFile,
-    'trusted-ca-file': authority.certFile,
-    'client-cert-auth': true,
-  });
-  certificates = new Certificates({ settings: config.clientTls, clock: systemClock, logger: silentLogger });
-  member = await openPort({
+const authority = new Authority();
+const client = authority.issue('client');
+// The cipher suite that section 9.2.2 requires needs an RSA key.
+const { certFile, keyFile } = authority.issue('server', { isRsa: true });
+const config = createConfig({
+  'listen-client-urls': 'https://127.0.0.1:0',
+  'cert-file': certFile,
+  'key-file': keyFile,
+  'trusted-ca-file': authority.certFile,
+  'client-cert-auth': true,
+});
+const certificates = new Certificates({ settings: config.clientTls, clock: systemClock, logger: silentLogger });
+const member = await serveMember(
+  {
     certificates,
     listen: [endpointUrl('127.0.0.1', 0, 'https'), endpointUrl('127.0.0.1', 0)],
-  });
-});
-afterAll(async () => {
-  await member.close();
-  certificates.close();
-});
+  },
+  afterAll,
+);
+afterAll(() => certificates.close());
 
 async function handshake(options: ConnectionOptions = {}): Promise<TLSSocket> {
   const socket = connect({

@@ -35,12 +35,11 @@ async function rest(stream: AsyncIterable<RangeStreamResponse>): Promise<RangeRe
   return chunks;
 }
 
-describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', (grpcServer) => {
-  let member: ServedMember;
+describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', async (grpcServer) => {
+  const member = await serveMember({ grpcServer }, afterAll);
   let filledAt: bigint;
 
   beforeAll(async () => {
-    member = await serveMember({ grpcServer });
     for (let from = 0; from < SMALL_KEYS; from += 100) {
       const success = Array.from({ length: 100 }, (_, n) => put(keyOf('small', from + n), `v${from + n}`));
       await member.kv.txn(txn({ success }));
@@ -49,7 +48,6 @@ describe.each(['builtin', 'grpc-js'] as const)('RangeStream on the %s server', (
     await member.kv.deleteRange(del(keyOf('small', 900), keyOf('small', 2_100)));
     for (let n = 0; n < LARGE_KEYS; n += 1) await member.kv.put(put(keyOf('large', n), LARGE_VALUE));
   });
-  afterAll(() => member.close());
 
   function range(request: Buffer): Promise<RangeResponse | undefined> {
     const { path, responseDeserialize } = KVService.range;
@@ -147,5 +145,4 @@ it('RangeStream ends when the user loses the permission for the range', async ()
   await root.admin.rpc.write(AuthDefinition, 'userRevokeRole', { name: 'reader', role: 'reader' });
   expect(await refusalOf(rest(stream))).toMatchObject({ code: 7, text: 'etcdserver: permission denied' });
   await root.close();
-  await member.close();
 });

@@ -2,7 +2,7 @@
 import type { Client } from '@grpc/grpc-js';
 import { TxnRequest } from '@quorate/proto/etcd/kv.js';
 import { Reply } from '@quorate/proto/quorate/v1/session.js';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { encodeMessage } from '../../../../server/rpc/framing/codec.js';
 import { requestsInFlightMax } from '../../../../server/rpc/session/session-exchange.js';
 import { type Asked, formatFailure, GrpcClient, MemoryClient, putting, reading, request } from '../session-client.js';
@@ -14,7 +14,6 @@ beforeEach(async () => {
   member = await serveMember();
   client = member.connect();
 });
-afterEach(() => member.close());
 
 async function opened(sessionId = 0n): Promise<{ session: GrpcClient; id: bigint }> {
   const session = new GrpcClient(client);

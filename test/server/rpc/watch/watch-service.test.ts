@@ -1,16 +1,12 @@
 import type { Client } from '@grpc/grpc-js';
-import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../../server/lib/clock.js';
 import { compact, del, put, txn } from '../../node/requests.js';
 import type { Member } from '../../../../server/member/member.js';
 import { serveMember, type ServedMember, type ServedOptions } from '../served-member.js';
 import { inWords, WatchClient } from '../watch-client.js';
 
-let served: ServedMember | undefined;
-afterEach(async () => {
-  await served?.close();
-  served = undefined;
-});
+let served: ServedMember;
 
 async function start(options: ServedOptions = {}): Promise<Pick<ServedMember, 'kv' | 'leases'> & { client: Client }> {
   served = await serveMember(options);
@@ -29,7 +25,7 @@ describe('a watch stream', () => {
     await kv.deleteRange(del('a'));
     expect(await watch.told(3)).toEqual(['created 0 @2', '0 @3 put a=2@3 was 1', '0 @5 delete a@5 by delete was 2']);
     const { header, events } = watch.responses[2] ?? {};
-    expect(header).toMatchObject({ clusterId: 0xc1n, memberId: 1n, raftTerm: BigInt(served?.node.core.term ?? 0) });
+    expect(header).toMatchObject({ clusterId: 0xc1n, memberId: 1n, raftTerm: BigInt(served.node.core.term) });
     expect(events?.[0]?.kv).toMatchObject({ createRevision: 0n, version: 0n, lease: 0n });
   });
 
@@ -276,8 +272,6 @@ describe('a watch stream with hasleader=true', () => {
     expect(await requiringLeader.failure()).toEqual({ code: 14, text: 'etcdserver: no leader' });
     expect(performance.now() - lostAt).toBeGreaterThan(590);
     expect(ordinary.error).toBeUndefined();
-    await server.close();
-    await member.close();
   });
 });
 
@@ -287,7 +281,7 @@ describe('member shutdown', () => {
     const watch = new WatchClient(client);
     watch.create('a');
     await watch.told(1);
-    const stopped = served?.server.stop(5_000);
+    const stopped = served.server.stop(5_000);
     expect(await watch.failure()).toEqual({ code: 14, text: 'etcdserver: server stopped' });
     await stopped;
   });
@@ -296,7 +290,7 @@ describe('member shutdown', () => {
 describe('a paused watch client', () => {
   it('does not delay other clients, and receives every event when it resumes', async () => {
     const { kv, client } = await start();
-    const [slow, quick] = [new WatchClient(client), new WatchClient(served?.connect() ?? client)];
+    const [slow, quick] = [new WatchClient(client), new WatchClient(served.connect())];
     for (const watch of [slow, quick]) watch.create('a');
     await Promise.all([slow.told(1), quick.told(1)]);
     const eventsOf = (watch: WatchClient): readonly number[] =>
