@@ -85,10 +85,9 @@ afterEach(async () => {
 const SERVERS = ['builtin', 'grpc-js'] as const;
 const port = (): number => (server.address() as AddressInfo).port;
 
-function callUnary(path: string, request: Buffer, deadline?: number): Promise<Buffer> {
+function callUnary(path: string, request: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    const options = deadline === undefined ? {} : { deadline };
-    client.makeUnaryRequest(path, pass, pass, request, options, (error, response) =>
+    client.makeUnaryRequest(path, pass, pass, request, (error, response) =>
       error === null && response !== undefined ? resolve(response) : reject(error),
     );
   });
@@ -140,13 +139,10 @@ describe.each(SERVERS)('a unary call on the %s gRPC server', (kind) => {
     expect((await large).equals(huge)).toBe(true);
   });
 
-  it('is closed at its deadline, and a late response is discarded', async () => {
-    // On a busy machine, a short deadline can expire before the call reaches the server.
-    for (const timeoutMs of [100, 1_000, 10_000]) {
-      const late = callUnary('/a/Wait', Buffer.from('a'), Date.now() + timeoutMs);
-      await expect(late).rejects.toMatchObject({ code: status.DEADLINE_EXCEEDED });
-      if (unary.length > 0) break;
-    }
+  it('is closed when the client cancels, and a late response is discarded', async () => {
+    const call = client.makeUnaryRequest('/a/Wait', pass, pass, Buffer.from('a'), () => undefined);
+    await expect.poll(() => unary[0]?.isClosed).toBe(false);
+    call.cancel();
     await expect.poll(() => unary[0]?.isClosed).toBe(true);
     unary[0]?.respond(LARGE);
     expect((await callUnary('/a/Same', Buffer.from('a'))).toString()).toBe('a');

@@ -672,17 +672,15 @@ describe('errors in a KV handler', () => {
       });
     });
     fixture.member.failure = broken;
-    let hasEscaped = false;
-    void escaped.then(() => (hasEscaped = true));
-    // On a busy machine, a short deadline can expire before the call reaches the server.
-    for (const timeoutMs of [300, 3_000, 30_000]) {
-      const call = fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }), { timeoutMs });
-      expect((await refusalOf(call)).code).toBe(4);
-      // This invalid request follows on the same connection, so the server has received any earlier call by its end.
-      await refusalOf(fixture.call(KVDefinition, put, PutRequest.fromPartial({})));
-      if (hasEscaped) break;
-    }
+    const caller = new AbortController();
+    const pending = refusalOf(
+      fixture.call(KVDefinition, put, PutRequest.fromPartial({ key }), { signal: caller.signal }),
+    );
     expect(await escaped).toBe(broken);
+    // A response to the first call would arrive before the response to this invalid request on the same connection.
+    await refusalOf(fixture.call(KVDefinition, put, PutRequest.fromPartial({})));
+    caller.abort();
+    expect((await pending).code).toBe(1);
     fixture.member.failure = undefined;
   });
 });
