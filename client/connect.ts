@@ -47,7 +47,7 @@ import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-er
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
 import { randomId, systemRandom } from './lib/random.js';
-import { decodeSavedSecret } from './lib/saved-text.js';
+import { decodeSavedSecret } from '#common/saved-text.js';
 import { GrpcTransport } from './transport/grpc-transport.js';
 import { Connections } from './transport/connections.js';
 import { type InProcessMember, MemoryTransport } from './transport/memory-transport.js';

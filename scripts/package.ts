@@ -20,9 +20,9 @@ const root = join(import.meta.dirname, '..');
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
 const modulesOnly = ['leven', 'strip-json-comments'];
 
-await assemble('client/dist/cjs', ['proto', 'client'], { isCommonJs: true });
-await assemble('dist', ['proto', 'client', 'server', 'ctl', 'testing'], { isCommonJs: false });
-await assemble('dist/cjs', ['proto', 'client', 'server', 'testing'], { isCommonJs: true });
+await assemble('client/dist/cjs', ['proto', 'common', 'client'], { isCommonJs: true });
+await assemble('dist', ['proto', 'common', 'client', 'server', 'ctl', 'testing'], { isCommonJs: false });
+await assemble('dist/cjs', ['proto', 'common', 'client', 'server', 'testing'], { isCommonJs: true });
 await bundleWorker('dist/server/backup/worker.js');
 const bundled = [
   ...(await bundleCommand('dist/server/quorate.cjs', 'dist/server/quorate.cjs')),
@@ -41,8 +41,9 @@ async function assemble(target: string, workspaces: readonly string[], { isCommo
     const compiled = join(root, workspace, 'dist');
     for (const file of await readdir(compiled, { recursive: true })) {
       // Source maps would point to missing sources, and the commands are not needed as CommonJS modules.
-      if (!/\.c?(js|ts)$/.test(file) || file.startsWith('cjs') || (isCommonJs && /^(main|quorate)\./.test(file)))
-        continue;
+      if (!/\.c?(js|ts)$/.test(file) || (isCommonJs && /^(main|quorate)\./.test(file))) continue;
+      // The target has one copy of common/ for all its workspaces.
+      if (/^(cjs|common)[\\/]/.test(file)) continue;
       await addFile(join(compiled, file), join(root, target, workspace, file), join(root, target), isCommonJs);
     }
   }
@@ -59,6 +60,7 @@ async function addFile(source: string, place: string, target: string, isCommonJs
   const up = relative(dirname(place), target).replaceAll('\\', '/');
   let code = (await readFile(source, 'utf8'))
     .replace(/^\/\/# sourceMappingURL=.*$/m, '')
+    .replaceAll("'#common/", `'${up}/common/`)
     .replaceAll("'@quorate/proto/", `'${up}/proto/`)
     .replaceAll(/'@quorate\/client\/internal\/([\w-]+)'/g, `'${up}/client/lib/$1.js'`)
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);

@@ -12,7 +12,7 @@ import { failureOf } from './backup/restore-failure.js';
 import { refuseRunningPeers } from './backup/running-peers.js';
 import { ConfigError, type ServerConfig } from './config/config.js';
 import type { ExitReason } from './host/exit-codes.js';
-import { NO_VERIFICATION } from './lib/connection-settings.js';
+import { NO_VERIFICATION } from '#common/connection-settings.js';
 import { messageOf } from './lib/quorate-error.js';
 import type { RestoreHost } from './restore.js';
 import { ownRecords } from './storage/etcd-snapshot/own-state.js';

@@ -9,7 +9,7 @@ import {
   readVariables,
   splitLogin,
   type TlsChoice,
-} from '../lib/connection-settings.js';
+} from '#common/connection-settings.js';
 import { parseEndpoints } from './endpoints.js';
 import { invalidArgument } from './quorate-error.js';
 

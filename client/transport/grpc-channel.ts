@@ -15,7 +15,7 @@ import {
 } from '@grpc/grpc-js';
 import { socketPathOf } from '../lib/address.js';
 import type { Clock, Timer } from '../lib/clock.js';
-import { abortableTarget } from './abortable-target.js';
+import { abortableTarget } from '#common/platform/abortable-target.js';
 import { isDialFailure } from './connect-failure.js';
 import { callStatus } from './grpc-status.js';
 import { ObservedCredentials } from './observed-credentials.js';

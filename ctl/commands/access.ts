@@ -1,7 +1,7 @@
 /** The `auth`, `user` and `role` commands. */
 import type { Access, Permission } from '@quorate/client';
-import { splitLogin } from '@quorate/client/internal/connection-settings';
-import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
+import { splitLogin } from '#common/connection-settings.js';
+import { decodeSavedSecret } from '#common/saved-text.js';
 import { BOUNDLESS, clientRange, endOfPrefix, inNamespace, rangeFrom } from '../inspect/ranges.js';
 import { failureOf, ignore, usageError } from '../core/failure.js';
 import { jsonBytes, oneLine, formatBytes } from '../output/text.js';

@@ -3,7 +3,7 @@
  * if all conditions hold, and the requests to run otherwise.
  */
 import { cmp, type Condition, type Op, type Property, type Revision } from '@quorate/client';
-import { decodeSavedText } from '@quorate/client/internal/saved-text';
+import { decodeSavedText } from '#common/saved-text.js';
 import { Failure, usageError } from '../core/failure.js';
 import { wholeNumber } from '../core/options.js';
 import { parseLease, parseRequest, requireKey } from './txn-request.js';

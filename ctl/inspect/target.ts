@@ -9,8 +9,8 @@ import {
   NO_DISCOVERY,
   NO_VERIFICATION,
   readVariables,
-} from '@quorate/client/internal/connection-settings';
-import { decodeSavedSecret } from '@quorate/client/internal/saved-text';
+} from '#common/connection-settings.js';
+import { decodeSavedSecret } from '#common/saved-text.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
 import { type Settings, timeoutOf } from '../settings/settings.js';

@@ -38,7 +38,7 @@ export async function readContexts(file: string): Promise<Contexts> {
   try {
     const bytes = await readFile(file);
     // Imported on demand: every command runs this function, and most have no file to decode.
-    const { decodeSavedText } = await import('@quorate/client/internal/saved-text');
+    const { decodeSavedText } = await import('#common/saved-text.js');
     text = decodeSavedText(bytes);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { current: undefined, byName: new Map() };

@@ -3,12 +3,7 @@
  * current context. A context selected with `--context` overrides the environment, because the user chose that cluster
  * explicitly.
  */
-import {
-  type ConnectionSettings,
-  DEFAULT_ENDPOINT,
-  readVariables,
-  VARIABLES,
-} from '@quorate/client/internal/connection-settings';
+import { type ConnectionSettings, DEFAULT_ENDPOINT, readVariables, VARIABLES } from '#common/connection-settings.js';
 import { durationOf, type ParsedOptions } from '../core/options.js';
 import { Failure } from '../core/failure.js';
 import type { Environment } from '../core/host.js';

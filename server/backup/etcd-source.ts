@@ -5,7 +5,7 @@ import { AuthService } from '@quorate/proto/etcd/auth.js';
 import { ClusterService } from '@quorate/proto/etcd/cluster.js';
 import { KVService, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { MaintenanceService, type SnapshotResponse } from '@quorate/proto/etcd/maintenance.js';
-import type { Login } from '../lib/connection-settings.js';
+import type { Login } from '#common/connection-settings.js';
 import { addressOf, type EndpointUrl, isSecure } from '../lib/endpoint-url.js';
 import { safeInteger } from '../lib/integers.js';
 import { messageOf } from '../lib/quorate-error.js';

@@ -12,10 +12,10 @@ import {
   NO_DISCOVERY,
   readVariables,
   type TlsChoice,
-} from '../lib/connection-settings.js';
+} from '#common/connection-settings.js';
 import { type EndpointUrl, isSecure, parseClientUrl } from '../lib/endpoint-url.js';
 import { messageOf } from '../lib/quorate-error.js';
-import { decodeSavedSecret } from '../lib/saved-text.js';
+import { decodeSavedSecret } from '#common/saved-text.js';
 import type { SourceSettings } from './etcd-source.js';
 import { readRestoreArgs, RESTORE_FLAGS, type RestoreArgs } from './restore-args.js';
 

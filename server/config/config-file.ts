@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import stripJsonComments from 'strip-json-comments';
 import type * as Yaml from 'yaml';
 import { messageOf } from '../lib/quorate-error.js';
-import { decodeSavedText } from '../lib/saved-text.js';
+import { decodeSavedText } from '#common/saved-text.js';
 
 export interface FileEntry {
   /** Nested keys are joined with dots: "client-transport-security.cert-file". */

@@ -11,8 +11,8 @@ import type { Logger } from '../lib/logger.js';
 import { messageOf } from '../lib/quorate-error.js';
 import { callerProblem, CertificateRefusal, nameProblem, revocationProblem } from './certificate-problems.js';
 import { CertificateError, type Credentials, expiryOf, readCredentials, tlsFiles } from './credentials.js';
-import { supportsPartialChains } from './pem.js';
-import { identityProblem } from './server-identity.js';
+import { supportsPartialChains } from '#common/platform/pem.js';
+import { identityProblem } from '#common/platform/server-identity.js';
 import { dialSettings, type TlsSettings } from './tls-settings.js';
 
 export interface CertificatesParts {

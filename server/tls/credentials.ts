@@ -2,7 +2,7 @@
 import { constants, type X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext, type SecureContextOptions } from 'node:tls';
-import { readCertificates, readPrivateKey, trustAnchorWarning } from './pem.js';
+import { readCertificates, readPrivateKey, trustAnchorWarning } from '#common/platform/pem.js';
 import { revokedSerials } from './revocation-list.js';
 import type { TlsSettings } from './tls-settings.js';
 

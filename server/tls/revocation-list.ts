@@ -2,7 +2,7 @@
  * Extracts the serial numbers from a certificate revocation list (RFC 5280 §5.1). OpenSSL's own check is not used: it
  * rejects every connection once a list is out of date or one CA has no list. etcd also compares only serial numbers.
  */
-import { pemBlocks } from './pem.js';
+import { pemBlocks } from '#common/platform/pem.js';
 
 /** The DER tag of a SEQUENCE. `TIMES` holds the tags of UTCTime and GeneralizedTime. */
 const SEQUENCE = 0x30;

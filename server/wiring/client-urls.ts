@@ -4,7 +4,7 @@ import { isSecure } from '../lib/endpoint-url.js';
 import type { Logger } from '../lib/logger.js';
 import type { AdminMember } from '../member/admin-member.js';
 import type { Certificates } from '../tls/certificates.js';
-import { identityProblem } from '../tls/server-identity.js';
+import { identityProblem } from '#common/platform/server-identity.js';
 
 export interface ClientUrlParts {
   readonly admin: Pick<AdminMember, 'publish'>;

@@ -36,7 +36,7 @@ describe.skipIf(!requirePeer('quorate'))('quoratectl in a shell', () => {
       (await run(process.execPath, [...importing, built, ...args], { env })).stderr;
     const few = await loadedBy('version');
     expect(few).toContain('ctl/dist/run.js');
-    expect(few.match(/client\/dist\S*/g)).toEqual(['client/dist/lib/connection-settings.js']);
+    expect(few.match(/client\/dist\S*/g)).toBeNull();
     expect(await loadedBy('members', 'ls')).toContain('client/dist/index.js');
   });
 

@@ -36,6 +36,8 @@ const validFiles: Readonly<Record<string, string>> = {
   'node_modules/vitest/package.json': '{ "main": "index.js" }',
   'node_modules/vitest/index.js': 'module.exports = {};',
   'proto/gen/x.ts': 'export const x = 1;',
+  'common/x.ts': 'export const x = 1;',
+  'common/platform/x.ts': "import 'node:fs';\nimport { x } from '../x.js';\nexport const platform = x;",
   'server/lib/x.ts': 'export const x = 1;',
   'server/raft/x.ts': "import { x } from '../lib/x.js';\nexport const raft = x;\nexport type Raft = number;",
   'server/state/x.ts': "import { x } from '../lib/x.js';\nexport const state = x;\nexport type State = number;",
@@ -68,6 +70,8 @@ const validFiles: Readonly<Record<string, string>> = {
   'client/integrations/nestjs/x.ts': 'export const nestjs = 1;',
   'client/integrations/fastify/x.ts': 'export const fastify = 1;',
   'client/api/x.ts': "import { calls } from '../calls/x.js';\nexport const api = calls;",
+  'client/recipes/runtime/x.ts': "import { api } from '../../api/x.js';\nexport const runtime = api;",
+  'client/recipes/locks/x.ts': "import { runtime } from '../runtime/x.js';\nexport const locks = runtime;",
   'ctl/spec/x.ts': 'export const table = 1;',
   'test/x.ts': 'export const x = 1;',
 };
@@ -79,6 +83,19 @@ const imports = (file: string, target: string, rule: string): Violation => ({
 });
 
 const importViolations: readonly Violation[] = [
+  imports('common/to-builtin.ts', 'node:fs', 'common-is-pure'),
+  imports('common/to-platform.ts', './platform/x.js', 'common-is-pure'),
+  imports('common/to-client.ts', '../client/lib/x.js', 'common-is-pure'),
+  imports('common/platform/to-server.ts', '../../server/lib/x.js', 'common-platform-imports'),
+  imports('common/platform/to-package.ts', 'zod', 'common-platform-imports'),
+  imports('client/api/to-common.ts', '../../common/x.js', 'common-through-subpath'),
+  imports('server/raft/to-platform.ts', '../../common/platform/x.js', 'raft-and-state-are-pure'),
+  imports('client/core/to-platform.ts', '../../common/platform/x.js', 'client-core-is-pure'),
+  imports('client/recipes/runtime/to-recipe.ts', '../locks/x.js', 'recipe-runtime-imports-no-recipe'),
+  imports('client/api/to-recipe.ts', '../recipes/locks/x.js', 'client-api-imports-no-recipe'),
+  imports('client/admin/to-runtime.ts', '../recipes/runtime/x.js', 'client-api-imports-no-recipe'),
+  imports('client/recipes/locks/to-fence.ts', '../../integrations/fence/x.js', 'integrations-importers'),
+  imports('client/to-fence.ts', './integrations/fence/x.js', 'integrations-importers'),
   imports('server/lib/to-raft.ts', '../raft/x.js', 'lib-imports-nothing'),
   imports('server/lib/to-builtin.ts', 'node:fs', 'lib-imports-nothing'),
   imports('server/raft/to-state.ts', '../state/x.js', 'raft-and-state-are-pure'),

@@ -13,7 +13,7 @@ async function manifestOf(folder: string): Promise<Manifest> {
   return JSON.parse(await readFile(join(resolve(import.meta.dirname, '../..'), folder, 'package.json'), 'utf8'));
 }
 
-const workspaces = await Promise.all(['proto', 'server', 'client', 'ctl'].map(manifestOf));
+const workspaces = await Promise.all(['proto', 'common', 'server', 'client', 'ctl'].map(manifestOf));
 
 test('quorate depends on what its parts depend on, in the same versions', async () => {
   const { version, dependencies } = await manifestOf('.');

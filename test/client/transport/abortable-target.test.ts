@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { Channel, connectivityState, credentials } from '@grpc/grpc-js';
 import { expect, it, onTestFinished } from 'vitest';
-import { abortableTarget } from '../../../client/transport/abortable-target.js';
+import { abortableTarget } from '../../../common/platform/abortable-target.js';
 import { recordSockets } from '../../harness/silent-addresses.js';
 
 it('a connection attempt that starts after the abort opens no socket', async () => {

@@ -1,6 +1,5 @@
-import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { decodeSavedSecret, decodeSavedText } from '../../../server/lib/saved-text.js';
+import { decodeSavedSecret, decodeSavedText } from '../../../common/saved-text.js';
 
 const encodings: Record<string, (text: string) => Buffer> = {
   'UTF-8': (text) => Buffer.from(text),
@@ -23,13 +22,4 @@ it('text in another encoding is refused, unless invalid bytes may be replaced', 
   const latin1 = Buffer.from('größe', 'latin1');
   expect(() => decodeSavedText(latin1)).toThrow('is neither UTF-8 nor UTF-16');
   expect(decodeSavedText(latin1, 'replace')).toBe('gr\ufffd\ufffde');
-});
-
-it.each([
-  ['server/lib/saved-text.ts', 'client/lib/saved-text.ts'],
-  ['server/lib/connection-settings.ts', 'client/lib/connection-settings.ts'],
-  ['server/tls/pem.ts', 'client/transport/pem.ts'],
-  ['server/rpc/grpc-js/abortable-target.ts', 'client/transport/abortable-target.ts'],
-])('%s equals %s', (server, client) => {
-  expect(readFileSync(client, 'utf8')).toBe(readFileSync(server, 'utf8'));
 });

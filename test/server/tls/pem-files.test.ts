@@ -7,7 +7,7 @@ import { connect } from '../../../client/index.js';
 import { silentLogger } from '../../../client/lib/logger.js';
 import { TlsMaterial } from '../../../client/transport/tls-credentials.js';
 import { createConfig, startServer } from '../../../server/index.js';
-import { readCertificates, trustAnchorWarning } from '../../../server/tls/pem.js';
+import { readCertificates, trustAnchorWarning } from '../../../common/platform/pem.js';
 import { Authority, type Issued } from '../../harness/certificates.js';
 
 let root: Authority;

@@ -1,7 +1,6 @@
 import type { PeerCertificate } from 'node:tls';
 import { expect, it } from 'vitest';
-import { identityProblem as inClient } from '../../../client/transport/server-identity.js';
-import { identityProblem as inServer } from '../../../server/tls/server-identity.js';
+import { identityProblem } from '../../../common/platform/server-identity.js';
 
 const certificateFor = (subjectaltname: string): PeerCertificate =>
   ({ subject: {}, subjectaltname }) as PeerCertificate;
@@ -18,7 +17,5 @@ const cases = [
 ];
 
 it.each(cases)('a certificate for $names matches the host $host: $isFor', ({ host, names, isFor }) => {
-  for (const identityProblem of [inClient, inServer]) {
-    expect(identityProblem(host, certificateFor(names)) === undefined).toBe(isFor);
-  }
+  expect(identityProblem(host, certificateFor(names)) === undefined).toBe(isFor);
 });

@@ -1,11 +1,10 @@
 /**
  * Reads PEM files (RFC 7468) and rewrites them in the strict form that OpenSSL needs. OpenSSL silently skips a block that is
  * indented, or that starts on the last line of the previous block.
- * The server and the client each have a copy of this file, because the client ships alone. A test keeps the copies equal.
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { decodeSavedText } from '../lib/saved-text.js';
+import { decodeSavedText } from '../saved-text.js';
 
 export interface PemBlock {
   /** For example `CERTIFICATE`. */

@@ -1,7 +1,4 @@
-/**
- * Reads connection settings by the rules of etcdctl, for the SDK, quoratectl and `quorate import-etcd`. The client and
- * the server share no package, so each has a copy of this file, and a test keeps the copies equal.
- */
+/** Reads connection settings by the rules of etcdctl, for the SDK, quoratectl and `quorate import-etcd`. */
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 export type Prefix = 'QUORATE' | 'ETCDCTL';

@@ -1,7 +1,6 @@
 /**
  * grpc-js has no connect timeout, and closing a channel does not close a socket that is still connecting. It does pass each
  * resolved address to `net.connect` unchanged, so this resolver adds an AbortSignal to the results of the DNS resolver.
- * The server and the client each have a copy of this file, because the client ships alone. A test keeps the copies equal.
  */
 import { setMaxListeners } from 'node:events';
 import { type ChannelOptions, experimental } from '@grpc/grpc-js';

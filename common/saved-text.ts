@@ -1,7 +1,4 @@
-/**
- * Decodes text files as editors and shells save them: in UTF-8 or UTF-16, with or without a byte order mark.
- * The server and the client each have a copy of this file, because the client ships alone. A test keeps the copies equal.
- */
+/** Decodes text files as editors and shells save them: in UTF-8 or UTF-16, with or without a byte order mark. */
 
 /**
  * Returns the text without its byte order mark. Line endings are kept.
