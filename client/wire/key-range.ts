@@ -1,4 +1,5 @@
 /** Converts the API's key ranges to etcd's `key` and `range_end` fields. */
+import { BOUNDLESS, endOfPrefix, keyAfter, prefixRange } from '#common/key-range.js';
 import { type Bytes, bufferFrom } from './bytes.js';
 import type { ByteWriter } from './byte-writer.js';
 
@@ -8,8 +9,6 @@ import type { ByteWriter } from './byte-writer.js';
  */
 export type KeyRange = Bytes | { readonly prefix: Bytes } | { readonly start: Bytes; readonly end?: Bytes };
 
-/** The byte `\0`. As `range_end` it means no upper bound, and as `key` it is the lowest possible key. */
-const BOUNDLESS = Buffer.from([0]);
 const EMPTY = Buffer.alloc(0);
 
 /** The prefix that a client adds to all its keys, or undefined if it has none. */
@@ -33,10 +32,7 @@ export function boundsOf(
 ): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   const within = (bytes: Bytes): Buffer => Buffer.concat([namespace ?? EMPTY, bufferFrom(bytes)]);
   if (isSingleKey(range)) return { key: within(range), rangeEnd: EMPTY };
-  if ('prefix' in range) {
-    const prefix = within(range.prefix);
-    return { key: prefix.length === 0 ? BOUNDLESS : prefix, rangeEnd: endOfPrefix(prefix) };
-  }
+  if ('prefix' in range) return prefixRange(within(range.prefix));
   const key = within(range.start);
   const rangeEnd = range.end === undefined ? endOfPrefix(namespace ?? EMPTY) : within(range.end);
   return { key: key.length === 0 ? BOUNDLESS : key, rangeEnd };
@@ -48,18 +44,9 @@ export function isEmptyRange(namespace: Namespace, range: KeyRange): boolean {
   return rangeEnd.length > 0 && !BOUNDLESS.equals(rangeEnd) && Buffer.compare(rangeEnd, key) <= 0;
 }
 
-/** Returns the lowest key that sorts after all keys with the prefix, or BOUNDLESS if there is no such key. */
-function endOfPrefix(prefix: Buffer): Buffer {
-  for (let last = prefix.length - 1; last >= 0; last -= 1) {
-    const byte = prefix[last] ?? 0;
-    if (byte < 0xff) return Buffer.concat([prefix.subarray(0, last), Buffer.from([byte + 1])]);
-  }
-  return BOUNDLESS;
-}
-
 /** Returns the part of the range after the key `last`, for fetching the next page. */
 export function rangeAfter(range: Exclude<KeyRange, Bytes>, last: Uint8Array): KeyRange {
-  const start = Buffer.concat([last, BOUNDLESS]);
+  const start = keyAfter(last);
   if ('start' in range) return range.end === undefined ? { start } : { start, end: range.end };
   const end = endOfPrefix(bufferFrom(range.prefix));
   return end === BOUNDLESS ? { start } : { start, end };

@@ -1,12 +1,13 @@
 /** Writes backups to files, pipes and stdout, and reads them back. */
-import { constants, createReadStream, createWriteStream, fstatSync, openSync, type Stats, statSync } from 'node:fs';
+import { constants, createWriteStream, fstatSync, openSync, type Stats, statSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { Socket } from 'node:net';
-import { pipeline as chain, Writable } from 'node:stream';
+import { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { createGunzip, createGzip } from 'node:zlib';
+import { createGzip } from 'node:zlib';
 import type { Backup } from '@quorate/client';
+import { decompressed, openSource } from '#common/platform/backup-stream.js';
 import { exitCodes } from '../core/exit.js';
 import { Failure, usageError } from '../core/failure.js';
 import type { Host } from '../core/host.js';
@@ -112,25 +113,6 @@ export async function checkBackup(path: string, signal: AbortSignal): Promise<Ba
 
 function rejectOnAbort(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason), { once: true }));
-}
-
-/** Opens a file or named pipe without blocking, because a blocked read would keep the process from exiting. */
-function openSource(path: string): AsyncIterable<Buffer> {
-  const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
-  return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
-}
-
-async function* decompressed(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  const chunks = source[Symbol.asyncIterator]();
-  const first = await chunks.next();
-  if (first.done === true) return;
-  async function* all(): AsyncGenerator<Buffer> {
-    yield first.value;
-    yield* { [Symbol.asyncIterator]: () => chunks };
-  }
-  // Detect gzip by one byte, as a pipe's first chunk may have no more. An uncompressed backup starts with 0.
-  const isGzip = first.value[0] === 0x1f;
-  yield* isGzip ? chain(all(), createGunzip(), () => undefined) : all();
 }
 
 function sinkOf(write: (chunk: Buffer) => Promise<void>): Writable {

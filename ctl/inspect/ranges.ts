@@ -1,37 +1,13 @@
 /** Converts key ranges between the command line, etcd's wire format and the SDK. */
 import type { KeyRange } from '@quorate/client';
+import { BOUNDLESS, endOfPrefix, prefixRange, type WireRange } from '#common/key-range.js';
 import { usageError } from '../core/failure.js';
 import type { ParsedOptions } from '../core/options.js';
 
-export interface WireRange {
-  readonly key: Buffer;
-  /** The exclusive end of the range. Empty for a single key. */
-  readonly rangeEnd: Buffer;
-}
-
-/** In etcd's API, a zero byte means "from the first key" as a key, and "up to the last key" as a range end. */
-export const BOUNDLESS = Buffer.from([0]);
-
-export function prefixRange(prefix: Uint8Array): WireRange {
-  return { key: prefix.length === 0 ? BOUNDLESS : Buffer.from(prefix), rangeEnd: endOfPrefix(prefix) };
-}
+export * from '#common/key-range.js';
 
 export function singleKey(key: Buffer): WireRange {
   return { key, rangeEnd: Buffer.alloc(0) };
-}
-
-/** Returns the smallest key that is greater than `key`. */
-export function keyAfter(key: Uint8Array): Buffer {
-  return Buffer.concat([key, Buffer.from([0])]);
-}
-
-/** Returns the smallest key that is greater than every key with the prefix, or BOUNDLESS if there is none. */
-export function endOfPrefix(prefix: Uint8Array): Buffer {
-  for (let last = prefix.length - 1; last >= 0; last -= 1) {
-    const byte = prefix[last] ?? 0;
-    if (byte < 0xff) return Buffer.concat([prefix.subarray(0, last), Buffer.from([byte + 1])]);
-  }
-  return BOUNDLESS;
 }
 
 /** Parses `KEY [RANGE_END]` with `--prefix` or `--from-key`, as etcdctl does. */

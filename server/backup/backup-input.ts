@@ -1,33 +1,26 @@
 /** Opens the input of `quorate restore`. bbolt needs random access, so a pipe or a gzip file is first copied to a temporary file. */
 import { randomUUID } from 'node:crypto';
-import { constants, createReadStream, existsSync, fstatSync, openSync, statSync } from 'node:fs';
+import { createReadStream, existsSync, fstatSync, statSync } from 'node:fs';
 import { type FileHandle, open, rm } from 'node:fs/promises';
-import { Socket } from 'node:net';
 import { dirname, join, resolve } from 'node:path';
-import { pipeline } from 'node:stream';
-import { createGunzip } from 'node:zlib';
-import { HEAD_BYTES, refuseOtherFormat, unreadable } from '../storage/etcd-snapshot/backup-file.js';
+import { HEAD_BYTES, isGzip } from '#common/backup-format.js';
+import { decompressed, openSource } from '#common/platform/backup-stream.js';
+import { refuseOtherFormat, unreadable } from '../storage/etcd-snapshot/backup-file.js';
 import { BackupError } from '../storage/storage-errors.js';
 
 /** Size limit of the temporary copy. An uncompressed regular file is read in place and has no limit. */
 const COPY_BYTES_MAX = 64 * 1024 ** 3;
-/** The first byte of gzip's signature, because the first chunk of a pipe can be a single byte. A bbolt file starts with 0. */
-const GZIP = 0x1f;
 
 /** Opens a backup file, pipe or `-` (stdin) for random access. Rejects with BackupError. */
 export async function openBackupInput(path: string, dataDir: string): Promise<FileHandle> {
   try {
     if (isStdin(path)) return await copyOf(process.stdin, dataDir);
     const stats = statSync(path);
-    if (stats.isFIFO()) {
-      // A blocking read would keep the process from exiting after an error.
-      const fd = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
-      return await copyOf(new Socket({ fd, writable: false }), dataDir);
-    }
+    if (stats.isFIFO()) return await copyOf(openSource(path), dataDir);
     if (stats.isFile()) {
       const file = await open(path);
       const { buffer } = await file.read(Buffer.alloc(1), 0, 1, 0);
-      if (buffer[0] !== GZIP) return file;
+      if (!isGzip(buffer)) return file;
       await file.close();
     }
     return await copyOf(createReadStream(path), dataDir);
@@ -79,15 +72,4 @@ async function copyOf(source: AsyncIterable<Buffer>, dataDir: string): Promise<F
     await file.close();
     throw error;
   }
-}
-
-async function* decompressed(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  const chunks = source[Symbol.asyncIterator]();
-  const first = await chunks.next();
-  if (first.done === true) return;
-  async function* all(): AsyncGenerator<Buffer> {
-    yield first.value;
-    yield* { [Symbol.asyncIterator]: () => chunks };
-  }
-  yield* first.value[0] === GZIP ? pipeline(all(), createGunzip(), () => undefined) : all();
 }

@@ -40,15 +40,3 @@ function quoted(text: string): Buffer[] {
   );
   return [Buffer.from('"'), ...slices, Buffer.from('"')];
 }
-
-/** The range end that means "no upper bound". */
-export const BOUNDLESS = Buffer.of(0);
-
-/** Returns the range end that selects all keys starting with `prefix`. */
-export function endOfPrefix(prefix: Buffer): Buffer {
-  for (let length = prefix.length; length > 0; length -= 1) {
-    const last = prefix[length - 1] ?? 0;
-    if (last < 0xff) return Buffer.concat([prefix.subarray(0, length - 1), Buffer.of(last + 1)]);
-  }
-  return BOUNDLESS;
-}

@@ -4,10 +4,11 @@
  */
 import { KVDefinition, RangeRequest, type RangeResponse } from '@quorate/proto/etcd/kv.js';
 import type { KeyValue } from '@quorate/proto/etcd/mvcc.js';
+import { BOUNDLESS, endOfPrefix } from '#common/key-range.js';
 import { type Exchange, reply } from '../reply.js';
 import { JSON_TYPE } from '../routes.js';
 import type { Calls } from './calls.js';
-import { BOUNDLESS, endOfPrefix, jsonBytes, keyJson, textOf } from './key-json.js';
+import { jsonBytes, keyJson, textOf } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const LIMIT = 100;

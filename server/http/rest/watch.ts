@@ -5,12 +5,13 @@
 import { KVDefinition, RangeRequest } from '@quorate/proto/etcd/kv.js';
 import { type Event, Event_EventType } from '@quorate/proto/etcd/mvcc.js';
 import { WatchCreateRequest, WatchDefinition, WatchRequest, WatchResponse } from '@quorate/proto/etcd/watch.js';
+import { endOfPrefix } from '#common/key-range.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import { type LocalStream, statusFromCancelReason } from '../../rpc/call/in-process.js';
 import type { Exchange } from '../reply.js';
 import type { Failure } from '../statuses.js';
 import { type Calls, replyWithFailure } from './calls.js';
-import { endOfPrefix, jsonBytes, keyJson } from './key-json.js';
+import { jsonBytes, keyJson } from './key-json.js';
 import { BadRequest, type Target } from './target.js';
 
 const HEARTBEAT_MS = 15_000;

@@ -5,29 +5,16 @@
 import { createHash } from 'node:crypto';
 import { readSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
+import { describeArchive, HASH_BYTES, HEAD_BYTES, isBareDatabase } from '#common/backup-format.js';
 import { messageOf } from '../../lib/quorate-error.js';
 import { BackupError } from '../storage-errors.js';
 import { openMeta } from './bolt-page.js';
 import { BoltReader, type ReadAt } from './bolt-reader.js';
 
-const HASH_BYTES = 32;
 /** The database size is a multiple of this, so a remainder of 32 bytes shows that a checksum is appended. */
 const SECTOR_BYTES = 512;
 const SLICE_BYTES = 1024 * 1024;
 const BLOCK_BYTES = 64 * 1024;
-/** The number of leading bytes needed to recognize bbolt's meta page or any signature in FORMATS. */
-export const HEAD_BYTES = 512;
-/** Offset, signature and description of common archive formats. `quoratectl backup check` has the same list. */
-const FORMATS = [
-  [0, '504b0304', 'a zip archive'],
-  [257, '7573746172', 'a tar archive'],
-  [0, '377abcaf271c', 'a 7z archive'],
-  [0, '1f8b', 'compressed with gzip twice'],
-  [0, '28b52ffd', 'compressed with zstd'],
-  [0, 'fd377a585a00', 'compressed with xz'],
-  [0, '425a68', 'compressed with bzip2'],
-  [0, '04224d18', 'compressed with lz4'],
-] as const;
 
 export interface BackupFile {
   readonly backup: BoltReader;
@@ -56,8 +43,8 @@ export async function openBackupFile(
 /** Throws BackupError if the file's first bytes show an archive or, with `needsMeta`, anything but a bbolt database. */
 export function refuseOtherFormat(head: Buffer, needsMeta: boolean): void {
   if (openMeta(head) !== undefined) return;
-  const format = FORMATS.find(([at, signature]) => head.toString('hex', at).startsWith(signature));
-  if (format !== undefined) throw new BackupError('UNREADABLE', `it is ${format[2]}: unpack the backup first`);
+  const format = describeArchive(head);
+  if (format !== undefined) throw new BackupError('UNREADABLE', `it is ${format}: unpack the backup first`);
   if (needsMeta)
     throw new BackupError('DAMAGED', 'it is not a backup of etcd or Quorate, or its first page is damaged');
 }
@@ -70,7 +57,7 @@ async function checkHash(file: FileHandle, head: Buffer): Promise<void> {
   const { size } = await file.stat();
   if (size % SECTOR_BYTES !== HASH_BYTES) {
     const meta = openMeta(head);
-    const isDatabase = meta !== undefined && size >= meta.pages * meta.pageBytes && size % meta.pageBytes === 0;
+    const isDatabase = meta !== undefined && isBareDatabase(size, meta);
     const cause = isDatabase
       ? "it is a database like etcd's member/snap/db, which --skip-hash-check restores"
       : 'it is truncated';

@@ -7,6 +7,7 @@
  *
  * A position is the offset of the key from the start of its element.
  */
+import { BOLT_MAGIC } from '#common/backup-format.js';
 export const PAGE_BYTES = 4_096;
 export const HEADER_BYTES = 16;
 /** Leaf and branch elements have the same size. */
@@ -15,7 +16,6 @@ export const ELEMENT_BYTES = 16;
 const kinds = { branch: 1, leaf: 2, meta: 4 } as const;
 const IS_BUCKET = 1;
 const META_BYTES = 56;
-const MAGIC = 0xed_0c_da_ed;
 const VERSION = 2;
 /** Marks a database without a freelist. bbolt then treats every unreachable page as free. */
 const NO_FREELIST = 0xffff_ffff_ffff_ffffn;
@@ -77,7 +77,7 @@ export function writeMeta(
   { root, pages, transaction }: Pick<MetaPage, 'root' | 'pages' | 'transaction'>,
 ): void {
   writeHeader(page.fill(0), id, kinds.meta, 0);
-  page.writeUInt32LE(MAGIC, HEADER_BYTES);
+  page.writeUInt32LE(BOLT_MAGIC, HEADER_BYTES);
   page.writeUInt32LE(VERSION, HEADER_BYTES + 4);
   page.writeUInt32LE(PAGE_BYTES, HEADER_BYTES + 8);
   page.writeBigUInt64LE(BigInt(root), HEADER_BYTES + 16);
@@ -106,7 +106,7 @@ export interface MetaPage {
 /** Parses a meta page. Returns undefined if its magic number, version or checksum is wrong. */
 export function openMeta(page: Buffer): MetaPage | undefined {
   const end = HEADER_BYTES + META_BYTES;
-  if (page.length < end + 8 || page.readUInt32LE(HEADER_BYTES) !== MAGIC) return undefined;
+  if (page.length < end + 8 || page.readUInt32LE(HEADER_BYTES) !== BOLT_MAGIC) return undefined;
   const isWhole = page.readBigUInt64LE(end) === checksum(page.subarray(HEADER_BYTES, end));
   if (!isWhole || page.readUInt32LE(HEADER_BYTES + 4) !== VERSION) return undefined;
   const number = (offset: number): number => Number(page.readBigUInt64LE(HEADER_BYTES + offset));
