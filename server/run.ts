@@ -14,7 +14,7 @@ import { createDeferred } from './lib/deferred.js';
 import type { Logger } from './lib/logger.js';
 import type { LogSettings, ProcessLogger } from './host/pino-logger.js';
 import type { RunningServer } from './host/running-server.js';
-import { ownVersion } from './host/version.js';
+import { ownVersion } from '#common/platform/package-root.js';
 
 /** Starts a member. Rejects with FatalError if the cause has an exit code of its own. */
 export type StartServer = (

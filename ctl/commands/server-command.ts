@@ -2,9 +2,8 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { findPackageRoot } from '#common/platform/package-root.js';
 
-/** Paths of the server script relative to this file: in the published `quorate` package, and in a checkout. */
-const SIBLING_SCRIPTS = ['../../server/quorate.cjs', '../../../server/dist/quorate.cjs'];
 /** Paths of the server script relative to npm's `quorate.cmd`: in a global installation, and in a project. */
 const SHIM_SCRIPTS = ['node_modules/quorate/dist/server/quorate.cjs', '../quorate/dist/server/quorate.cjs'];
 
@@ -16,7 +15,9 @@ export function serverCommand(
   searchPath = process.env['PATH'] ?? '',
   from = import.meta.url,
 ): readonly [string, ...string[]] {
-  const siblings = SIBLING_SCRIPTS.map((script) => fileURLToPath(new URL(script, from)));
+  const root = findPackageRoot(from);
+  const sibling = root?.isWorkspace === true ? '../server/dist/quorate.cjs' : 'dist/server/quorate.cjs';
+  const siblings = root === undefined ? [] : [fileURLToPath(new URL(sibling, root.folder))];
   const shimmed = searchPath
     .split(delimiter)
     .filter((folder) => folder !== '' && existsSync(join(folder, 'quorate.cmd')))

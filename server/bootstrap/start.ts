@@ -4,7 +4,7 @@ import type { ServerConfig } from '../config/config.js';
 import { FatalError } from '../host/exit-codes.js';
 import { heapLimitBytes } from '../host/heap-limit.js';
 import type { RunningServer } from '../host/running-server.js';
-import { ownVersion } from '../host/version.js';
+import { ownVersion } from '#common/platform/package-root.js';
 import { ProbeServer } from '../http/probe-server.js';
 import { type Clock, systemClock } from '../lib/clock.js';
 import { HeapAccount } from '../lib/heap-account.js';

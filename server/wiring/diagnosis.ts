@@ -9,7 +9,7 @@ import type { SpaceAlarm } from '../member/maintenance/space-alarm.js';
 import type { PortCertificates } from './certificates.js';
 import type { GrpcPeerTransport } from '../rpc/peer/peer-transport.js';
 import { SMALL_REVISION_MAX } from '../storage/data-dir/bootstrap-disks.js';
-import { ownVersion } from '../host/version.js';
+import { ownVersion } from '#common/platform/package-root.js';
 
 type Known = 'node' | 'store' | 'transport' | 'stats' | 'clock' | 'logger' | 'clusterId' | 'diskCallMs';
 

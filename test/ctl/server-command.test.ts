@@ -31,6 +31,8 @@ test.each([
     await mkdir(dirname(join(root, file)), { recursive: true });
     await writeFile(join(root, file), '');
   }
+  await mkdir(join(root, 'package'), { recursive: true });
+  await writeFile(join(root, 'package/package.json'), '{ "name": "quorate" }');
   const from = pathToFileURL(join(root, 'package/dist/ctl/commands/server-command.js')).href;
   expect(serverCommand(join(root, bin), from)).toEqual(
     script === undefined ? ['quorate'] : [process.execPath, join(root, script)],

@@ -5,6 +5,7 @@ import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { findPackageRoot } from '#common/platform/package-root.js';
 import type { ConsoleApi } from './console-port.js';
 
 export interface ConsoleFile {
@@ -19,8 +20,6 @@ export interface ConsoleFiles {
   readonly files: ReadonlyMap<string, ConsoleFile>;
 }
 
-/** The build's folder as seen from the package, its CommonJS copy, the sources and server/dist. */
-const FOLDERS = ['../../../console/', '../../../../console/', '../../../dist/console/', '../../../../dist/console/'];
 const FILES = [
   { path: '', file: 'index.html', type: 'text/html; charset=utf-8' },
   { path: 'main.js', file: 'main.js', type: 'text/javascript; charset=utf-8' },
@@ -30,12 +29,12 @@ const FILES = [
 
 /** Returns undefined if the console is not installed, as in an application's bundle that embeds a member. */
 export async function loadConsole(): Promise<ConsoleFiles | undefined> {
-  // In a bundle, the relative paths would lead to files that are not ours.
+  // In a bundle, the nearest package is the application's.
   if (!/\/http\/console\/console-files\.[jt]s$/.test(import.meta.url)) return undefined;
-  const folder = FOLDERS.map((path) => new URL(path, import.meta.url)).find((url) =>
-    existsSync(new URL('api.cjs', url)),
-  );
-  if (folder === undefined) return undefined;
+  const root = findPackageRoot(import.meta.url);
+  if (root === undefined) return undefined;
+  const folder = new URL(root.isWorkspace ? '../dist/console/' : 'dist/console/', root.folder);
+  if (!existsSync(new URL('api.cjs', folder))) return undefined;
   const files = new Map<string, ConsoleFile>();
   for (const { path, file, type } of FILES) {
     const body = await readFile(new URL(file, folder));

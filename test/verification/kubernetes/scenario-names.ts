@@ -1,6 +1,6 @@
 /** The scenario names and image versions, shared by the launcher and the suite. */
 import { parseArgs } from 'node:util';
-import { ownVersion } from '../../../server/host/version.js';
+import { ownVersion } from '../../../common/platform/package-root.js';
 
 export const VERSION = ownVersion();
 export const RELEASED = { commit: 'febb792a', version: '0.1.0' } as const;
