@@ -2,13 +2,11 @@
 import type { MemberRotation } from '../core/member-rotation.js';
 import { QuorateError } from '../core/quorate-error.js';
 import type { Login } from '#common/connection-settings.js';
-import { AuthenticateRequest, AuthenticateResponse } from '../wire/auth-wire.js';
+import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
-import { decoded } from '../wire/generated-message.js';
 import type { Connection, Metadata } from '../transport/transport.js';
 import { type Fault, faultOf } from './call-faults.js';
 
-const METHOD = '/etcdserverpb.Auth/Authenticate';
 const ATTEMPT_MS = 3_000;
 const ATTEMPTS_MAX = 6;
 
@@ -105,10 +103,10 @@ export class Authenticator implements Tokens {
   }
 
   #authenticate(member: string, login: Login = this.#credentials): Promise<string | Fault> {
-    const { user: name, password, fallback } = login;
+    const { fallback } = login;
     return new Promise((resolve) => {
-      const body = AuthenticateRequest.encode({ name, password }).finish();
-      this.#connectionTo(member).unary(METHOD, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
+      const body = encodeLogin(login);
+      this.#connectionTo(member).unary(AUTHENTICATE, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
         if (status.name === 'OK' && response !== undefined) return resolve(tokenIn(response));
         const fault = faultOf(status);
         const isRejected = fault.code === 'AUTHENTICATION_FAILED' || fault.code === 'NO_PASSWORD_USER';
@@ -120,7 +118,7 @@ export class Authenticator implements Tokens {
 
 function tokenIn(response: Uint8Array): string | Fault {
   try {
-    return decoded(AuthenticateResponse, response).token;
+    return decodeToken(response);
   } catch (error) {
     if (!(error instanceof MalformedMessage)) throw error;
     return { code: 'UNRECOGNIZED', detail: error.message, end: 'refused', retryable: true, shouldFailOver: true };

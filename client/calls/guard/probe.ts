@@ -1,5 +1,5 @@
 /** Finds out to which cluster a member belongs, and whether it has a leader. */
-import { AuthenticateRequest } from '../../wire/auth-wire.js';
+import { AUTHENTICATE, encodeLogin } from '../../wire/auth-wire.js';
 import { clusterIdOfResponse } from '../../wire/cluster-id.js';
 import type { CallStatus } from '../../transport/transport.js';
 import type { Credentials } from '../authenticator.js';
@@ -8,7 +8,6 @@ import type { CallerOptions } from '../caller.js';
 
 const STATUS = '/etcdserverpb.Maintenance/Status';
 const AUTH_STATUS = '/etcdserverpb.Auth/AuthStatus';
-const AUTHENTICATE = '/etcdserverpb.Auth/Authenticate';
 const EMPTY = new Uint8Array();
 const PROBE_MS = 2_000;
 
@@ -31,11 +30,7 @@ export async function probe({ connectionTo, tokens, auth }: ProbeParts, address:
   if (typeof result !== 'bigint' && ['INVALID_AUTH_TOKEN', 'PERMISSION_DENIED'].includes(faultOf(result).code)) {
     // A token is valid in only one cluster. Quorate serves AuthStatus without a token, but etcd 3.4 lacks that call.
     if (result.quorateCode !== undefined) result = await call(AUTH_STATUS, EMPTY);
-    else if (auth !== undefined)
-      result = await call(
-        AUTHENTICATE,
-        AuthenticateRequest.encode({ name: auth.user, password: auth.password }).finish(),
-      );
+    else if (auth !== undefined) result = await call(AUTHENTICATE, encodeLogin(auth));
   }
   if (typeof result === 'bigint') return result;
   const { code, retryable } = faultOf(result);
