@@ -1,6 +1,8 @@
 /** Renders docs/reference/server-flags.md from the server's option table. */
 import { type FlagHelp, flagsByTopic } from '../server/config/usage.js';
+import { markdownTable } from './markdown-table.js';
 
+const HEAD = ['Flag', 'Environment variable', 'Default', 'Description'];
 const INTRODUCTION = `# Server flags
 
 <!-- Generated from server/config/config-options.ts by npm run docs:flags. Do not edit. -->
@@ -19,7 +21,7 @@ This page lists every flag of the \`quorate\` command. [Configuration](../operat
 `;
 
 export function flagReference(): string {
-  const sections = flagsByTopic().map(([topic, flags]) => `## ${topic}\n\n${table(flags.map(cellsOf))}`);
+  const sections = flagsByTopic().map(([topic, flags]) => `## ${topic}\n\n${markdownTable(HEAD, flags.map(cellsOf))}`);
   return [INTRODUCTION, ...sections].join('\n');
 }
 
@@ -28,13 +30,4 @@ function cellsOf({ name, variable = '', defaultValue, description }: FlagHelp): 
   // Format flags, URLs and words with Markdown special characters as inline code.
   const text = description.replace(/--[a-z-]+|https:[^\s,]+|[^\s(]*[_*=@][^\s)]*/g, code);
   return [code(`--${name}`), code(variable), code(defaultValue), `${text}.`];
-}
-
-/** Pads the columns as the Markdown formatter does, so that formatting leaves the page unchanged. */
-function table(rows: readonly (readonly string[])[]): string {
-  const header = ['Flag', 'Environment variable', 'Default', 'Description'];
-  const widths = header.map((title, column) => Math.max(title.length, ...rows.map((row) => row[column]?.length ?? 0)));
-  return [header, widths.map((width) => '-'.repeat(width)), ...rows]
-    .map((row) => `| ${row.map((cell, column) => cell.padEnd(widths[column] ?? 0)).join(' | ')} |\n`)
-    .join('');
 }

@@ -42,11 +42,11 @@ const healthRange = Buffer.from('\x0a\x06health', 'latin1');
 const cacheFolder = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'quorate');
 /** The directory where `scripts/newer-etcd.sh` installs etcd, etcdctl and etcdutl of a newer Debian release. */
 export const newerEtcdFolder = join(cacheFolder, 'etcd-3.5');
-/** The directory where `scripts/kubernetes-server.sh` installs kube-apiserver. */
+/** The directory where `scripts/conda-tool.sh` installs kube-apiserver. */
 export const kubernetesFolder = join(cacheFolder, 'kubernetes-1.34');
-/** The program that `scripts/actionlint.sh` installs. */
+/** The program that `scripts/conda-tool.sh actionlint` installs. */
 export const actionlint = join(cacheFolder, 'actionlint-1.7/actionlint');
-/** The program that `scripts/coredns.sh` installs. */
+/** The program that `scripts/conda-tool.sh coredns` installs. */
 export const coredns = join(cacheFolder, 'coredns-1.8/coredns');
 
 /** The command that starts each release of etcd. */
@@ -54,13 +54,13 @@ export const etcdCommands = { etcd: join(newerEtcdFolder, 'etcd'), 'etcd 3.4': '
 
 /** The programs that suites require, and how to get each. `etcd 3.5` stands for all of `newerEtcdFolder`. */
 const SOURCES = {
-  actionlint: 'scripts/actionlint.sh',
+  actionlint: 'scripts/conda-tool.sh actionlint',
   chromium: 'Debian: chromium',
   etcd: 'scripts/newer-etcd.sh',
   'etcd 3.4': 'Debian: etcd-server',
   'etcd 3.5': 'scripts/newer-etcd.sh',
   etcdctl: 'Debian: etcd-client',
-  'kube-apiserver': 'scripts/kubernetes-server.sh',
+  'kube-apiserver': 'scripts/conda-tool.sh kube-apiserver',
   promtool: 'Debian: prometheus',
   quorate: 'npm run prepare',
   strace: 'Debian: strace',

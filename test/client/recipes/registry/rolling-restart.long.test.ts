@@ -1,6 +1,6 @@
 /**
  * A gRPC client and `dig` follow a service of real processes through rolling restarts. Only `npm run explore` runs it.
- * It needs CoreDNS (`scripts/coredns.sh`) and `dig`. QUORATE_RUNS sets the number of replaced instances.
+ * It needs CoreDNS (`scripts/conda-tool.sh coredns`) and `dig`. QUORATE_RUNS sets the number of replaced instances.
  */
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';

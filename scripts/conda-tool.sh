@@ -1,0 +1,20 @@
+#!/usr/bin/env bash
+# Downloads conda-forge's build of a program into the tests' cache folder. Installs nothing else.
+set -euo pipefail
+
+program=${1:-}
+case $program in
+  actionlint) package=actionlint=1.7.12 folder=actionlint-1.7 ;;
+  coredns) package=coredns=1.8.4 folder=coredns-1.8 ;;
+  kube-apiserver) package=kubernetes-server=1.34.3 folder=kubernetes-1.34 ;;
+  *) echo "unknown program '$program': use actionlint, coredns or kube-apiserver" >&2 && exit 2 ;;
+esac
+target=${XDG_CACHE_HOME:-$HOME/.cache}/quorate/$folder
+[ ! -x "$target/$program" ] || exit 0
+
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+micromamba create --quiet --yes --no-deps --prefix "$scratch/files" --channel conda-forge "$package"
+mkdir -p "$target"
+cp -L "$scratch/files/bin/$program" "$scratch/$program"
+mv "$scratch/$program" "$target/"

@@ -1,0 +1,13 @@
+/** Writes the generated pages of docs/reference. Tests fail if a page is out of date. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { withReference } from './command-reference.js';
+import { errorReference } from './error-reference.js';
+import { etcdFlagReference } from './etcd-flag-reference.js';
+import { flagReference } from './flag-reference.js';
+
+const page = (name: string): URL => new URL(`../docs/reference/${name}.md`, import.meta.url);
+
+writeFileSync(page('errors'), errorReference());
+writeFileSync(page('server-flags'), flagReference());
+writeFileSync(page('etcd-flags'), etcdFlagReference());
+writeFileSync(page('quoratectl'), withReference(readFileSync(page('quoratectl'), 'utf8')));
