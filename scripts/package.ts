@@ -10,16 +10,22 @@
  * npm runs this as `prepare`, also when it installs from git. `npm ci --omit=dev` has no compiler and skips it.
  */
 import { cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, relative } from 'node:path';
+import { dirname, join, posix, relative, sep } from 'node:path';
 import { transform } from '@swc/core';
 import { build } from 'esbuild';
 import { bundleCommand } from './bundle.js';
 import { buildConsole } from './console.js';
+import { entryPoints, internalEntryPoints } from './entry-points.js';
+import { removeStaleOutputs } from './stale-outputs.js';
 
 const root = join(import.meta.dirname, '..');
 /** ESM-only dependencies. They are converted and copied into the CommonJS build. */
 const modulesOnly = ['leven', 'strip-json-comments'];
+/** Folders in a workspace's dist/ that are not compiled from that workspace. */
+const addedFolders = ['cjs', 'common'];
 
+await cleanWorkspaces();
+await forwardFormerPaths();
 await assemble('client/dist/cjs', ['proto', 'common', 'client'], { isCommonJs: true });
 await assemble('dist', ['proto', 'common', 'client', 'server', 'ctl', 'testing'], { isCommonJs: false });
 await assemble('dist/cjs', ['proto', 'common', 'client', 'server', 'testing'], { isCommonJs: true });
@@ -35,6 +41,25 @@ interface Form {
   readonly isCommonJs: boolean;
 }
 
+async function cleanWorkspaces(): Promise<void> {
+  await removeStaleOutputs(join(root, 'proto/dist'), join(root, 'proto/gen'));
+  for (const workspace of ['common', 'client', 'server', 'ctl', 'testing'])
+    await removeStaleOutputs(join(root, workspace, 'dist'), join(root, workspace), addedFolders);
+  for (const workspace of ['client', 'server', 'ctl'])
+    await removeStaleOutputs(join(root, workspace, 'dist/common'), join(root, 'common'));
+}
+
+/** Writes a forwarding module with types at the former path of each moved entry point. `assemble` copies them. */
+async function forwardFormerPaths(): Promise<void> {
+  for (const { module, formerly } of entryPoints) {
+    if (formerly === undefined) continue;
+    const place = join(root, formerly.replace('/', '/dist/'));
+    const code = `export * from '${posix.relative(posix.dirname(formerly), module)}.js';\n`;
+    await mkdir(dirname(place), { recursive: true });
+    for (const extension of ['.js', '.d.ts']) await writeFile(place + extension, code);
+  }
+}
+
 async function assemble(target: string, workspaces: readonly string[], { isCommonJs }: Form): Promise<void> {
   await rm(join(root, target), { recursive: true, force: true });
   for (const workspace of workspaces) {
@@ -42,8 +67,7 @@ async function assemble(target: string, workspaces: readonly string[], { isCommo
     for (const file of await readdir(compiled, { recursive: true })) {
       // Source maps would point to missing sources, and the commands are not needed as CommonJS modules.
       if (!/\.c?(js|ts)$/.test(file) || (isCommonJs && /^(main|quorate)\./.test(file))) continue;
-      // The target has one copy of common/ for all its workspaces.
-      if (/^(cjs|common)[\\/]/.test(file)) continue;
+      if (addedFolders.some((folder) => file.startsWith(folder + sep))) continue;
       await addFile(join(compiled, file), join(root, target, workspace, file), join(root, target), isCommonJs);
     }
   }
@@ -62,8 +86,9 @@ async function addFile(source: string, place: string, target: string, isCommonJs
     .replace(/^\/\/# sourceMappingURL=.*$/m, '')
     .replaceAll("'#common/", `'${up}/common/`)
     .replaceAll("'@quorate/proto/", `'${up}/proto/`)
-    .replaceAll(/'@quorate\/client\/internal\/([\w-]+)'/g, `'${up}/client/lib/$1.js'`)
     .replaceAll("'@quorate/client'", `'${up}/client/index.js'`);
+  for (const { subpath, module } of internalEntryPoints)
+    code = code.replaceAll(`'${posix.join('@quorate/client', subpath)}'`, `'${up}/${module}.js'`);
   if (isCommonJs && place.endsWith('.js')) {
     for (const name of modulesOnly) code = code.replaceAll(`from '${name}'`, `from '${up}/${name}/index.js'`);
     code = await toCommonJs(code);

@@ -1,0 +1,118 @@
+/** Unpacks all five packages outside the checkout, beside only their declared dependencies, and runs them. */
+import { execFile } from 'node:child_process';
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { pack, unpackPackage } from '../harness/package.js';
+
+const run = promisify(execFile);
+const root = resolve(import.meta.dirname, '../..');
+const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'));
+const project = await mkdtemp(join(tmpdir(), 'quorate-workspaces-'));
+const modules = join(project, 'node_modules');
+
+const node = async (...args: readonly string[]): Promise<string> =>
+  (await run(process.execPath, args, { cwd: project })).stdout.trim();
+
+beforeAll(async () => {
+  await unpackPackage(await pack(project), project);
+  const workspaces = ['proto', 'client', 'server', 'ctl'];
+  const flags = workspaces.map((name) => `--workspace=${name}`);
+  await run('npm', ['pack', '--silent', '--ignore-scripts', ...flags, '--pack-destination', project], { cwd: root });
+  for (const name of workspaces) {
+    const target = join(modules, '@quorate', name);
+    await mkdir(target, { recursive: true });
+    await run('tar', ['-xzf', join(project, `quorate-${name}-${version}.tgz`), '-C', target, '--strip-components=1']);
+  }
+  for (const peer of ['@nestjs', '@opentelemetry', '@types', 'fastify'])
+    await symlink(join(root, 'node_modules', peer), join(modules, peer));
+});
+afterAll(() => rm(project, { recursive: true, force: true }));
+
+describe('the installed packages', () => {
+  it.each([
+    ['quorate/dist/server/quorate.cjs', '--version'],
+    ['quorate/dist/ctl/quoratectl.cjs', 'version'],
+    ['@quorate/server/dist/quorate.cjs', '--version'],
+    ['@quorate/ctl/dist/main.js', 'version'],
+  ])('%s prints the version of its package', async (command, argument) => {
+    expect(await node(join(modules, command), argument)).toContain(version);
+  });
+
+  it('@quorate/ctl reads a key that @quorate/client wrote to @quorate/server', async () => {
+    const program = `
+      import { execFile } from 'node:child_process';
+      import { promisify } from 'node:util';
+      import { connect } from '@quorate/client';
+      import { createConfig, startServer } from '@quorate/server';
+      const url = 'unix://' + process.cwd() + '/client.sock';
+      const server = await startServer(
+        createConfig({ 'data-dir': 'data', 'listen-client-urls': url, 'listen-peer-urls': 'http://127.0.0.1:0' }),
+      );
+      const client = await connect(url);
+      await client.kv.put('key', 'stored');
+      const args = ['node_modules/@quorate/ctl/dist/main.js', 'get', 'key', '--endpoints', url];
+      console.log((await promisify(execFile)(process.execPath, args)).stdout);
+      await client.close();
+      await server.stop();`;
+    expect(await node('--input-type=module', '--eval', program)).toBe('stored');
+  });
+
+  it('@quorate/ctl finds the command of @quorate/server', async () => {
+    const file = './node_modules/@quorate/ctl/dist/commands/server-command.js';
+    const program = `import('${file}').then(({ serverCommand }) => console.log(serverCommand('')[1]))`;
+    expect(await node('--eval', program)).toContain('node_modules/@quorate/server/dist/quorate.cjs');
+  });
+
+  it.each(['dist', 'dist/cjs'])('the server in quorate/%s finds the web console', async (folder) => {
+    const file = `./node_modules/quorate/${folder}/server/http/console/console-files.js`;
+    const program = `import('${file}').then(async (m) => console.log((await (m.default ?? m).loadConsole()).files.has('main.js')))`;
+    expect(await node('--eval', program)).toBe('true');
+  });
+});
+
+describe.each([
+  { name: 'quorate', folder: 'dist/client', load: 'import' },
+  { name: 'quorate', folder: 'dist/cjs/client', load: 'require' },
+  { name: '@quorate/client', folder: 'dist', load: 'import' },
+  { name: '@quorate/client', folder: 'dist/cjs/client', load: 'require' },
+])('the file paths of earlier releases in $name, $folder', ({ name, folder, load }) => {
+  const base = `./node_modules/${name}/${folder}`;
+  const moved = ['cron', 'fastify', 'fence', 'nestjs', 'otel'];
+
+  it('export the same values as the entry points', async () => {
+    const program = `(async () => {
+      for (const entry of ${JSON.stringify(moved)}) {
+        const former = await ${load}('${base}/' + entry + '/index.js');
+        assert.deepStrictEqual({ ...former }, { ...(await ${load}('${name}/' + entry)) });
+        console.log(entry);
+      }
+    })()`;
+    expect(await node('--no-experimental-require-module', '--eval', program)).toBe(moved.join('\n'));
+  });
+
+  it('have type declarations', async () => {
+    const lines = moved.map((entry) => `export * as ${entry} from '${base}/${entry}/index.js';`);
+    await writeFile(
+      join(project, 'types.ts'),
+      `${lines.join('')} export { fencedRedis } from '${base}/fence/index.js';`,
+    );
+    const flags = ['--noEmit', '--strict', '--skipLibCheck', '--module', 'nodenext', 'types.ts'];
+    expect((await run(join(root, 'node_modules/.bin/tsc'), flags, { cwd: project })).stdout).toBe('');
+  });
+
+  it('keep the code of worker/renewer.js in a tree-shaken bundle', async () => {
+    const { outputFiles } = await build({
+      entryPoints: [join(project, base, 'worker/renewer.js')],
+      bundle: true,
+      write: false,
+      platform: 'node',
+      format: 'esm',
+      external: ['@grpc/grpc-js'],
+    });
+    expect(outputFiles[0]?.text).toContain('workerData');
+  });
+});
