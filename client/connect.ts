@@ -36,7 +36,7 @@ import { streamRange } from './calls/stream/range-stream.js';
 import { WatchStream } from './calls/stream/watch-stream.js';
 import { canceled, orAborted, withTimeout } from './calls/waiting.js';
 import { parseEndpoints } from './core/endpoints.js';
-import { environmentSettings } from './core/environment.js';
+import { type EnvironmentSettings, environmentSettings, ignoredVariablesWarning } from './core/environment.js';
 import type { Revision } from './core/ids.js';
 import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.js';
 import { StreamRotation } from './core/stream-rotation.js';
@@ -92,7 +92,7 @@ export async function connect(
   options: ConnectOptions = {},
 ): Promise<Client> {
   if (target === undefined) {
-    const { endpoints, ...settings } = environmentSettings(process.env, textOf);
+    const { endpoints, ...settings } = readEnvironment(options);
     return connect(endpoints, { ...settings, ...options });
   }
   const basis = checkedBasis(target, options);
@@ -170,12 +170,20 @@ export function createAdmin(
 ): AdminClient {
   checkOptions(DEFAULT_POLICY, 'createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
   if (target === undefined) {
-    const { endpoints, ...settings } = environmentSettings(process.env, textOf);
+    const { endpoints, ...settings } = readEnvironment(options);
     return createAdmin(endpoints, { ...settings, ...options });
   }
   // A random source that always returns 0 makes the admin client start at the first endpoint.
   const basis = checkedBasis(target, { ...options, random: { below: () => 0 } });
   return Object.assign(new Admin(basis), { close: basis.end });
+}
+
+function readEnvironment({ logger = createWarningLogger() }: AdminOptions): EnvironmentSettings {
+  const settings = environmentSettings(process.env, textOf);
+  checkTypes({ logger });
+  const warning = ignoredVariablesWarning(process.env);
+  if (warning !== undefined) logger.warn(warning);
+  return settings;
 }
 
 /**

@@ -2,6 +2,7 @@
 import {
   chooseLogin,
   chooseTls,
+  type ConnectionSettings,
   DEFAULT_ENDPOINT,
   type Environment,
   type Login,
@@ -9,11 +10,12 @@ import {
   readVariables,
   splitLogin,
   type TlsChoice,
+  VARIABLES,
 } from '#common/connection-settings.js';
 import { parseEndpoints } from './endpoints.js';
 import { invalidArgument } from './quorate-error.js';
 
-interface EnvironmentSettings {
+export interface EnvironmentSettings {
   readonly endpoints: string;
   readonly tls?: TlsChoice;
   readonly auth?: Login;
@@ -36,4 +38,12 @@ export function environmentSettings(environment: Environment, read: (path: strin
       `${prefix}_USER is set without a password: set ${prefix}_PASSWORD or ${prefix}_PASSWORD_FILE`,
     );
   return { endpoints, ...(tls && { tls }), auth };
+}
+
+/** Returns a warning that names the QUORATE_* variables that `environmentSettings` ignores, if there are any. */
+export function ignoredVariablesWarning(environment: Environment): string | undefined {
+  const settings = Object.keys(readVariables(environment, 'QUORATE')) as (keyof ConnectionSettings)[];
+  if (settings.length === 0 || settings.includes('endpoints')) return undefined;
+  const names = settings.map((setting) => `QUORATE_${VARIABLES[setting]}`).join(', ');
+  return `ignoring ${names}: without QUORATE_ENDPOINTS, the client reads only the ETCDCTL_ variables`;
 }
