@@ -1,25 +1,11 @@
 /** The stored form of a feed: the key `feed/NAME/cursor`. The active consumer holds the lock `feed/NAME`. */
+import { type CursorRecord, FEED_DIRECTORY, isCursorKey, isEncodedCursor } from '#common/feed-cursor.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { type KeyLayout, parseJsonObject } from '../runtime/records.js';
 
-export interface CursorRecord {
-  /** The last processed revision, or the revision of the snapshot in progress. Automatic compaction keeps it. */
-  readonly revision: number;
-  /** False until the consumer has processed a whole snapshot. */
-  readonly synced: boolean;
-  readonly prefix: string;
-}
+export { cursorKey, encodeCursor } from '#common/feed-cursor.js';
 
-export const FEED_LAYOUT: KeyLayout = { directory: 'feed/', keys: 'cursor' };
-
-export function cursorKey(name: string): string {
-  return `${FEED_LAYOUT.directory}${name}/cursor`;
-}
-
-export function encodeCursor({ revision, synced, prefix }: CursorRecord): string {
-  // Members read `revision`, which must come first.
-  return JSON.stringify({ revision, synced, prefix });
-}
+export const FEED_LAYOUT: KeyLayout = { directory: FEED_DIRECTORY, keys: 'cursor' };
 
 export function decodeCursor(text: string): CursorRecord | undefined {
   const { revision, synced, prefix } = parseJsonObject(text);
@@ -29,5 +15,5 @@ export function decodeCursor(text: string): CursorRecord | undefined {
 
 /** Feeds do not deliver the cursors of feeds, because each delivery would write one again. */
 export function isCursor(kv: KeyValue): boolean {
-  return /feed\/[^/]+\/cursor$/.test(kv.key) && /^\{"revision":\d+,"synced":/.test(kv.text());
+  return isCursorKey(kv.key) && isEncodedCursor(kv.text());
 }

@@ -2,13 +2,12 @@
  * Finds the cursors of change feeds. A cursor is an ordinary key behind any namespace, so that a feed needs no permission
  * outside its own prefix. The search therefore visits all existing keys.
  */
+import { cursorRevision, isCursorKey } from '#common/feed-cursor.js';
 import type { ByteString } from '../../lib/bytes.js';
 import type { Clock } from '../../lib/clock.js';
 import type { RaftNode } from '../../node/raft-node.js';
 
 const SLICE_KEYS = 4_096;
-const CURSOR_KEY = /feed\/[^/]{1,128}\/cursor$/;
-const CURSOR_VALUE = /^\{"revision":(\d{1,16}),/;
 
 interface KeyAndValue {
   readonly key: ByteString;
@@ -16,7 +15,7 @@ interface KeyAndValue {
 }
 
 export function isFeedCursor({ key, value }: KeyAndValue): boolean {
-  return key.endsWith('/cursor') && CURSOR_KEY.test(key) && CURSOR_VALUE.test(value);
+  return isCursorKey(key) && cursorRevision(value) !== undefined;
 }
 
 export class FeedCursors {
@@ -31,8 +30,8 @@ export class FeedCursors {
     const least = Math.max(floor, node.machine.compactedRevision - 1, 1);
     let lowest = Infinity;
     const visit = (kv: KeyAndValue): void => {
-      if (!isFeedCursor(kv)) return;
-      const cursor = Number(CURSOR_VALUE.exec(kv.value)?.[1]);
+      const cursor = isCursorKey(kv.key) ? cursorRevision(kv.value) : undefined;
+      if (cursor === undefined) return;
       if (cursor >= least && cursor < lowest) [lowest, this.#lowestKey] = [cursor, kv.key];
     };
     node.machine.visitKeys(this.#lowestKey, 1, visit);
