@@ -33,6 +33,7 @@ import {
   addition,
   type AddOptions,
   append,
+  APPEND_OPTIONS,
   type AppendOptions,
   cmp,
   type Condition,
@@ -41,6 +42,7 @@ import {
   Op,
   putFields,
   type PutOptions,
+  REJECTED_IN_APPEND,
   ttlOf,
   Txn,
 } from './txn.js';
@@ -275,7 +277,9 @@ export class Kv {
    * ```
    */
   async append(prefix: Bytes, value: Bytes, options: AppendOptions & CallOptions = {}): Promise<AppendResult> {
-    return this.#runAlone(append(prefix, value, options), options);
+    this.#checkOptions('append', options, { ...APPEND_OPTIONS, ...CALL_OPTIONS }, REJECTED_IN_APPEND);
+    const { lease, ttl } = options;
+    return this.#runAlone(append(prefix, value, { ttl, ...(lease !== undefined && { lease }) }), options);
   }
 
   async #runAlone<Result>(op: Op<Result>, { signal, timeout }: CallOptions): Promise<Result> {
