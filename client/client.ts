@@ -4,6 +4,7 @@ import { ExpiringWrites } from './calls/expiring-writes.js';
 import type { Keeper } from './calls/stream/lease-keeper.js';
 import { type ObserveOptions, ObserveStream } from './calls/stream/observe-stream.js';
 import type { RangeChunk } from './calls/stream/range-stream.js';
+import { checkCapacity, WATCHES_MAX } from './core/capacity.js';
 import type { CronJob } from './recipes/cron/run.js';
 import type { Schedule } from './recipes/cron/schedule.js';
 import { Schedules } from './recipes/cron/schedules.js';
@@ -150,6 +151,7 @@ export class Client implements AsyncDisposable {
       read: (range, options) => this.kv.list(range, options),
       pause: (failures, signal) => pause(parts.clock, backoffMs(failures, parts.random), signal),
       onBegin: (begun) => {
+        checkCapacity('watches per client', this.#watches.size, WATCHES_MAX);
         this.#watches.add(begun);
         return this.#closing === undefined;
       },
@@ -255,6 +257,13 @@ export class Client implements AsyncDisposable {
    * const receipt = await client.once(`charge/${orderId}`, () => charge(orderId), { ttl: 86_400_000 });
    * ```
    */
+  once<Result, Output>(
+    key: string,
+    run: OnceFunction<NoInfer<Result>>,
+    options: OnceOptions<Result, Output> & { readonly value: StandardSchema<Result, Output> },
+  ): Promise<Output>;
+  /** Runs `run` once for `key`, and returns its stored result. Without `value` or `codec`, that must be plain JSON data. */
+  once<Result>(key: string, run: OnceFunction<Result>, options?: OnceOptions<Result>): Promise<Result>;
   async once<Result>(key: string, run: OnceFunction<Result>, options: OnceOptions<Result> = {}): Promise<Result> {
     const mutex = new Mutex(this.#grants, [this.#nameOf('once', key)], {}, 'once');
     return runOnce(this.#recipePorts, { key: keyOf('once', key), mutex }, run, options);
@@ -332,7 +341,7 @@ export class Client implements AsyncDisposable {
     options: KeyspaceOptions<Input, Output, Key>,
   ): Keyspace<Input, Output, Key> {
     checkOptions(this.#parts, 'client.keyspace', options, { value: true, key: true, codec: true });
-    return new Keyspace(this.kv, this.#recipePorts.watch, prefix, options);
+    return new Keyspace(this.kv, this.#recipePorts.watch, prefix, options, this.#parts);
   }
 
   /** Yields future connection, leader and lease events, until the client closes, the signal aborts or the loop ends. */

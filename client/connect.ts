@@ -42,7 +42,7 @@ import { MemberRotation, type DiscoveredMembers } from './core/member-rotation.j
 import { StreamRotation } from './core/stream-rotation.js';
 import { MemberTime } from './core/member-time.js';
 import { checkMs } from './core/numbers.js';
-import { checkOptions, DEFAULT_POLICY, rejectUnshared } from './core/option-names.js';
+import { checkOptions, findUnknownOptions, rejectUnshared } from './core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from './core/quorate-error.js';
 import { systemClock } from './lib/clock.js';
 import { createWarningLogger, silentLogger } from './lib/logger.js';
@@ -168,7 +168,8 @@ export function createAdmin(
   target?: string | readonly string[] | InProcessServer,
   options: AdminOptions = {},
 ): AdminClient {
-  checkOptions(DEFAULT_POLICY, 'createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
+  // The options that this tolerates are reported with those of `connect`.
+  findUnknownOptions('createAdmin', options, ADMIN_OPTIONS, rejectUnshared(['signal']));
   if (target === undefined) {
     const { endpoints, ...settings } = readEnvironment(options);
     return createAdmin(endpoints, { ...settings, ...options });

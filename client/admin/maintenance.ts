@@ -144,7 +144,7 @@ export class Alarms {
   }
 }
 
-function at(endpoint: string, options: CallOptions): AdminCallOptions {
+function at(endpoint: string, { signal, timeout }: CallOptions): AdminCallOptions {
   if (endpoint === undefined) throw invalid('endpoint must be one host:port or URL', endpoint);
-  return { ...options, endpoint };
+  return { signal, timeout, endpoint };
 }

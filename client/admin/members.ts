@@ -31,12 +31,14 @@ export class Members {
   async list(
     options: AdminCallOptions & { readonly consistency?: 'linearizable' | 'serializable' } = {},
   ): Promise<readonly Member[]> {
-    const { consistency = 'serializable' } = options;
+    const { consistency = 'serializable', ...call } = options;
     const linearizable = consistency === 'linearizable';
     if (!linearizable && consistency !== 'serializable') {
       throw invalid("consistency must be 'linearizable' or 'serializable'", consistency);
     }
-    return membersOf(await this.#rpc.read(await clusterService(), 'memberList', { linearizable }, options));
+    return membersOf(
+      await this.#rpc.read(await clusterService(), 'memberList', { linearizable }, { ...call, signal: options.signal }),
+    );
   }
 
   /**

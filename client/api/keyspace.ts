@@ -1,4 +1,5 @@
 import type { LeaseId, Revision } from '../core/ids.js';
+import { DEFAULT_POLICY, type OptionPolicy, warnOrThrow } from '../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { CallOptions } from '../calls/caller.js';
 import type { Bytes } from '../wire/bytes.js';
@@ -124,10 +125,24 @@ export class Keyspace<Input, Output, Key> {
   readonly #prefix: string;
   readonly #values: TypedValues<Input, Output>;
   readonly #keys: KeyCodec<Key>;
+  readonly #policy: OptionPolicy;
 
   /** @internal */
-  constructor(kv: Kv, watch: OpenWatch, prefix: string, options: KeyspaceOptions<Input, Output, Key>) {
+  constructor(
+    kv: Kv,
+    watch: OpenWatch,
+    prefix: string,
+    options: KeyspaceOptions<Input, Output, Key>,
+    policy = DEFAULT_POLICY,
+  ) {
+    if (typeof prefix !== 'string')
+      warnOrThrow(
+        policy,
+        'keyspace prefix',
+        invalidArgument(`the prefix of a keyspace must be a string, not ${typeof prefix}`),
+      );
     const { value, key, codec } = options;
+    this.#policy = policy;
     this.#kv = kv;
     this.#watch = watch;
     this.#prefix = prefix;
@@ -151,6 +166,7 @@ export class Keyspace<Input, Output, Key> {
   list(options: ListOptions & Reporting): Promise<EntryReport<Key, Output>>;
   list(options?: ListOptions): Promise<EntryList<Key, Output>>;
   async list(options: ListOptions & Partial<Reporting> = {}): Promise<EntryList<Key, Output | undefined>> {
+    this.#checkReporting(options);
     const { invalid: _, ...listOptions } = options;
     const { entries, ...rest } = await this.#kv.list({ prefix: this.#prefix }, listOptions);
     return { ...rest, ...(await (options.keysOnly ? this.#withoutValues() : this).#entries(entries, options)) };
@@ -162,6 +178,7 @@ export class Keyspace<Input, Output, Key> {
   async *scan(
     options: Omit<ScanOptions, 'keysOnly'> & Partial<Reporting> = {},
   ): AsyncGenerator<ScannedEntry<Key, Output> | Entry<Key, Output>, void, undefined> {
+    this.#checkReporting(options);
     const { invalid, ...scanOptions } = options;
     if ((options as ScanOptions).keysOnly) {
       throw invalidArgument('keyspace.scan does not support keysOnly: use keyspace.list or kv.scan');
@@ -173,7 +190,7 @@ export class Keyspace<Input, Output, Key> {
 
   /** Validates and writes a value. Rejects with INVALID_VALUE, without sending anything, if the value is invalid. */
   async put(key: Key, value: Input, options: Omit<PutOptions, 'prevKv'> & CallOptions = {}): Promise<PutResult> {
-    return this.#kv.put(this.#path(key), await this.#values.encode(value), options);
+    return this.#kv.put(this.#path(key), await this.#encode(value), options);
   }
 
   /** Deletes a key. A missing key is not an error. */
@@ -191,7 +208,7 @@ export class Keyspace<Input, Output, Key> {
     next: Input,
     options: LeaseOptions & CallOptions = {},
   ): Promise<EntrySwapResult<Key, Output>> {
-    const result = await this.#kv.compareAndSwap(this.#path(key), expected, await this.#values.encode(next), options);
+    const result = await this.#kv.compareAndSwap(this.#path(key), expected, await this.#encode(next), options);
     if (result.ok) return result;
     const { revision, current } = result;
     return { ok: false, revision, current: current === null ? null : await this.#entry(current) };
@@ -206,7 +223,7 @@ export class Keyspace<Input, Output, Key> {
     let next: Input | undefined;
     const changeBytes = async (current: KeyValue | null): Promise<Bytes | undefined> => {
       next = await change(current === null ? null : await this.#entry(current));
-      return next === undefined ? undefined : this.#values.encode(next);
+      return next === undefined ? undefined : this.#encode(next);
     };
     const result = await this.#kv.update(this.#path(key), changeBytes, options);
     return { ...result, value: next };
@@ -219,6 +236,7 @@ export class Keyspace<Input, Output, Key> {
   watch(options: WatchOptions & Reporting): AsyncIterableIterator<ReportingBatch<Key, Output>>;
   watch(options?: WatchOptions): AsyncIterableIterator<EntryBatch<Key, Output>>;
   watch(options: WatchOptions & Partial<Reporting> = {}): AsyncIterableIterator<EntryBatch<Key, Output>> {
+    this.#checkReporting(options);
     const watch = this.#watch({ prefix: this.#prefix }, options);
     return closableIterator(this.#batches(watch, options), () => watch.close());
   }
@@ -265,11 +283,36 @@ export class Keyspace<Input, Output, Key> {
   #withoutValues(): Keyspace<Input, undefined, Key> {
     const value = { '~standard': { version: 1, vendor: 'quorate', validate: () => ({ value: undefined }) } } as const;
     const codec = { encode: () => '', decode: () => undefined };
-    return new Keyspace<Input, undefined, Key>(this.#kv, this.#watch, this.#prefix, { value, codec, key: this.#keys });
+    return new Keyspace<Input, undefined, Key>(
+      this.#kv,
+      this.#watch,
+      this.#prefix,
+      { value, codec, key: this.#keys },
+      this.#policy,
+    );
+  }
+
+  /** An unreadable value is still written by default, because its readers may use another schema. */
+  #encode(value: Input): Promise<Bytes> {
+    return this.#values.encode(value, ({ code, detail, cause }) => {
+      const error = new QuorateError(code, { detail: `keyspace ${JSON.stringify(this.#prefix)}: ${detail}`, cause });
+      warnOrThrow(this.#policy, 'keyspace value', error);
+    });
+  }
+
+  #checkReporting({ invalid }: { readonly invalid?: unknown }): void {
+    if (invalid === undefined || invalid === 'report') return;
+    const error = invalidArgument(`the option invalid must be "report", not ${JSON.stringify(invalid)}`);
+    warnOrThrow(this.#policy, 'keyspace invalid', error);
   }
 
   #path(key: Key): string {
-    return `${this.#prefix}${this.#keys.encode(key)}`;
+    const encoded = this.#keys.encode(key);
+    if (typeof encoded !== 'string') {
+      const error = invalidArgument(`a key of a keyspace must be encoded as a string, not ${typeof encoded}`);
+      warnOrThrow(this.#policy, 'keyspace key', error);
+    }
+    return `${this.#prefix}${encoded}`;
   }
 
   #key(path: string): Key {

@@ -1,4 +1,5 @@
 /** Delivers a client's connection and lease events to the iterators of `client.status()`. */
+import { checkCapacity } from '../core/capacity.js';
 import type { LeaseId } from '../core/ids.js';
 import type { HistoryChange } from '../calls/history.js';
 import { onAbort } from '../lib/on-abort.js';
@@ -57,6 +58,7 @@ export class StatusEmitter {
 
   /** Returns an iterator over future events. It ends immediately if the client is already closed. */
   listen(signal: AbortSignal | undefined): AsyncIterableIterator<Status> {
+    checkCapacity('status iterators per client', this.#listeners.size);
     const listener = new Listener();
     if (this.#isClosed) listener.end();
     else this.#listeners.add(listener);

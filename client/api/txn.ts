@@ -87,7 +87,7 @@ export interface PutOptions {
   readonly keepLease?: boolean;
 }
 
-export const TXN_PUT_OPTIONS = { lease: true, ttl: true, prevKv: true, keepLease: true, keepValue: true } as const;
+const TXN_PUT_OPTIONS = { lease: true, ttl: true, prevKv: true, keepLease: true, keepValue: true } as const;
 
 /** Returns an operation that writes a key. With `keepValue`, the key keeps its value and `value` must be empty. */
 export function put(

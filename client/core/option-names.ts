@@ -1,6 +1,6 @@
 /** Detects unknown options at run time, such as typos. TypeScript only catches them in object literals. */
 import { createWarningLogger, type Logger, warnOnce } from '../lib/logger.js';
-import { invalidArgument } from './quorate-error.js';
+import { invalidArgument, type QuorateError } from './quorate-error.js';
 
 /** An object with one key per option, so that the compiler checks that the list of option names is complete. */
 export type NamesOf<Options> = { readonly [Name in keyof Options]-?: true };
@@ -103,6 +103,12 @@ export function findUnknownOptions(
   return found;
 }
 
+/** For bad input that a release accepted: logs one warning per `key`, or throws `error` under `strictOptions`. */
+export function warnOrThrow(policy: OptionPolicy, key: string, error: QuorateError): void {
+  if (policy.strictOptions) throw error;
+  warnOnce(policy.logger, key, error.detail);
+}
+
 /** Logs one warning per option name, or throws INVALID_ARGUMENT if the client has `strictOptions`. */
 export function reportUnknownOptions(policy: OptionPolicy, options: readonly UnknownOption[]): void {
   for (const option of options) {
@@ -122,6 +128,10 @@ export function checkOptions(
   known: Known,
   isRejected?: OptionFilter,
 ): void {
+  if (typeof given === 'number' || typeof given === 'string') {
+    // The message omits the value, which could be a password.
+    warnOrThrow(policy, method, invalidArgument(`the options of ${method} must be an object, not a ${typeof given}`));
+  }
   reportUnknownOptions(policy, findUnknownOptions(method, given, known, isRejected));
 }
 

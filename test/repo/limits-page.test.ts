@@ -1,6 +1,7 @@
 /** Every number in the tables of docs/reference/limits.md equals the constant that enforces it. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { SUBSCRIBERS_MAX, WATCHES_MAX } from '../../client/core/capacity.js';
 import { optionsSchema } from '../../server/config/config-options.js';
 import { HEAP_FULL, HEAP_GUARANTEED, REQUEST_SHARES, USUAL_BUDGET } from '../../server/lib/memory-budget.js';
 import { LIMITS } from '../../server/node/limits.js';
@@ -136,6 +137,10 @@ const expected: Record<string, () => number[]> = {
   Priority: () => [-grants.GRANT_PRIORITY_MAX, grants.GRANT_PRIORITY_MAX],
   'Lock-delay': () => [grants.LOCK_DELAY_MS_MAX],
   'Name, instance ID or job ID': () => [constant('recipes/runtime/records', 'NAME_BYTES_MAX', 'client')],
+  'Listeners per mirror or config': () => [SUBSCRIBERS_MAX],
+  'Pending `waitFor` calls per mirror': () => [SUBSCRIBERS_MAX],
+  '`status` iterators per client': () => [SUBSCRIBERS_MAX],
+  'Watches per client, including those of recipes': () => [WATCHES_MAX],
   'Registries per client': () => [constant('client', 'REGISTRIES_MAX', 'client')],
   'Address and metadata of an instance': () => [
     constant('recipes/registry/records', 'RECORD_BYTES_MAX', 'client'),

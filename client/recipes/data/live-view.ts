@@ -3,6 +3,7 @@ import type { Kv } from '../../api/kv.js';
 import type { OpenWatch, Watch, WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { withTimeout } from '../../calls/waiting.js';
+import { checkCapacity } from '../../core/capacity.js';
 import { type Revision, revision } from '../../core/ids.js';
 import type { OptionPolicy } from '../../core/option-names.js';
 import { messageOf, QuorateError } from '../../core/quorate-error.js';
@@ -47,8 +48,13 @@ export abstract class LiveView<Change> implements AsyncDisposable {
     return this.#ended.signal;
   }
 
-  /** Calls `listener` for each change, after the local state shows it. Returns a function that removes the listener. */
+  /**
+   * Calls `listener` for each change, after the local state shows it. Returns a function that removes the listener.
+   *
+   * @throws TOO_MANY_WAITING beyond 65,536 listeners.
+   */
   onChange(listener: (change: Change) => void): () => void {
+    checkCapacity(`listeners of ${this.#name}`, this.#listeners.size);
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }

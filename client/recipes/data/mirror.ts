@@ -4,6 +4,7 @@ import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js'
 import type { WatchBatch } from '../../api/watch.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft, withLinkedSignal, withTimeout } from '../../calls/waiting.js';
+import { checkCapacity } from '../../core/capacity.js';
 import type { Revision } from '../../core/ids.js';
 import { checkInteger } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
@@ -136,11 +137,13 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
 
   /**
    * Resolves once the mirror has reached `revision`, such as that of a write that the caller wants to read. There is no
-   * default timeout. Rejects with the reason of `signal` if the mirror ends first.
+   * default timeout. Rejects with the reason of `signal` if the mirror ends first, and with TOO_MANY_WAITING beyond
+   * 65,536 pending calls.
    */
   async waitFor(revision: number, options: CallOptions = {}): Promise<void> {
     checkOptions(this.#ports, 'mirror.waitFor', options, CALL_OPTIONS, rejectUnshared());
     checkInteger('revision', revision, 0);
+    if (this.revision < revision) checkCapacity('pending waitFor calls per mirror', this.#waiters.size);
     const { clock } = this.#ports;
     try {
       await withLinkedSignal([options.signal, this.signal], async (signal) => {

@@ -1,28 +1,36 @@
 /** Runs a function under a lock, and stores its result in a transaction that requires that lock. */
 import type { StandardSchema } from '../../api/standard-schema.js';
 import { cmp, get, put, ttlOf } from '../../api/txn.js';
-import { checkSchema, type Codec, json, TypedValues } from '../../api/typed-values.js';
+import { checkSchema, type Codec, TypedValues } from '../../api/typed-values.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { timeLeft } from '../../calls/waiting.js';
-import { CALL_OPTIONS, checkOptions, type NamesOf, rejectUnshared } from '../../core/option-names.js';
+import {
+  CALL_OPTIONS,
+  checkOptions,
+  type NamesOf,
+  type OptionPolicy,
+  rejectUnshared,
+  warnOrThrow,
+} from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { Grant } from '../locks/grant.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
-import { isTransient, withRetries } from '../runtime/retry.js';
+import { commitWithRetries, isTransient, withRetries } from '../runtime/retry.js';
 import { isLoss } from '../runtime/under-lease.js';
 import { assert } from '../../lib/assert.js';
 import { bufferFrom } from '../../wire/bytes.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import type { Mutex } from '../locks/mutex.js';
+import { findLossInJson, jsonOrUndefined } from './once-codec.js';
 
 /** Options of `client.once`. `timeout` (default: none) and `signal` end the wait for the result, not a running function. */
-export interface OnceOptions<Result> extends CallOptions {
+export interface OnceOptions<Result, Output = Result> extends CallOptions {
   /** How long the result is kept, in milliseconds. After that, the function can run again. Default: forever. */
   readonly ttl?: number;
   /** How long a runner that died blocks the next caller, in milliseconds. Default: 10,000. */
   readonly lockTtl?: number;
-  /** A schema that validates the result when it is stored and when it is read. Default: none. */
-  readonly value?: StandardSchema<Result, Result>;
+  /** Validates the result when it is stored and read. Callers receive the output of this schema. Default: none. */
+  readonly value?: StandardSchema<Result, Output>;
   /** Serializes the result. Default: JSON, which also stores undefined. */
   readonly codec?: Codec;
 }
@@ -36,12 +44,6 @@ const ONCE_OPTIONS: NamesOf<OnceOptions<unknown>> = {
   value: true,
   codec: true,
   ...CALL_OPTIONS,
-};
-
-/** JSON has no text for undefined, so it is stored as an empty value. */
-const jsonOrUndefined: Codec = {
-  encode: (value) => (value === undefined ? '' : json.encode(value)),
-  decode: (bytes) => (bytes.length === 0 ? undefined : json.decode(bytes)),
 };
 
 export async function runOnce<Result>(
@@ -59,20 +61,19 @@ export async function runOnce<Result>(
   const left = timeLeft(ports.clock, options);
   const read = (): Promise<KeyValue | null> => withRetries(ports, left(), (attempt) => ports.kv.get(key, attempt));
   let stored = (await read())?.value;
-  /** Whether an attempt to store the result has an unknown outcome. */
-  let isInDoubt = false;
+  let hasStarted = false;
   const runLocked = async (grant: Grant): Promise<void> => {
     stored = (await read())?.value;
     if (stored !== undefined) return;
     grant.assertHeld();
-    const result = bufferFrom(await values.encode(await run(grant)));
+    hasStarted = true;
+    const returned = await run(grant);
+    const result = bufferFrom(await values.encode(returned));
+    if (options.value === undefined && options.codec === undefined) checkJson(ports, key, returned);
     const guarded = ports.txn().require(grant).if(cmp(key).absent());
     const store = guarded.then(put(key, result, { ttl })).else(get(key));
     // This is retried for as long as the lock is held. The condition makes a retry harmless.
-    const { ok, results } = await withRetries(ports, { retryIf: isTransient }, (attempt, isRepeated) => {
-      isInDoubt = isRepeated;
-      return store.commit(attempt);
-    });
+    const { ok, results } = await commitWithRetries(ports, { retryIf: isTransient }, store);
     stored = ok ? result : results[0]?.value;
   };
   try {
@@ -86,14 +87,25 @@ export async function runOnce<Result>(
   } catch (error) {
     // The result may have been stored just before the lock was lost, or by the next runner.
     if (isLoss(error) || isQuorateError(error, 'FENCED')) stored ??= (await read().catch(() => null))?.value;
-    if (stored === undefined) throw isInDoubt && isQuorateError(error) ? inDoubt(error) : error;
+    if (stored === undefined) throw hasStarted ? afterStart(error) : error;
   }
   assert(stored !== undefined, 'a run has stored its result');
   return values.decode(stored, key);
 }
 
-function inDoubt(cause: QuorateError): QuorateError {
-  return new QuorateError(cause.code, { detail: cause.detail, outcome: 'unknown', cause });
+/** Reports a result that callers would not receive with the type that the function declares. */
+function checkJson(policy: OptionPolicy, key: string, result: unknown): void {
+  const lost = findLossInJson(result);
+  if (lost === undefined) return;
+  const detail = `JSON does not preserve the ${lost} in the result of ${key}: pass the option value or codec`;
+  warnOrThrow(policy, `once ${lost}`, new QuorateError('INVALID_VALUE', { detail }));
+}
+
+/** A function that has started may have had effects, so the call must not report `notApplied`. */
+function afterStart(cause: unknown): unknown {
+  if (!isQuorateError(cause) || cause.outcome !== 'notApplied') return cause;
+  const { code, detail, retryable, attempts, member } = cause;
+  return new QuorateError(code, { detail, retryable, attempts, member, outcome: 'unknown', cause });
 }
 
 function anyValue<Value>(): StandardSchema<Value, Value> {

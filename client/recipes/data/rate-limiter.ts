@@ -52,6 +52,8 @@ const WINDOW_MS_MAX = 366 * 86_400_000;
 const CHUNKS = 100;
 /** After this many reservations that arrived too late for their window, `take` refuses: the cluster is too slow. */
 const RESERVATIONS_MAX = 3;
+/** The longest pause between two reservations. After a clock step, the next window can be far away. */
+const PAUSE_MS_MAX = 1_000;
 const GRANTED: RateDecision = { ok: true, retryAfter: 0 };
 
 /**
@@ -106,13 +108,18 @@ export class RateLimiter {
     const whole = { signal: options.signal, timeout: options.timeout ?? timeoutMs };
     const left = timeLeft(clock, whole);
     const reserve = async (): Promise<RateDecision> => {
+      let hasReserved = false;
       for (let count = 0; ; count += 1) {
         const decision = this.#decide(permits);
         if (decision !== undefined) return decision;
         if (count === RESERVATIONS_MAX) return { ok: false, retryAfter: this.#windowMs };
         // The last reservation came too late in its window, so another one in that window would too.
-        if (count > 0) await pause(clock, this.#untilNextWindow(), options.signal);
-        await this.#reserve(permits, left);
+        if (hasReserved) {
+          const waitMs = Math.min(this.#untilNextWindow(), PAUSE_MS_MAX);
+          if (waitMs >= (left().timeout ?? Infinity)) return { ok: false, retryAfter: Math.max(1, waitMs) };
+          await pause(clock, waitMs, options.signal);
+        }
+        hasReserved = await this.#reserve(permits, left);
       }
     };
     return this.#reserved.queue.run(this.#prefix, reserve, whole);
@@ -136,12 +143,13 @@ export class RateLimiter {
     return Math.min(this.#windowMs, Math.max(0, Math.ceil(start + this.#windowMs - this.#memberTime())));
   }
 
-  async #reserve(wanted: number, left: TimeLeft): Promise<void> {
+  /** Returns false if it discards the reservation, because its window has not started. */
+  async #reserve(wanted: number, left: TimeLeft): Promise<boolean> {
     const { kv, clock, memberTime } = this.#ports;
     // Any response carries the member's time.
     if (memberTime() === undefined) await kv.get(this.#prefix, left());
     // Repeating an addition with an unknown outcome only wastes permits.
-    await withRetries(this.#ports, { ...left(), retryIf: isTransient }, async (attempt) => {
+    return withRetries(this.#ports, { ...left(), retryIf: isTransient }, async (attempt) => {
       const start = Math.floor(this.#memberTime() / this.#windowMs) * this.#windowMs;
       const before = this.#reserved.byName.get(this.#prefix);
       const kept = before?.start === start ? before : undefined;
@@ -159,7 +167,7 @@ export class RateLimiter {
       const granted = ok ? Math.max(0, Math.min(chunk, this.#limit - (value - chunk))) : 0;
       const now = this.#memberTime();
       // The estimate ran ahead, or the members' clock was set back. The permits must not be used early.
-      if (now < start) return;
+      if (now < start) return false;
       // Members send whole milliseconds.
       const permits = {
         start,
@@ -169,6 +177,7 @@ export class RateLimiter {
         sent,
       };
       this.#reserved.byName.set(this.#prefix, permits);
+      return true;
     });
   }
 

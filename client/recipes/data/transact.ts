@@ -1,9 +1,10 @@
 /** Optimistic transactions: reads come from one revision, and the commit checks that none of the read keys changed. */
 import { checkKey } from '../../api/requests.js';
-import { cmp, del, type Op, put, type PutOptions, TXN_PUT_OPTIONS } from '../../api/txn.js';
+import { cmp, del, type Op, put, type PutOptions, type Required } from '../../api/txn.js';
 import type { CallOptions } from '../../calls/caller.js';
 import { pauseAfterConflict, type TimeLeft, timeLeft, withTimeout } from '../../calls/waiting.js';
 import { type Revision, revision } from '../../core/ids.js';
+import { invalid } from '../../core/numbers.js';
 import { CALL_OPTIONS, checkOptions, MISLEADING_IN_WRITES, rejectUnshared } from '../../core/option-names.js';
 import { invalidArgument, isQuorateError, QuorateError } from '../../core/quorate-error.js';
 import type { RecipePorts } from '../runtime/range-mirror.js';
@@ -12,6 +13,7 @@ import { KeyValue } from '../../wire/key-value.js';
 
 /** The most keys that one attempt may read, and write. No member accepts more, and `--max-txn-ops` is usually lower. */
 const KEYS_MAX = 65_536;
+const PUT_OPTIONS = { lease: true, ttl: true, keepLease: true, keepValue: true } as const;
 const NO_REVISION = revision(0);
 
 type TransactPorts = RecipePorts & { readonly timeoutMs: number };
@@ -23,6 +25,7 @@ export class Transaction {
   /** Both maps are indexed by the key's bytes as latin1 text. */
   readonly #reads = new Map<string, Promise<KeyValue | null>>();
   readonly #writes = new Map<string, { readonly op: Op<unknown>; readonly entry: KeyValue | null }>();
+  readonly #required = new Set<Required>();
   /** The revision of the first read, at which all others run. */
   #snapshot: Promise<Revision> | undefined;
   #isOver = false;
@@ -37,6 +40,7 @@ export class Transaction {
 
   /** Returns a key's entry, or null if it is absent. An entry that this transaction wrote has revisions and version 0. */
   async get(key: Bytes): Promise<KeyValue | null> {
+    checkOptions(this.#ports, 'tx.get', arguments[1], {});
     const id = this.#idOf(key, this.#reads);
     const written = this.#writes.get(id);
     if (written !== undefined) return written.entry;
@@ -56,13 +60,26 @@ export class Transaction {
     if (typeof value !== 'string' && !(value instanceof Uint8Array))
       throw invalidArgument('value must be a string or a Uint8Array');
     const entry = new KeyValue(bufferFrom(key), bufferFrom(value), NO_REVISION, NO_REVISION, 0, undefined);
-    checkOptions(this.#ports, 'put', options, TXN_PUT_OPTIONS, rejectUnshared(MISLEADING_IN_WRITES));
+    checkOptions(this.#ports, 'put', options, PUT_OPTIONS, rejectUnshared(MISLEADING_IN_WRITES));
     this.#writes.set(id, { op: put(key, value, options), entry });
   }
 
   /** Deletes a key when the transaction commits. */
   delete(key: Bytes): void {
+    checkOptions(this.#ports, 'tx.delete', arguments[1], {});
     this.#writes.set(this.#idOf(key, this.#writes), { op: del(key), entry: null });
+  }
+
+  /**
+   * Makes the commit depend on locks, permits, terms, partitions or jobs of this client, like {@link Txn.require}. If one
+   * is no longer held, nothing is written, and `transact` rejects with FENCED or GRANT_LOST without another attempt.
+   */
+  require(...grants: readonly Required[]): void {
+    this.#assertOpen();
+    for (const grant of grants) {
+      if (typeof grant?.assertHeld !== 'function') throw invalid('tx.require takes a held lock', grant);
+      this.#required.add(grant);
+    }
   }
 
   /** @internal */
@@ -77,11 +94,12 @@ export class Transaction {
         cmp(Buffer.from(id, 'latin1')).modRevision.equals((await read)?.modRevision ?? NO_REVISION),
       ),
     );
-    if (this.#writes.size === 0) return true;
+    const txn = this.#ports.txn().require(...this.#required);
+    // Reads from one revision are consistent without comparisons.
+    if (this.#writes.size === 0) return this.#required.size === 0 || (await txn.commit(this.#left())).ok;
     const ops = [...this.#writes.values()].map(({ op }) => op);
     return (
-      await this.#ports
-        .txn()
+      await txn
         .if(...unchanged)
         .then(...ops)
         .commit(this.#left())
@@ -97,8 +115,12 @@ export class Transaction {
     return (await first).entries[0] ?? null;
   }
 
-  #idOf(key: Bytes, known: ReadonlyMap<string, unknown>): string {
+  #assertOpen(): void {
     if (this.#isOver) throw invalidArgument('the transaction has ended: await all its calls inside the function');
+  }
+
+  #idOf(key: Bytes, known: ReadonlyMap<string, unknown>): string {
+    this.#assertOpen();
     checkKey(key);
     const id = bufferFrom(key).toString('latin1');
     if (known.size < KEYS_MAX || known.has(id)) return id;
@@ -120,6 +142,7 @@ export async function transact<Result>(
     CALL_OPTIONS,
     rejectUnshared(['ttl', 'lease', 'revision', 'consistency']),
   );
+  if (typeof run !== 'function') throw invalid('client.transact needs a function to run', run);
   const { signal, timeout = ports.timeoutMs } = options;
   const left = timeLeft(ports.clock, { signal, timeout }, 1);
   for (let attempts = 1; ; attempts += 1) {

@@ -1,0 +1,151 @@
+import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
+import { z } from 'zod';
+import { add, append, type Client, type Transaction } from '../../../../client/index.js';
+import { silentLogger } from '../../../../client/lib/logger.js';
+import { type TestCluster, testCluster } from '../../../../testing/index.js';
+
+let cluster: TestCluster;
+let client: Client;
+let strict: Client;
+let warnings: string[];
+
+beforeEach(async () => {
+  warnings = [];
+  cluster = await testCluster({ members: 1, stallTimeout: Infinity });
+  client = await cluster.connect('app', { logger: { ...silentLogger, warn: (text) => void warnings.push(text) } });
+  strict = await cluster.connect('strict', { strictOptions: true });
+});
+afterEach(() => cluster.close());
+
+describe('client.once', () => {
+  it('returns the output of its schema to the runner and to later callers', async () => {
+    const value = z.string().transform((text) => text.length);
+    const first = await strict.once('a', () => 'four', { value });
+    expectTypeOf(first).toEqualTypeOf<number>();
+    expect([first, await client.once('a', () => '', { value })]).toEqual([4, 4]);
+    expect(await strict.once('b', () => new Date(5), { value: z.coerce.date() })).toEqual(new Date(5));
+  });
+
+  it.each([
+    ['Date', { at: new Date(0) }],
+    ['Map', new Map()],
+    ['NaN', [Number.NaN]],
+    ['undefined', [undefined]],
+  ])('warns that JSON changes %s in a result, and rejects it under strictOptions', async (type, result) => {
+    expect(await client.once('a', () => result)).toEqual(JSON.parse(JSON.stringify(result)));
+    expect(warnings).toEqual([expect.stringContaining(type)]);
+    await expect(strict.once('b', () => result)).rejects.toMatchObject({ code: 'INVALID_VALUE', outcome: 'unknown' });
+  });
+
+  it('accepts undefined and plain data under strictOptions', async () => {
+    const data = { list: [1, null, 'a', true], absent: undefined };
+    expect(await strict.once('a', () => data)).toEqual(data);
+    expect(await strict.once('b', () => undefined)).toBeUndefined();
+  });
+
+  it('reports an unknown outcome if a write of its function fails after an earlier one succeeded', async () => {
+    const run = async (): Promise<void> => {
+      await client.kv.put('k', 'text');
+      await client.kv.add('k', 1);
+    };
+    await expect(client.once('a', run)).rejects.toMatchObject({ code: 'NOT_AN_INTEGER', outcome: 'unknown' });
+  });
+});
+
+describe('Transaction.require', () => {
+  describe.each([
+    ['a write', (tx: Transaction): unknown => tx.put('k', 'new'), 'new'],
+    ['only reads', (tx: Transaction): unknown => tx.get('k'), undefined],
+  ])('in a transaction with %s', (_, work, stored) => {
+    it('commits while the lock is held', async () => {
+      const lock = await client.mutex('m').acquire();
+      await client.transact((tx) => {
+        tx.require(lock);
+        return work(tx);
+      });
+      expect((await client.kv.get('k'))?.text()).toBe(stored);
+    });
+
+    it('rejects with FENCED, without a retry, if only the cluster knows that the lock is lost', async () => {
+      const lock = await client.mutex('m').acquire();
+      const unaware = { guards: lock.guards, assertHeld: () => undefined };
+      await lock.release();
+      let attempts = 0;
+      const committing = client.transact((tx) => {
+        attempts += 1;
+        tx.require(unaware);
+        return work(tx);
+      });
+      await expect(committing).rejects.toMatchObject({ code: 'FENCED', outcome: 'notApplied' });
+      expect([attempts, await client.kv.get('k')]).toEqual([1, null]);
+    });
+  });
+
+  it('rejects a mutex that is passed instead of its grant', async () => {
+    const committing = client.transact((tx) => tx.require(client.mutex('m') as never));
+    await expect(committing).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  });
+});
+
+describe('argument checks', () => {
+  const value = z.number();
+
+  it.each<[string, (one: Client) => unknown]>([
+    ['a number as options', (one) => one.ids('a').next(500 as never)],
+    [
+      'a timeout on an add operation',
+      (one) =>
+        one
+          .txn()
+          .then(add('n', 1, { timeout: 5 } as never))
+          .commit(),
+    ],
+    [
+      'a timeout on an append operation',
+      (one) =>
+        one
+          .txn()
+          .then(append('p', '', { timeout: 5 } as never))
+          .commit(),
+    ],
+    ['options of tx.get', (one) => one.transact((tx) => Reflect.apply(tx.get.bind(tx), tx, ['k', { revision: 1 }]))],
+    ['prevKv in tx.put', (one) => one.transact((tx) => tx.put('k', '', { prevKv: true } as never))],
+    ['an unknown callback option', (one) => one.queue('q', { value, onError: () => undefined } as never)],
+    ['a keyspace without a prefix', (one) => one.keyspace(undefined as never, { value })],
+    ['an object as the key of a keyspace', (one) => one.keyspace('k/', { value }).put({} as never, 1)],
+    ['an unknown mode for invalid entries', (one) => one.keyspace('k/', { value }).list({ invalid: 'skip' } as never)],
+    ['a value that a keyspace cannot read back', (one) => one.keyspace('d/', { value: z.date() }).put('a', new Date())],
+  ])('warn once about %s, and throw under strictOptions', async (_, call) => {
+    await call(client);
+    await call(client);
+    expect(warnings).toHaveLength(1);
+    await expect(async () => call(strict)).rejects.toThrow(/^INVALID_/);
+  });
+
+  it('do not warn about valid options that a method passes on to another', async () => {
+    await client.kv.append('p/', '', { timeout: 1_000, ttl: 5_000 });
+    await client.admin.members.list({ consistency: 'linearizable' });
+    await client.admin.maintenance.hash(client.admin.endpoints[0] ?? '', { revision: 1 });
+    expect(warnings).toEqual([]);
+  });
+});
+
+describe('subscription limits', () => {
+  const LIMIT = 65_536;
+
+  it('reject one more mirror listener until another is removed', async () => {
+    const mirror = await client.mirror('m/', { value: z.number() });
+    const listen = (): (() => void) => mirror.onChange(() => undefined);
+    const [remove] = Array.from({ length: LIMIT }, listen);
+    expect(listen).toThrow(`at most ${LIMIT} listeners`);
+    remove?.();
+    expect(listen).not.toThrow();
+  });
+
+  it('reject one more status iterator until another ends', async () => {
+    const [first] = Array.from({ length: LIMIT }, () => client.status());
+    expect(() => client.status()).toThrow(`at most ${LIMIT} status iterators`);
+    await first?.return?.();
+    expect(() => client.status()).not.toThrow();
+  });
+});
