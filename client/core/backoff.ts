@@ -9,3 +9,29 @@ export function backoffMs(attempt: number, random: Random): number {
   const limit = Math.min(BACKOFF_CAP_MS, BACKOFF_BASE_MS * 2 ** Math.min(attempt - 1, 10));
   return random.below(limit + 1);
 }
+
+/** The delays between the reconnects of a stream: none after the first failure, and then exponential backoff. */
+export class ReconnectBackoff {
+  readonly #random: Random;
+  #failures = 0;
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  /** The number of failures since the last `reset`. */
+  get failures(): number {
+    return this.#failures;
+  }
+
+  /** Counts a failure, and returns the delay before the next attempt, which is 0 with `isImmediate`. */
+  failed(isImmediate = false): number {
+    const pauseMs = this.#failures === 0 || isImmediate ? 0 : backoffMs(this.#failures, this.#random);
+    this.#failures += 1;
+    return pauseMs;
+  }
+
+  reset(): void {
+    this.#failures = 0;
+  }
+}

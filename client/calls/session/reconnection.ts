@@ -1,5 +1,5 @@
 /** Schedules reconnects: immediately after the first failure, then with backoff. Replaces a rejected token first. */
-import { backoffMs } from '../../core/backoff.js';
+import { ReconnectBackoff } from '../../core/backoff.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
 import type { Random } from '../../lib/random.js';
@@ -16,24 +16,24 @@ export interface ReconnectionParts {
 
 export class Reconnection {
   readonly #parts: ReconnectionParts;
-  #failures = 0;
+  readonly #backoff: ReconnectBackoff;
   #timer: Timer | undefined;
 
   constructor(parts: ReconnectionParts) {
     this.#parts = parts;
+    this.#backoff = new ReconnectBackoff(parts.random);
   }
 
   /** Marks the connection as healthy, so that the next failure reconnects immediately. */
   resetBackoff(): void {
-    this.#failures = 0;
+    this.#backoff.reset();
   }
 
   /** With `isImmediate`, the next attempt has no backoff. */
   again(needsToken = false, isImmediate = false): void {
     this.stop();
-    const { clock, random } = this.#parts;
-    const pauseMs = this.#failures === 0 || isImmediate ? 0 : backoffMs(this.#failures, random);
-    this.#failures += 1;
+    const { clock } = this.#parts;
+    const pauseMs = this.#backoff.failed(isImmediate);
     const timer = clock.setTimer(() => {
       if (needsToken) void this.#withToken(timer);
       else this.#parts.connect();

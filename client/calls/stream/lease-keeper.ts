@@ -2,7 +2,7 @@
  * Keeps leases alive. Each lease has its own renewal schedule, and all share one dedicated keepalive stream. If a
  * member does not respond, the keeper fails over well before a lease can expire.
  */
-import { backoffMs } from '../../core/backoff.js';
+import { ReconnectBackoff } from '../../core/backoff.js';
 import type { LeaseId } from '../../core/ids.js';
 import type { QuorateError } from '../../core/quorate-error.js';
 import type { Clock, Timer } from '../../lib/clock.js';
@@ -56,7 +56,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   #bytesAtOpen: number | undefined;
   /** The leases whose renewals have no response on the current stream. The member responds in this order. */
   #pending: KeptLease[] = [];
-  #failures = 0;
+  readonly #backoff: ReconnectBackoff;
   #openTimer: Timer | undefined;
   #responseTimer: Timer | undefined;
   /** When `#responseTimer` fires, or Infinity if it is not running. */
@@ -65,6 +65,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
 
   constructor(options: LeaseKeeperOptions) {
     this.#options = options;
+    this.#backoff = new ReconnectBackoff(options.random);
     this.#clock = options.clock;
   }
 
@@ -185,7 +186,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
       for (const lease of this.leases) if (lease.hasBinding) this.#renew(lease);
       return;
     }
-    this.#failures = 0;
+    this.#backoff.reset();
     this.#pending.shift();
     this.#leases.get(response.id)?.answered(response);
   }
@@ -221,7 +222,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   }
 
   get #timeoutFactor(): number {
-    return Math.min(TIMEOUT_FACTOR_MAX, 2 ** this.#failures);
+    return Math.min(TIMEOUT_FACTOR_MAX, 2 ** this.#backoff.failures);
   }
 
   /** Makes the timer for overdue renewal responses fire at `dueAt`, unless it fires sooner. All leases share it. */
@@ -254,14 +255,13 @@ export class LeaseKeeper implements Keeper<KeptLease> {
   }
 
   #nextPause(): number {
-    const pauseMs = this.#failures === 0 ? 0 : backoffMs(this.#failures, this.#options.random);
-    this.#failures += 1;
+    const pauseMs = this.#backoff.failed();
     return this.leases.some((lease) => lease.isDisconnected) ? Math.min(pauseMs, GRACE_RETRY_MS) : pauseMs;
   }
 
   /** Closes the stream and resets the backoff when no lease is left. */
   #becomeIdle(): void {
-    this.#failures = 0;
+    this.#backoff.reset();
     this.#clockCheckTimer?.cancel();
     this.#clockCheckTimer = undefined;
     this.#leave();

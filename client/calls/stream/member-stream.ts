@@ -2,7 +2,7 @@
  * A long-lived gRPC stream that fails over to the next member when it breaks, until it is ended or fails permanently.
  * Its owner sends the initial requests and decodes the messages through MemberStreamHooks.
  */
-import { backoffMs } from '../../core/backoff.js';
+import { ReconnectBackoff } from '../../core/backoff.js';
 import type { Revision } from '../../core/ids.js';
 import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { StreamRotation } from '../../core/stream-rotation.js';
@@ -39,13 +39,14 @@ export class MemberStream {
   readonly #hooks: MemberStreamHooks;
   #stream: Stream | undefined;
   #member = '';
-  #failures = 0;
+  readonly #backoff: ReconnectBackoff;
   #timer: Timer | undefined;
   #isOver = false;
 
   constructor(method: string, options: MemberStreamOptions, hooks: MemberStreamHooks) {
     this.#method = method;
     this.#options = options;
+    this.#backoff = new ReconnectBackoff(options.random);
     this.#hooks = hooks;
   }
 
@@ -90,26 +91,25 @@ export class MemberStream {
 
   /** Marks the stream as healthy, so that the next failure reconnects immediately. */
   resetBackoff(): void {
-    this.#failures = 0;
+    this.#backoff.reset();
   }
 
   /** Closes the failed stream and reconnects to the next member, with backoff after repeated failures. */
   lost(reason: string): void {
     this.#leave();
     if (this.#isOver) return;
-    const { rotation, clock, random, onReconnect } = this.#options;
+    const { rotation, clock, onReconnect } = this.#options;
     rotation.failed(this.#member);
     onReconnect(this.#member, reason);
-    const pauseMs = this.#failures === 0 ? 0 : backoffMs(this.#failures, random);
-    this.#failures += 1;
+    const pauseMs = this.#backoff.failed();
     this.#timer = clock.setTimer(() => this.open(), pauseMs);
   }
 
   /** Reopens the stream with a new auth token, after the member rejected the current one. */
   refresh(): void {
     this.#leave();
-    const isFirst = this.#failures === 0;
-    this.#failures += 1;
+    const isFirst = this.#backoff.failures === 0;
+    this.#backoff.failed(true);
     this.#options.tokens.refresh().then(
       () => (isFirst ? this.open() : this.lost('the member rejected a new auth token')),
       (error: QuorateError) => {
