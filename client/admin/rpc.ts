@@ -1,6 +1,7 @@
 /** Sends admin RPCs with failover. It opens no session, which needs a leader, so it also works without one. */
 import { callError, failoverCodes } from '../calls/call-faults.js';
 import type { CallerOptions, CallOptions } from '../calls/caller.js';
+import { StreamReader } from '../calls/stream/stream-reader.js';
 import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
 import { givenAddressOf } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
@@ -228,34 +229,22 @@ export class AdminRpc {
     start: (stream: Stream) => void,
     signal: AbortSignal | undefined,
   ): AsyncGenerator<Uint8Array, void, undefined> {
-    const buffered: Uint8Array[] = [];
-    let end: CallStatus | undefined;
-    let wake = (): void => undefined;
-    const stream = this.#parts.connectionTo(member).stream(path, this.#parts.authenticator?.metadata() ?? {}, {
-      onMessage(bytes) {
-        if (buffered.push(bytes) >= BUFFERED_MAX) stream.pause();
-        wake();
-      },
-      onEnd(status) {
-        end = status;
-        wake();
-      },
-    });
+    const { connectionTo, authenticator } = this.#parts;
+    const metadata = authenticator?.metadata() ?? {};
+    const reader = new StreamReader((handler) => connectionTo(member).stream(path, metadata, handler), BUFFERED_MAX);
+    const { stream } = reader;
     const forget = onAbort(signal, () => stream.cancel());
     try {
       start(stream);
       for (;;) {
         this.#throwIfAborted(signal);
-        const bytes = buffered.shift();
-        if (bytes !== undefined) yield bytes;
-        else if (end?.name === 'OK') return;
-        else if (end !== undefined) throw callError(end, { member, outcome: 'notApplied' });
-        else {
-          const woken = new Promise<void>((resolve) => (wake = resolve));
-          stream.resume();
-          await woken;
-        }
+        const bytes = await reader.read();
+        this.#throwIfAborted(signal);
+        if (bytes === undefined) break;
+        yield bytes;
       }
+      const { status } = reader;
+      if (status !== undefined && status.name !== 'OK') throw callError(status, { member, outcome: 'notApplied' });
     } finally {
       forget();
       stream.cancel();

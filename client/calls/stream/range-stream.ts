@@ -1,15 +1,20 @@
 /**
- * Reads a range with `KV.RangeStream`. It makes one attempt and reports no errors: the caller reads whatever is left in
+ * Reads a range with `KV.RangeStream`. It makes one attempt and throws no errors: the caller reads whatever is left in
  * pages, which have the retries, the failover and the login.
  */
+import { messageOf } from '../../core/quorate-error.js';
+import type { Timer } from '../../lib/clock.js';
+import type { Logger } from '../../lib/logger.js';
 import { onAbort } from '../../lib/on-abort.js';
 import type { KeyValue } from '../../wire/key-value.js';
 import { readRangeChunk } from '../../wire/kv-responses.js';
 import { ResponseReader } from '../../wire/response-reader.js';
 import type { CallerOptions, CallOptions } from '../caller.js';
+import { StreamReader } from './stream-reader.js';
 
 export interface RangeStreamParts
   extends Pick<CallerOptions, 'rotation' | 'connectionTo' | 'tokens' | 'namespaceLength' | 'timeoutMs' | 'clock'> {
+  readonly logger: Logger;
   /** Aborted when the client is closed. */
   readonly closed: AbortSignal;
 }
@@ -36,52 +41,53 @@ export async function* streamRange(
 ): AsyncGenerator<RangeChunk, void, undefined> {
   const isStopped = (): boolean => parts.closed.aborted || signal?.aborted === true;
   if (isStopped()) return;
-  const buffered: Uint8Array[] = [];
-  let isEnded = false;
   let chunk: RangeChunk | undefined;
-  let wake = (): void => undefined;
-  let stall: ReturnType<typeof parts.clock.setTimer> | undefined;
-  const stream = parts.connectionTo(parts.rotation.current).stream(METHOD, parts.tokens.metadata(), {
-    onMessage(bytes) {
-      if (buffered.push(bytes) >= BUFFERED_MAX) stream.pause();
-      wake();
-    },
-    onEnd() {
-      stall?.cancel();
-      isEnded = true;
-      wake();
-    },
-  });
+  let stall: Timer | undefined;
+  const member = parts.rotation.current;
+  const reader = new StreamReader(
+    (handler) => parts.connectionTo(member).stream(METHOD, parts.tokens.metadata(), handler),
+    BUFFERED_MAX,
+    () => stall?.cancel(),
+  );
+  const { stream } = reader;
+  const cancelAfter = (ms: number): void => {
+    stall?.cancel();
+    if (reader.status === undefined) stall = parts.clock.setTimer(() => stream.cancel(), ms);
+  };
   const forget = onAbort(signal, () => stream.cancel());
   try {
     stream.send(request);
     stream.finish?.();
-    while (!isStopped() && (buffered.length > 0 || !isEnded)) {
-      const woken = new Promise<void>((resolve) => (wake = resolve));
-      const bytes = buffered.shift();
-      if (buffered.length === 0) stream.resume();
-      const limitMs = bytes === undefined ? Math.min(timeout, IDLE_MS_MAX) : CONSUMER_MS_MAX;
-      if (!isEnded) stall = parts.clock.setTimer(() => stream.cancel(), limitMs);
-      if (bytes === undefined) await woken;
-      else {
-        chunk = decode(bytes, parts.namespaceLength);
-        yield chunk;
-      }
-      stall?.cancel();
+    while (!isStopped()) {
+      cancelAfter(Math.min(timeout, IDLE_MS_MAX));
+      const bytes = await reader.read();
+      if (bytes === undefined || isStopped()) return;
+      chunk = decode(parts, bytes, member);
+      if (chunk === undefined) return;
+      cancelAfter(CONSUMER_MS_MAX);
+      yield chunk;
     }
-  } catch {
-    // A chunk could not be decoded. The caller reads its keys again.
   } finally {
     forget();
     stall?.cancel();
     // The status follows the last chunk. Waiting for it avoids a stream reset, which servers limit.
-    if (chunk?.isLast === true && !isEnded) stall = parts.clock.setTimer(() => stream.cancel(), IDLE_MS_MAX);
+    if (chunk?.isLast === true) cancelAfter(IDLE_MS_MAX);
     else stream.cancel();
   }
 }
 
-function decode(bytes: Uint8Array, namespaceLength: number): RangeChunk {
-  const { entries, revision } = readRangeChunk(new ResponseReader(bytes, namespaceLength));
-  // Only the last chunk has a header.
-  return { entries, isLast: revision > 0 };
+/** Logs a warning and returns undefined if the chunk is malformed. */
+function decode(
+  { namespaceLength, logger }: RangeStreamParts,
+  bytes: Uint8Array,
+  member: string,
+): RangeChunk | undefined {
+  try {
+    const { entries, revision } = readRangeChunk(new ResponseReader(bytes, namespaceLength));
+    // Only the last chunk has a header.
+    return { entries, isLast: revision > 0 };
+  } catch (error) {
+    logger.warn(`cannot decode a RangeStream response from ${member}, so the scan reads pages: ${messageOf(error)}`);
+    return undefined;
+  }
 }
