@@ -12,24 +12,29 @@ export interface DiscoveredMembers {
   fallbackMember?: string | undefined;
 }
 
+/** What follows the next failure. All modes but the first are for a sole endpoint, which may be a load balancer. */
+type FailoverMode =
+  | { readonly kind: 'roundRobin' }
+  /**
+   * The endpoint gets a second try. A load balancer drops a connection whenever a member restarts, and the advertised
+   * names may have stale DNS records at just that time.
+   */
+  | { readonly kind: 'secondTry' }
+  /**
+   * The endpoint has failed at once, as a load balancer without members does. It is tried again after each advertised
+   * address, because stale addresses can take seconds each.
+   */
+  | { readonly kind: 'alternating' }
+  /** The endpoint is being tried after the advertised address `after`, whose successor is next. */
+  | { readonly kind: 'interleaved'; readonly after: string };
+
 export class MemberRotation {
   readonly #configured: readonly string[];
   readonly #discovered: DiscoveredMembers;
   #current: string;
   /** Maps each address to its latest failure. Cleared when any member responds. */
   readonly #reasons = new Map<string, string>();
-  /**
-   * Whether the next failure stays at the current endpoint. A sole endpoint may be a load balancer, which drops a
-   * connection whenever a member restarts. The advertised names may have stale DNS records at just that time.
-   */
-  #hasSecondTry = false;
-  /**
-   * Whether the sole endpoint has failed at once during this outage, as a load balancer without members does. It is then
-   * tried again after each advertised address, because stale addresses can take seconds each.
-   */
-  #isSoleQuick = false;
-  /** While the sole endpoint is tried between two advertised addresses, the first of the two. */
-  #resumeAfter: string | undefined;
+  #mode: FailoverMode = { kind: 'roundRobin' };
 
   /** Starts at a random endpoint, to spread clients across the members. */
   constructor(configured: readonly string[], random: Random, discovered: DiscoveredMembers = { addresses: [] }) {
@@ -46,7 +51,7 @@ export class MemberRotation {
 
   /** Whether `current` is the sole endpoint between two advertised addresses. That attempt needs no backoff. */
   get isInterleaved(): boolean {
-    return this.#resumeAfter !== undefined;
+    return this.#mode.kind === 'interleaved';
   }
 
   /** The configured endpoints, followed by the advertised ones while no configured endpoint is reachable. */
@@ -66,12 +71,11 @@ export class MemberRotation {
 
   answered(address: string): void {
     this.#reasons.clear();
-    this.#isSoleQuick = false;
-    this.#resumeAfter = undefined;
     const isConfigured = this.#configured.includes(address);
     this.#discovered.fallbackMember = isConfigured ? undefined : address;
-    this.#hasSecondTry = isConfigured && this.#configured.length === 1;
-    if (this.#hasSecondTry) this.#current = address;
+    const isSole = isConfigured && this.#configured.length === 1;
+    this.#mode = { kind: isSole ? 'secondTry' : 'roundRobin' };
+    if (isSole) this.#current = address;
   }
 
   /**
@@ -81,20 +85,20 @@ export class MemberRotation {
   failed(address: string, reason?: string, isQuick = false): void {
     if (reason !== undefined) this.#reasons.set(address, reason);
     if (address !== this.current) return;
-    if (this.#hasSecondTry) {
-      this.#hasSecondTry = reason === undefined;
+    const mode = this.#mode;
+    if (mode.kind === 'secondTry') {
+      if (reason !== undefined) this.#mode = { kind: 'roundRobin' };
       return;
     }
     const { addresses } = this;
     const isSole = this.#configured.length === 1 && address === addresses[0];
-    if (isSole) this.#isSoleQuick ||= isQuick;
-    if (!isSole && this.#isSoleQuick) {
-      this.#resumeAfter = address;
+    if (!isSole && mode.kind !== 'roundRobin') {
+      this.#mode = { kind: 'interleaved', after: address };
       this.#current = addresses[0] ?? address;
       return;
     }
-    const next = addresses[addresses.indexOf(this.#resumeAfter ?? address) + 1];
-    this.#resumeAfter = undefined;
+    const next = addresses[addresses.indexOf(mode.kind === 'interleaved' ? mode.after : address) + 1];
+    if (mode.kind === 'interleaved' || (isSole && isQuick)) this.#mode = { kind: 'alternating' };
     // After the last advertised address and the sole endpoint, the first advertised address is next.
     this.#current = next ?? addresses[isSole ? 1 : 0] ?? address;
   }
