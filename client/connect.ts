@@ -95,43 +95,43 @@ export async function connect(
     const { endpoints, ...settings } = readEnvironment(options);
     return connect(endpoints, { ...settings, ...options });
   }
-  const basis = checkedBasis(target, options);
+  const deps = createCheckedDeps(target, options);
   const { signal } = options;
   try {
     if (signal?.aborted === true) throw canceled(signal);
     if (typeof options.tls === 'object' && options.transport === undefined) await checkTlsMaterial(options.tls);
-    if (basis.renewer !== undefined) await orAborted(basis.renewer.started(), signal);
-    return await (basis.needsGuard ? openGuardedClient(basis, options) : openClient(basis, options));
+    if (deps.renewer !== undefined) await orAborted(deps.renewer.started(), signal);
+    return await (deps.needsGuard ? openGuardedClient(deps, options) : openClient(deps, options));
   } catch (error) {
-    basis.renewer?.close();
-    basis.end();
+    deps.renewer?.close();
+    deps.end();
     throw error;
   }
 }
 
-async function openClient(basis: Basis, options: ConnectOptions): Promise<Client> {
+async function openClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
   const { signal, connectTimeout = TIMEOUT_MS } = options;
-  const leftMs = options.auth === undefined ? connectTimeout : await firstToken(basis, connectTimeout, signal);
-  return clientOf(basis, await openCaller(basis, options, leftMs));
+  const leftMs = options.auth === undefined ? connectTimeout : await logIn(deps, connectTimeout, signal);
+  return createClient(deps, await openCaller(deps, options, leftMs));
 }
 
 /** Opens a client that uses only one cluster. Its admin calls are exempt, because they diagnose and repair a conflict. */
-async function openGuardedClient(basis: Basis, options: ConnectOptions): Promise<Client> {
-  const { connectionTo, leaseConnectionTo, logger } = basis;
+async function openGuardedClient(deps: SharedDeps, options: ConnectOptions): Promise<Client> {
+  const { connectionTo, leaseConnectionTo, logger } = deps;
   const guard = new ClusterGuard({
-    addresses: basis.rotation.addresses,
-    clock: basis.clock,
-    probe: (address) => probe({ ...basis, auth: options.auth }, address),
+    addresses: deps.rotation.addresses,
+    clock: deps.clock,
+    probe: (address) => probe({ ...deps, auth: options.auth }, address),
     hasResponded: (address) => (connectionTo(address).bytesReceived ?? 0) > 0,
     onConflict(detail) {
-      if (basis.closed.aborted) return;
-      basis.renewer?.setPaused(detail !== undefined);
+      if (deps.closed.aborted) return;
+      deps.renewer?.setPaused(detail !== undefined);
       if (detail === undefined) logger.info('the endpoints no longer belong to different clusters');
       else if (isConnected) logger.error(detail);
     },
   });
-  const guarded: Basis = {
-    ...basis,
+  const guarded: SharedDeps = {
+    ...deps,
     adminConnectionTo: connectionTo,
     connectionTo: (address) => new GuardedConnection(guard, address, connectionTo(address)),
     leaseConnectionTo: (address) => new GuardedConnection(guard, address, leaseConnectionTo(address)),
@@ -175,12 +175,12 @@ export function createAdmin(
     return createAdmin(endpoints, { ...settings, ...options });
   }
   // A random source that always returns 0 makes the admin client start at the first endpoint.
-  const basis = checkedBasis(target, { ...options, random: { below: () => 0 } });
-  return Object.assign(new Admin(basis), { close: basis.end });
+  const deps = createCheckedDeps(target, { ...options, random: { below: () => 0 } });
+  return Object.assign(new Admin(deps), { close: deps.end });
 }
 
 function readEnvironment({ logger = createWarningLogger() }: AdminOptions): EnvironmentSettings {
-  const settings = environmentSettings(process.env, textOf);
+  const settings = environmentSettings(process.env, readPasswordFile);
   checkTypes({ logger });
   const warning = ignoredVariablesWarning(process.env);
   if (warning !== undefined) logger.warn(warning);
@@ -192,8 +192,8 @@ function readEnvironment({ logger = createWarningLogger() }: AdminOptions): Envi
  * and writes nothing to the log by itself. It does not retry a write whose outcome is unknown.
  */
 export function createSessionlessClient(target: InProcessServer, options: ConnectOptions): Client {
-  const basis = checkedBasis(target, options);
-  return clientOf(basis, { caller: new UnaryCaller(basis), isExactlyOnce: true });
+  const deps = createCheckedDeps(target, options);
+  return createClient(deps, { caller: new UnaryCaller(deps), isExactlyOnce: true });
 }
 
 /** Rejects unusable certificates and keys. A missing file is accepted, because it may appear before the timeout. */
@@ -203,7 +203,7 @@ async function checkTlsMaterial(tls: TlsOptions): Promise<void> {
   });
 }
 
-function textOf(path: string): string {
+function readPasswordFile(path: string): string {
   try {
     return decodeSavedSecret(readFileSync(path));
   } catch (error) {
@@ -212,7 +212,7 @@ function textOf(path: string): string {
 }
 
 /** The state and services that all parts of a client share. */
-interface Basis
+interface SharedDeps
   extends Omit<SessionCallerOptions, 'clientName'>,
     AdminRpcParts,
     Pick<ClientParts, 'requests' | 'instance' | 'board' | 'memberEnded' | 'end' | 'strictOptions'> {
@@ -228,14 +228,14 @@ interface Basis
   readonly renewer: WorkerKeeper | undefined;
 }
 
-/** Builds the Basis. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
-function checkedBasis(target: unknown, options: ConnectOptions): Basis {
+/** Builds the SharedDeps. This does no network I/O, so every failure is reported as INVALID_ARGUMENT. */
+function createCheckedDeps(target: unknown, options: ConnectOptions): SharedDeps {
   try {
     const server: InProcessServer = typeof target === 'object' && target !== null ? target : {};
     const inProcess = server.inProcess ?? server.door;
-    if (inProcess === undefined) return basisOf(target, options);
+    if (inProcess === undefined) return createDeps(target, options);
     const transport = new MemoryTransport(new Map([[IN_PROCESS, inProcess]]));
-    return { ...basisOf(IN_PROCESS, { ...options, transport }), memberEnded: server.done };
+    return { ...createDeps(IN_PROCESS, { ...options, transport }), memberEnded: server.done };
   } catch (error) {
     if (isQuorateError(error)) throw error;
     const detail = `an option of connect is invalid: ${String(error)}`;
@@ -243,7 +243,7 @@ function checkedBasis(target: unknown, options: ConnectOptions): Basis {
   }
 }
 
-function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
+function createDeps(endpoints: unknown, options: ConnectOptions): SharedDeps {
   const { timeout: timeoutMs = TIMEOUT_MS, connectTimeout = TIMEOUT_MS } = options;
   const { clock = systemClock, random = systemRandom, logger = createWarningLogger() } = options;
   checkMs('timeout', timeoutMs);
@@ -315,14 +315,14 @@ function basisOf(endpoints: unknown, options: ConnectOptions): Basis {
 }
 
 /** Logs in, retrying for up to `timeoutMs` because the members may still be starting. Returns the remaining time. */
-function firstToken(basis: Basis, timeout: number, signal: AbortSignal | undefined): Promise<number> {
-  const { tokens, clock, rotation } = basis;
+function logIn(deps: SharedDeps, timeout: number, signal: AbortSignal | undefined): Promise<number> {
+  const { tokens, clock, rotation } = deps;
   const retryIf = ({ code }: QuorateError): boolean => code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED';
   const onTimeout = (cause: QuorateError): QuorateError => {
     const detail = `no member answered within ${timeout} ms: ${rotation.failureSummary}`;
     return new QuorateError('UNAVAILABLE', { outcome: 'notApplied', detail, cause });
   };
-  return retryLoop(basis, { timeout, signal, retryIf, onTimeout }, async (deadlineAt) => {
+  return retryLoop(deps, { timeout, signal, retryIf, onTimeout }, async (deadlineAt) => {
     const leftMs = (): number => Math.max(1, Math.ceil(deadlineAt - clock.now()));
     await withTimeout(clock, { timeout: leftMs(), signal }, tokens.refresh());
     return leftMs();
@@ -335,18 +335,18 @@ interface Opened {
 }
 
 /** Opens a session. Falls back to unary calls if the members do not support sessions, as with etcd. */
-async function openCaller(basis: Basis, options: ConnectOptions, leftMs: number): Promise<Opened> {
+async function openCaller(deps: SharedDeps, options: ConnectOptions, leftMs: number): Promise<Opened> {
   const { name = 'quorate-client', signal, connectTimeout = TIMEOUT_MS } = options;
   // A rebuilt cluster may give this client's session ID to another client. A random suffix on the client name lets
   // members tell the two apart.
-  const clientName = `${shortened(name)} ${randomId(basis.random, NAME_WORDS)}`;
-  const session = new SessionCaller({ ...basis, clientName });
+  const clientName = `${shortened(name)} ${randomId(deps.random, NAME_WORDS)}`;
+  const session = new SessionCaller({ ...deps, clientName });
   const opening = await orAborted(session.start(leftMs, connectTimeout), signal, () => session.close(0));
   if (opening === 'session') return { caller: session, isExactlyOnce: true };
   await session.close(0);
-  const caller = new UnaryCaller(basis);
+  const caller = new UnaryCaller(deps);
   try {
-    await requireEtcd(caller, basis.requests, { signal, timeout: leftMs });
+    await requireEtcd(caller, deps.requests, { signal, timeout: leftMs });
   } catch (error) {
     await caller.close(0);
     throw error;
@@ -380,21 +380,20 @@ async function newestRevision(caller: Caller, requests: Requests): Promise<Revis
   }
 }
 
-function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
-  const { leaseRotation, leaseConnectionTo, watchRotation, requests, board, logger, stats } = basis;
+function createClient(deps: SharedDeps, { caller, isExactlyOnce }: Opened): Client {
+  const { leaseRotation, leaseConnectionTo, watchRotation, requests, board, logger, stats } = deps;
   const onReconnect = (member: string, reason: string): void => {
-    basis.onEvent({ kind: 'reconnecting', member, reason });
+    deps.onEvent({ kind: 'reconnecting', member, reason });
   };
-  const streams = { ...basis, rotation: watchRotation, onReconnect };
-  basis.history.begin(() => newestRevision(caller, requests));
+  const streams = { ...deps, rotation: watchRotation, onReconnect };
+  deps.history.begin(() => newestRevision(caller, requests));
   const watches = new WatchStream({ ...streams, namespace: requests.namespace });
   return new Client({
-    ...basis,
-    admin: new Admin({ ...basis, connectionTo: basis.adminConnectionTo ?? basis.connectionTo }),
+    ...deps,
+    admin: new Admin({ ...deps, connectionTo: deps.adminConnectionTo ?? deps.connectionTo }),
     caller: new TracedCaller(caller),
     isExactlyOnce,
-    leaseKeeper:
-      basis.renewer ?? new LeaseKeeper({ ...basis, rotation: leaseRotation, connectionTo: leaseConnectionTo }),
+    leaseKeeper: deps.renewer ?? new LeaseKeeper({ ...deps, rotation: leaseRotation, connectionTo: leaseConnectionTo }),
     onLeaseEvent(event) {
       leaseChannel.publish(event);
       const warning = leaseWarning(event);
@@ -402,9 +401,9 @@ function clientOf(basis: Basis, { caller, isExactlyOnce }: Opened): Client {
       if (event.kind === 'leaseAtRisk' || event.kind === 'leaseLost') board.emit(event);
     },
     observe: streams,
-    memberTime: () => basis.memberTime.wallTime(basis.clock.now()),
+    memberTime: () => deps.memberTime.wallTime(deps.clock.now()),
     openWatch: (spec, onBehind) => watches.open(spec, onBehind),
-    streamRange: (request, options) => streamRange(basis, request, options),
+    streamRange: (request, options) => streamRange(deps, request, options),
     state: () => (caller instanceof SessionCaller ? caller.state : 'connected'),
     abandon: (detail) => (caller instanceof SessionCaller ? caller.abandon(detail) : undefined),
     stats() {

@@ -137,7 +137,7 @@ export class Diagnosis {
   /** Returns the Raft state, latencies and resource usage of the member at `options.endpoint`, or of any member. */
   async inspect(options?: AdminCallOptions): Promise<MemberReport> {
     const { response } = await this.#rpc.read(await diagnosisService(), 'look', {}, options);
-    return reportOf(response);
+    return toMemberReport(response);
   }
 
   /**
@@ -160,7 +160,7 @@ export class Diagnosis {
     const { response } = await this.#rpc.read(await diagnosisService(), 'collect', { eventsLimit }, call);
     return response.members.map(({ look, problem, ...member }) => ({
       ...plain(member),
-      report: look && reportOf(look),
+      report: look && toMemberReport(look),
       problem: problem === '' ? undefined : problem,
     }));
   }
@@ -198,6 +198,6 @@ export class Diagnosis {
   }
 }
 
-function reportOf(look: LookResponse): MemberReport {
+function toMemberReport(look: LookResponse): MemberReport {
   return { ...plain(look), role: ROLES[look.role as number] ?? 'unknown' };
 }

@@ -36,7 +36,7 @@ export class Members {
     if (!linearizable && consistency !== 'serializable') {
       throw invalid("consistency must be 'linearizable' or 'serializable'", consistency);
     }
-    return membersOf(
+    return toMembers(
       await this.#rpc.read(await clusterService(), 'memberList', { linearizable }, { ...call, signal: options.signal }),
     );
   }
@@ -64,25 +64,25 @@ export class Members {
     const request = { peerURLs: checkedUrls(peerUrls), isLearner };
     const result = await this.#rpc.write(await clusterService(), 'memberAdd', request, call);
     const { member } = result.response;
-    if (member !== undefined) return { member: memberOf(member), members: membersOf(result) };
+    if (member !== undefined) return { member: toMember(member), members: toMembers(result) };
     throw new QuorateError('UNRECOGNIZED', { detail: 'the response lacks the added member', outcome: 'applied' });
   }
 
   /** Removes a member permanently and returns the remaining members. Throws MEMBER_NOT_FOUND for an unknown ID. */
   async remove(id: string, options?: AdminCallOptions): Promise<readonly Member[]> {
-    return membersOf(await this.#rpc.write(await clusterService(), 'memberRemove', { ID: parseId('id', id) }, options));
+    return toMembers(await this.#rpc.write(await clusterService(), 'memberRemove', { ID: parseId('id', id) }, options));
   }
 
   /** Replaces the peer URLs of a member and returns all members. Throws MEMBER_NOT_FOUND or PEER_URL_EXISTS. */
   async update(id: string, peerUrls: readonly string[], options?: AdminCallOptions): Promise<readonly Member[]> {
     const request = { ID: parseId('id', id), peerURLs: checkedUrls(peerUrls) };
-    return membersOf(await this.#rpc.write(await clusterService(), 'memberUpdate', request, options));
+    return toMembers(await this.#rpc.write(await clusterService(), 'memberUpdate', request, options));
   }
 
   /** Makes a learner a voter and returns all members. Throws LEARNER_NOT_READY if it does not catch up in time. */
   async promote(id: string, options?: AdminCallOptions): Promise<readonly Member[]> {
     const request = { ID: parseId('id', id) };
-    return membersOf(await this.#rpc.write(await clusterService(), 'memberPromote', request, options));
+    return toMembers(await this.#rpc.write(await clusterService(), 'memberPromote', request, options));
   }
 
   /**
@@ -109,11 +109,11 @@ function checkedUrls(urls: readonly string[]): string[] {
   throw invalid("peerUrls must be a non-empty array such as ['http://10.0.0.4:2380']", urls);
 }
 
-function membersOf({ response }: { readonly response: { readonly members: WireMember[] } }): readonly Member[] {
+function toMembers({ response }: { readonly response: { readonly members: WireMember[] } }): readonly Member[] {
   const order = ({ name, id }: Member): string => `${name === '' ? '\uffff' : name} ${id}`;
-  return response.members.map(memberOf).toSorted((a, b) => (order(a) < order(b) ? -1 : 1));
+  return response.members.map(toMember).toSorted((a, b) => (order(a) < order(b) ? -1 : 1));
 }
 
-function memberOf({ ID, name, peerURLs, clientURLs, isLearner }: WireMember): Member {
+function toMember({ ID, name, peerURLs, clientURLs, isLearner }: WireMember): Member {
   return { id: formatId(ID), name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner };
 }

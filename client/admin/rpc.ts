@@ -3,7 +3,7 @@ import { callError, failoverCodes } from '../calls/call-faults.js';
 import type { CallerOptions, CallOptions } from '../calls/caller.js';
 import { StreamReader } from '../calls/stream/stream-reader.js';
 import { pause, withLinkedSignal, withTimeout } from '../calls/waiting.js';
-import { givenAddressOf } from '../core/endpoints.js';
+import { parseGivenAddress } from '../core/endpoints.js';
 import type { ErrorCode } from '../core/error-code.js';
 import { deadlineAfter, invalid } from '../core/numbers.js';
 import { checkOptions, type OptionPolicy, rejectUnshared } from '../core/option-names.js';
@@ -137,7 +137,7 @@ export class AdminRpc {
     if (signal !== undefined && typeof signal?.addEventListener !== 'function') {
       throw invalid('signal must be an AbortSignal', signal);
     }
-    const endpoint = typeof given === 'string' ? givenAddressOf(given) : undefined;
+    const endpoint = typeof given === 'string' ? parseGivenAddress(given) : undefined;
     if (given !== undefined && endpoint === undefined) throw invalid('endpoint must be one host:port or URL', given);
     return { signal, endpoint, deadlineAt: deadlineAfter(this.#parts.clock.now(), timeout) };
   }

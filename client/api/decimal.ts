@@ -17,7 +17,11 @@ export function integerIn(kv: KeyValue | null): number {
 }
 
 /** Returns the sum, or the unchanged value with `ok: false` if the sum is beyond a bound. */
-export function sumOf(kv: KeyValue | null, delta: number, bounds: AddOptions): { ok: boolean; value: number } {
+export function addWithinBounds(
+  kv: KeyValue | null,
+  delta: number,
+  bounds: AddOptions,
+): { ok: boolean; value: number } {
   const { min = -Infinity, max = Infinity } = bounds;
   const value = integerIn(kv);
   const sum = safe(value + delta);

@@ -26,7 +26,7 @@ import type { Consistency, Request } from '../wire/request.js';
 import type { AddResult, AppendResult } from '../wire/txn-wire.js';
 import { checkKey, type Requests } from './requests.js';
 import { CallContext } from './call-context.js';
-import { sumOf } from './decimal.js';
+import { addWithinBounds } from './decimal.js';
 import type { TxnPorts } from './send-txn.js';
 import {
   ADD_OPTIONS,
@@ -259,7 +259,7 @@ export class Kv {
     }
     let sum = { ok: false, value: 0 };
     const change = (current: KeyValue | null): string | undefined => {
-      sum = sumOf(current, delta, options);
+      sum = addWithinBounds(current, delta, options);
       return sum.ok ? String(sum.value) : undefined;
     };
     const update = { key, change, existing: { keepLease: true }, created: { ttl: options.ttl } };
@@ -303,7 +303,7 @@ export class Kv {
   ): Promise<SwapResult> {
     checkOptions(this.#ports, 'client.kv.compareAndSwap', options, SWAP_OPTIONS);
     const { ok, revision, results } = await new Txn(this.#ports)
-      .if(conditionOf(key, expected))
+      .if(toCondition(key, expected))
       .then(new Op<PutResult>({ kind: 'put', key, value: next, options: putFields(options) }, ttlOf(options)))
       .else(get(key))
       .commit({ signal: options.signal, timeout: options.timeout });
@@ -405,7 +405,7 @@ function consistencyOf(options: ReadOptions): Consistency {
   return { revision };
 }
 
-function conditionOf(key: Bytes, expected: Expected): Condition {
+function toCondition(key: Bytes, expected: Expected): Condition {
   if (expected === 'absent') return cmp(key).absent();
   if ('modRevision' in expected) return cmp(key).modRevision.equals(expected.modRevision);
   return cmp(key).value.equals(expected.value);

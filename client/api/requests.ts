@@ -59,7 +59,9 @@ export class Requests {
 
   get(key: Bytes, consistency: Consistency): Request<KeyValue | null> {
     checkKey(key);
-    const body = this.#written((writer) => writeRangeRequest(writer, this.namespace, key, fieldsOf(consistency, {})));
+    const body = this.#written((writer) =>
+      writeRangeRequest(writer, this.namespace, key, withConsistency(consistency, {})),
+    );
     return { kind: 'range', isWrite: false, consistency, body, decode: readOne };
   }
 
@@ -67,7 +69,7 @@ export class Requests {
     checkRange(range);
     checkCount('limit', options.limit);
     checkSort(options.sort);
-    const fields = fieldsOf(consistency, options);
+    const fields = withConsistency(consistency, options);
     const body = this.#written((writer) => writeRangeRequest(writer, this.namespace, range, fields));
     return { kind: 'range', isWrite: false, consistency, body, decode: readRange };
   }
@@ -130,7 +132,7 @@ export class Requests {
   }
 }
 
-function fieldsOf(consistency: Consistency, options: RangeFields): RangeFields {
+function withConsistency(consistency: Consistency, options: RangeFields): RangeFields {
   if (consistency === 'linearizable' || consistency === 'session') return options;
   if (consistency === 'serializable') return { ...options, isSerializable: true };
   if ('revision' in consistency) {

@@ -71,11 +71,11 @@ export class StatusEmitter {
       forget();
       leave();
     };
-    return closableIterator(eventsOf(listener, end), end);
+    return closableIterator(readEvents(listener, end), end);
   }
 }
 
-async function* eventsOf(listener: Listener, end: () => void): AsyncGenerator<Status, void, undefined> {
+async function* readEvents(listener: Listener, end: () => void): AsyncGenerator<Status, void, undefined> {
   try {
     for (let next = await listener.next(); next !== undefined; next = await listener.next()) yield next;
   } finally {

@@ -136,7 +136,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
     if (this.#options.initial === true && this.#options.from !== undefined) {
       throw invalidArgument('the watch options initial and from cannot be combined');
     }
-    const first = firstOf(this.#options.from);
+    const first = parseStartRevision(this.#options.from);
     if (!this.#ports.onBegin(this)) this.close();
     return closableIterator(this.#batches(first), () => this.close());
   }
@@ -263,7 +263,7 @@ export class Watch implements AsyncIterable<WatchBatch> {
 }
 
 /** Normalizes the `from` option. Also accepts a string or a bigint, which other etcd clients use for revisions. */
-function firstOf(from: unknown): number | undefined {
+function parseStartRevision(from: unknown): number | undefined {
   if (from === undefined || from === null || from === '') return undefined;
   const isWritten = typeof from === 'string' || typeof from === 'bigint';
   const first = isWritten && Number.isSafeInteger(Number(from)) ? Number(from) : from;

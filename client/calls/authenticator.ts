@@ -5,7 +5,7 @@ import type { Login } from '#common/connection-settings.js';
 import { AUTHENTICATE, decodeToken, encodeLogin } from '../wire/auth-wire.js';
 import { MalformedMessage } from '../wire/byte-reader.js';
 import type { Connection, Metadata } from '../transport/transport.js';
-import { type Fault, faultOf } from './call-faults.js';
+import { classifyStatus, type Fault } from './call-faults.js';
 
 const ATTEMPT_MS = 3_000;
 const ATTEMPTS_MAX = 6;
@@ -108,7 +108,7 @@ export class Authenticator implements Tokens {
       const body = encodeLogin(login);
       this.#connectionTo(member).unary(AUTHENTICATE, body, { timeoutMs: ATTEMPT_MS }, (status, response) => {
         if (status.name === 'OK' && response !== undefined) return resolve(tokenIn(response));
-        const fault = faultOf(status);
+        const fault = classifyStatus(status);
         const isRejected = fault.code === 'AUTHENTICATION_FAILED' || fault.code === 'NO_PASSWORD_USER';
         resolve(isRejected && fallback !== undefined ? this.#authenticate(member, fallback) : fault);
       });

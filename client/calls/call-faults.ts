@@ -88,7 +88,7 @@ export const failoverCodes: ReadonlySet<ErrorCode> = new Set([
 /** etcd's error for an oversized request. It is a pattern because the full text contains both sizes. */
 const TOO_LARGE = /^grpc: received message larger than max/;
 
-export function faultOf(status: CallStatus): Fault {
+export function classifyStatus(status: CallStatus): Fault {
   if (!status.wasSent) {
     const code = status.quorateCode === 'MULTIPLE_CLUSTERS' ? status.quorateCode : 'UNAVAILABLE';
     return { code, detail: status.text, end: 'notSent', retryable: true, shouldFailOver: true };
@@ -113,7 +113,7 @@ export function faultOf(status: CallStatus): Fault {
  * @param facts Properties that override those derived from the status.
  */
 export function callError(status: CallStatus, facts: ErrorFacts = {}): QuorateError {
-  const { code, detail, end, retryable } = faultOf(status);
+  const { code, detail, end, retryable } = classifyStatus(status);
   return new QuorateError(code, { detail, retryable, outcome: outcomeAfter(NOTHING_SENT, end), ...facts });
 }
 

@@ -59,7 +59,7 @@ interface SharedLease {
 
 export class ExpiringWrites {
   readonly #ports: ExpiringWritesPorts;
-  /** The leases by slack and deadline. See `slotOf`. */
+  /** The leases by slack and deadline. See `formatSlotKey`. */
   readonly #leases = new BoundedMap<string, SharedLease>(LEASES_MAX);
 
   constructor(ports: ExpiringWritesPorts) {
@@ -106,14 +106,14 @@ export class ExpiringWrites {
     };
     let lease: SharedLease | undefined;
     for (let step = 0; step <= 2 && lease === undefined; step += 1) {
-      const known = this.#leases.get(slotOf(slack, at.now + ttl + step * slack));
+      const known = this.#leases.get(formatSlotKey(slack, at.now + ttl + step * slack));
       if (fits(known)) lease = known;
     }
     if (lease === undefined) {
       // The client chooses the ID, so that it can send the write without waiting for the grant. IDs are positive.
       const id = leaseIdFrom(BigInt(`0x${randomId(random, 2)}`) >> 1n || 1n);
       lease = { id, ttlMs: Math.ceil((ttl + slack) / SECOND_MS) * SECOND_MS, sent: at, keys: 0 };
-      this.#leases.set(slotOf(slack, at.now + lease.ttlMs), lease);
+      this.#leases.set(formatSlotKey(slack, at.now + lease.ttlMs), lease);
     }
     lease.keys += 1;
     taken.push(lease);
@@ -145,7 +145,7 @@ function slackOf(ttl: number): number {
 }
 
 /** Names the interval of length `slack` that contains `deadline`. */
-function slotOf(slack: number, deadline: number): string {
+function formatSlotKey(slack: number, deadline: number): string {
   return `${slack} ${Math.floor(deadline / slack)}`;
 }
 

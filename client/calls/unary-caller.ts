@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../lib/clock.js';
 import type { CallStatus } from '../transport/transport.js';
 import { ResponseReader } from '../wire/response-reader.js';
 import type { Request, RequestKind } from '../wire/request.js';
-import { faultOf } from './call-faults.js';
+import { classifyStatus } from './call-faults.js';
 import type { Caller, CallerOptions, CallerStats, CallOptions, Writes } from './caller.js';
 import { PendingCall } from './pending-call.js';
 import { PendingCalls } from './pending-calls.js';
@@ -130,7 +130,7 @@ export class UnaryCaller implements Caller {
   }
 
   #failed(call: UnaryCall, member: string, status: CallStatus): void {
-    const fault = faultOf(status);
+    const fault = classifyStatus(status);
     const { ending } = call;
     if (ending !== undefined) {
       call.outcome = outcomeAfter(call.outcome, status.wasSent ? 'lost' : 'notSent');

@@ -24,7 +24,7 @@ export class DeadlineWheel<Entry extends WheelEntry> {
 
   add(entry: Entry): void {
     if (entry.deadlineAt === Infinity) return;
-    const slot = slotOf(entry);
+    const slot = getSlot(entry);
     let head = this.#slots.get(slot);
     if (head === undefined) {
       head = new WheelEntry();
@@ -45,7 +45,7 @@ export class DeadlineWheel<Entry extends WheelEntry> {
     entry.previous = entry;
     entry.next = entry;
     // Delete the slot if only its sentinel node is left.
-    if (previous === next && next !== entry) this.#slots.delete(slotOf(entry));
+    if (previous === next && next !== entry) this.#slots.delete(getSlot(entry));
   }
 
   /** Removes and returns all expired entries, earliest deadline first. */
@@ -79,6 +79,6 @@ export class DeadlineWheel<Entry extends WheelEntry> {
   }
 }
 
-function slotOf({ deadlineAt }: WheelEntry): number {
+function getSlot({ deadlineAt }: WheelEntry): number {
   return Math.ceil(deadlineAt / SLOT_MS);
 }

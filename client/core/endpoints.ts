@@ -51,7 +51,7 @@ export function addressOf(text: string): string | undefined {
 }
 
 /** Returns the address of an endpoint that the application gave, or undefined if it is malformed. */
-export function givenAddressOf(text: string): string | undefined {
+export function parseGivenAddress(text: string): string | undefined {
   return parseSocket(text)?.address ?? addressOf(text);
 }
 

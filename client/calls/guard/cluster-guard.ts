@@ -160,7 +160,8 @@ export class ClusterGuard {
 
   #apply(live: ReadonlyMap<string, bigint>): void {
     const choice = chooseCluster(live);
-    const [hadConflict, hasConflict] = [this.#conflict !== undefined, choice.kind === 'several'];
+    const hadConflict = this.#conflict !== undefined;
+    const hasConflict = choice.kind === 'several';
     this.#conflict = choice.kind === 'several' ? choice.detail : undefined;
     this.#dueAt = this.#parts.clock.now() + (hasConflict ? RESURVEY_MS : 0);
     this.#verified.clear();

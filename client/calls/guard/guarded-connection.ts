@@ -9,7 +9,7 @@ import type {
   UnaryOptions,
 } from '../../transport/transport.js';
 import { clusterIdOfFrame, clusterIdOfResponse } from '../../wire/cluster-id.js';
-import { faultOf } from '../call-faults.js';
+import { classifyStatus } from '../call-faults.js';
 import type { ClusterGuard } from './cluster-guard.js';
 
 const SESSION = '/quorate.v1.Session/Exchange';
@@ -127,6 +127,6 @@ export class GuardedConnection implements Connection {
 /** A rejected token counts too, because every other cluster rejects it. */
 function isMemberFailure(status: CallStatus): boolean {
   if (status.name === 'OK') return false;
-  const { shouldFailOver, code } = faultOf(status);
+  const { shouldFailOver, code } = classifyStatus(status);
   return shouldFailOver || code === 'INVALID_AUTH_TOKEN';
 }

@@ -3,7 +3,7 @@ import { AUTHENTICATE, encodeLogin } from '../../wire/auth-wire.js';
 import { clusterIdOfResponse } from '../../wire/cluster-id.js';
 import type { CallStatus } from '../../transport/transport.js';
 import type { Credentials } from '../authenticator.js';
-import { faultOf } from '../call-faults.js';
+import { classifyStatus } from '../call-faults.js';
 import type { CallerOptions } from '../caller.js';
 
 const STATUS = '/etcdserverpb.Maintenance/Status';
@@ -27,13 +27,13 @@ export async function probe({ connectionTo, tokens, auth }: ProbeParts, address:
       );
     });
   let result = await call(STATUS, EMPTY, tokens.metadata());
-  if (typeof result !== 'bigint' && ['INVALID_AUTH_TOKEN', 'PERMISSION_DENIED'].includes(faultOf(result).code)) {
+  if (typeof result !== 'bigint' && ['INVALID_AUTH_TOKEN', 'PERMISSION_DENIED'].includes(classifyStatus(result).code)) {
     // A token is valid in only one cluster. Quorate serves AuthStatus without a token, but etcd 3.4 lacks that call.
     if (result.quorateCode !== undefined) result = await call(AUTH_STATUS, EMPTY);
     else if (auth !== undefined) result = await call(AUTHENTICATE, encodeLogin(auth));
   }
   if (typeof result === 'bigint') return result;
-  const { code, retryable } = faultOf(result);
+  const { code, retryable } = classifyStatus(result);
   if (code === 'NO_LEADER' || code === 'LEADER_CHANGED') return 'leaderless';
   return retryable ? 'down' : 'unsupported';
 }

@@ -9,7 +9,7 @@ import type { CallStatus, Connection, Metadata, Stream } from '../../transport/t
 import { MalformedMessage } from '../../wire/byte-reader.js';
 import { closeSessionFrame, openFrame } from '../../wire/client-frames.js';
 import { eachReply, type Leadership, serverFrame, type Welcome } from '../../wire/server-frames.js';
-import { codeOfFailure, faultOf } from '../call-faults.js';
+import { classifyStatus, codeOfFailure } from '../call-faults.js';
 import { TrafficMonitor } from '../traffic-monitor.js';
 
 const METHOD = '/quorate.v1.Session/Exchange';
@@ -28,7 +28,7 @@ export type ExchangeEnd =
   | { readonly kind: 'left'; readonly reason: string };
 
 /** Describes why a stream ended, for logs and error messages. */
-export function reasonOf(end: ExchangeEnd): string {
+export function describeEnd(end: ExchangeEnd): string {
   if (end.kind === 'left') return end.reason;
   if (end.kind === 'goodbye') return `${end.refusal.code}: ${end.refusal.message}`;
   const { name, text } = end.status;
@@ -38,7 +38,7 @@ export function reasonOf(end: ExchangeEnd): string {
 /** Returns whether the stream ended because the auth token was missing or invalid. */
 export function needsToken(end: ExchangeEnd): boolean {
   if (end.kind === 'left') return false;
-  const { code } = end.kind === 'status' ? faultOf(end.status) : codeOfFailure(end.refusal);
+  const { code } = end.kind === 'status' ? classifyStatus(end.status) : codeOfFailure(end.refusal);
   return code === 'INVALID_AUTH_TOKEN';
 }
 
@@ -48,7 +48,7 @@ export type Protocol = 'session' | 'plain';
 /** Interprets a failure of the first session stream: the protocol to use, a fatal error, or undefined to try again. */
 export function detectProtocol(end: ExchangeEnd): Protocol | QuorateError | undefined {
   if (end.kind === 'status') {
-    const { code, detail } = faultOf(end.status);
+    const { code, detail } = classifyStatus(end.status);
     if (code === 'UNIMPLEMENTED') return 'plain';
     if (code === 'MULTIPLE_CLUSTERS') return new QuorateError(code, { detail, outcome: 'notApplied' });
     const isRefused = code === 'PERMISSION_DENIED' || code === 'AUTHENTICATION_FAILED';

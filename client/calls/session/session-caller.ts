@@ -24,13 +24,13 @@ import {
 import { codeOfFailure } from '../call-faults.js';
 import type { Caller, CallerOptions, CallerStats, CallOptions, ClientState, Writes } from '../caller.js';
 import {
+  describeEnd,
   detectProtocol,
   Exchange,
   type ExchangeEnd,
   HandshakeTimeout,
   needsToken,
   type Protocol,
-  reasonOf,
 } from './exchange.js';
 import type { History } from '../history.js';
 import { KnownLeader, LeaderTimeout } from './leader.js';
@@ -288,7 +288,7 @@ export class SessionCaller implements Caller {
     const isExpired = end.kind === 'goodbye' && end.refusal.code === 'SESSION_EXPIRED';
     // A member that reports an expired session is healthy, so a sole endpoint gets its second try for the new session.
     if (isExpired) rotation.answered(member);
-    rotation.failed(member, reasonOf(end), isQuick);
+    rotation.failed(member, describeEnd(end), isQuick);
     if (this.#opening?.exchange === exchange) this.#opening = undefined;
     if (this.#successor?.exchange === exchange) {
       this.#drainTimer?.cancel();
@@ -312,7 +312,7 @@ export class SessionCaller implements Caller {
     }
     if (this.#successor !== undefined) return this.#switchToSuccessor();
     if (this.#opening !== undefined) return;
-    const reason = reasonOf(end);
+    const reason = describeEnd(end);
     logger.debug('connection lost', { member, reason });
     onEvent({ kind: 'reconnecting', member, reason });
     this.#reconnection.again(isRefused, rotation.isInterleaved);

@@ -9,7 +9,7 @@ import type { Clock, Timer } from '../../lib/clock.js';
 import type { Logger } from '../../lib/logger.js';
 import type { CallStatus, Stream } from '../../transport/transport.js';
 import { readKeepAliveResponse, REBIND_ID, type Renewed } from '../../wire/lease-wire.js';
-import { faultOf } from '../call-faults.js';
+import { classifyStatus } from '../call-faults.js';
 import { FormerStreams } from './former-streams.js';
 import { type GrantedLease, type HeldLease, KeptLease, type LeaseEvents } from './kept-lease.js';
 import type { StreamOptions } from './member-stream.js';
@@ -198,7 +198,7 @@ export class LeaseKeeper implements Keeper<KeptLease> {
     if (status.quorateCode === undefined) for (const lease of bound) lease.disconnected();
     if (!isCurrent) return;
     this.#stream = undefined;
-    const { code } = faultOf(status);
+    const { code } = classifyStatus(status);
     const [refused] = this.#pending;
     if (code === 'PERMISSION_DENIED' && refused !== undefined) return this.#goOnWithout(refused);
     if (code !== 'INVALID_AUTH_TOKEN') return this.#lost();

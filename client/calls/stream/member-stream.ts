@@ -8,7 +8,7 @@ import { isUnavailable, QuorateError } from '../../core/quorate-error.js';
 import type { StreamRotation } from '../../core/stream-rotation.js';
 import type { Timer } from '../../lib/clock.js';
 import type { CallStatus, Stream } from '../../transport/transport.js';
-import { faultOf } from '../call-faults.js';
+import { classifyStatus } from '../call-faults.js';
 import { TrafficMonitor } from '../traffic-monitor.js';
 import type { CallerOptions } from '../caller.js';
 
@@ -139,7 +139,7 @@ export class MemberStream {
 
   #onEnd(status: CallStatus): void {
     this.#stream = undefined;
-    const { code, detail, retryable } = faultOf(status);
+    const { code, detail, retryable } = classifyStatus(status);
     if (code === 'INVALID_AUTH_TOKEN') return this.refresh();
     // etcd has many error texts for shutdown and leader loss, so only errors that are known to be permanent are final.
     const isFinal = !retryable && code !== 'UNRECOGNIZED' && status.name !== 'OK';

@@ -124,12 +124,12 @@ export class WatchFeed {
   /** Buffers the events that are not duplicates. An empty list is a progress notification up to `revision`. */
   take(all: readonly WatchEvent[], revision: Revision): void {
     if (all.length === 0) return this.#position.advanceTo(revision);
-    const events = all.filter((event) => this.#position.isNew(revisionOf(event)));
+    const events = all.filter((event) => this.#position.isNew(getEventRevision(event)));
     const last = events.at(-1);
     if (last === undefined) return;
-    this.#position.advanceTo(revisionOf(last));
-    if (this.#hooks.isChanging()) this.#deliveredInNewHistory = revisionOf(last);
-    this.#push({ kind: 'events', events, revision: revisionOf(last) });
+    this.#position.advanceTo(getEventRevision(last));
+    if (this.#hooks.isChanging()) this.#deliveredInNewHistory = getEventRevision(last);
+    this.#push({ kind: 'events', events, revision: getEventRevision(last) });
   }
 
   /** Takes the response to a progress request: the member has sent all events up to `revision`. */
@@ -181,6 +181,6 @@ export class WatchFeed {
   }
 }
 
-function revisionOf(event: WatchEvent): Revision {
+function getEventRevision(event: WatchEvent): Revision {
   return event.kind === 'put' ? event.kv.modRevision : event.revision;
 }

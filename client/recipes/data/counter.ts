@@ -42,11 +42,11 @@ export class Counter {
     checkOptions(this.#ports, 'counter.watch', options, { signal: true }, rejectUnshared(['from', 'timeout']));
     const { signal } = options;
     const watch = this.#ports.watch(this.#key, { initial: true, ...(signal && { signal }) });
-    return closableIterator(valuesOf(watch), () => watch.close());
+    return closableIterator(readValues(watch), () => watch.close());
   }
 }
 
-async function* valuesOf(watch: Watch): AsyncGenerator<number, void, undefined> {
+async function* readValues(watch: Watch): AsyncGenerator<number, void, undefined> {
   const copy = new RangeMirror();
   for await (const batch of watch) {
     copy.apply(batch);

@@ -107,8 +107,8 @@ export abstract class LiveView<Change> implements AsyncDisposable {
       }
       this.close();
     } catch (error) {
-      const isNews = this.#revision > 0 && !this.#ended.signal.aborted;
-      if (isNews) this.#ports.logger.error(`${this.#name} no longer receives updates: ${messageOf(error)}`);
+      const shouldLog = this.#revision > 0 && !this.#ended.signal.aborted;
+      if (shouldLog) this.#ports.logger.error(`${this.#name} no longer receives updates: ${messageOf(error)}`);
       this.#end(error);
     }
   }

@@ -215,7 +215,8 @@ export class Mirror<Value> extends LiveView<MirrorChange<Value>> implements Iter
 
   /** Changes the contents in one synchronous step, so that no reader sees a part of a revision. */
   #apply(updates: Updates<Value>, revision: Revision): void {
-    let [count, bytes] = [this.#items.size, this.#bytes];
+    let count = this.#items.size;
+    let bytes = this.#bytes;
     for (const [key, item] of updates) {
       const before = this.#items.get(key);
       count += Number(item !== undefined) - Number(before !== undefined);
