@@ -2,20 +2,12 @@ import type { MemberRotation } from '../core/member-rotation.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
 import type { Connection } from '../transport/transport.js';
+import type { CallOptions } from './call-options.js';
 import type { History } from './history.js';
 import type { Request } from '../wire/request.js';
 import type { Tokens } from './authenticator.js';
 
-/** Options that every request accepts. */
-export interface CallOptions {
-  /** Cancels the call when it is aborted. The call then rejects with `CANCELED`. */
-  readonly signal?: AbortSignal | undefined;
-  /**
-   * Timeout in milliseconds, including retries, or Infinity for none. When it expires, the call rejects with
-   * `DEADLINE_EXCEEDED`. Default: the `timeout` option of `connect` (5,000).
-   */
-  readonly timeout?: number | undefined;
-}
+export type { CallOptions };
 
 /** Reports the progress of all writes of a client. */
 export interface Writes {

@@ -4,7 +4,7 @@ import { deadlineAfter } from '../core/numbers.js';
 import { isQuorateError, QuorateError } from '../core/quorate-error.js';
 import type { Clock } from '../lib/clock.js';
 import type { Random } from '../lib/random.js';
-import type { CallOptions } from './caller.js';
+import type { CallOptions } from './call-options.js';
 import { pause } from './waiting.js';
 
 /** `timeout` (default: none) and `signal` end the retries. Each attempt must honour them itself. */

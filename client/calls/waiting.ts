@@ -6,7 +6,7 @@ import type { Clock } from '../lib/clock.js';
 import { onAbort } from '../lib/on-abort.js';
 import { onSettled } from '../lib/on-settled.js';
 import type { Random } from '../lib/random.js';
-import type { CallOptions } from './caller.js';
+import type { CallOptions } from './call-options.js';
 
 /**
  * Settles like `work`, but rejects with DEADLINE_EXCEEDED after `timeout`, or with CANCELED when `signal` is aborted.
